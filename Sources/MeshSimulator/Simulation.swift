@@ -115,6 +115,8 @@ package final class Simulation {
         }
         runUntil(begin.advanced(by: scenario.end))
         try converge()
+        // The follower of a server that has just started is judged once it has connected again.
+        for node in members where node.follower.isCutOff { follow(node, isNew: true) }
         if let fault = try apps.judge(members) ?? apps.judgeWanderers(members) ?? judgeSales() {
             throw Failed(reason: fault)
         }

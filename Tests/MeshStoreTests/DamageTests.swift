@@ -329,3 +329,20 @@ private let prices = Scope("prices@site/s1")!
         #expect(try opened.liveCount(in: menu) == 20)
     }
 }
+
+extension Damage {
+    @Test(arguments: ["merge = 2", "merge = 9", "merge = 2, sum = 0"])
+    func `of a merge kind is mended from the policy that the commit names`(what: String)
+        async throws
+    {
+        let store = try await filled()
+        try await store.put(prices, "k", "old")
+        store.close()
+        try mesh.rot(identity, "UPDATE record SET \(what) WHERE key='k'")
+        let opened = try mesh.store(identity)
+        try opened.scrubAll()
+        #expect(try opened.values(prices, "k") == ["old"])
+        try await opened.put(prices, "k", "new")
+        #expect(try opened.values(prices, "k") == ["new"])
+    }
+}

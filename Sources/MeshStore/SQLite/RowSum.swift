@@ -65,7 +65,7 @@ struct RecordPlace {
     let log: LogKey
     let sequence: UInt64
     let id: Digest
-    let merge: UInt8
+    var merge: UInt8
     /// When it was superseded, for whom it is kept, and by what; nil if it lives.
     var gone: (number: UInt64, undo: UndoShare, by: LogKey, sequence: UInt64)?
 

@@ -322,19 +322,22 @@ final class SQLiteChanges {
             SELECT \(SQLiteSnapshot.recordColumns) FROM record
             WHERE scope = ? AND author = ? AND sequence = ?
             """, .int(key.scope), .int(key.author), .sequence(sequence)
-        ) { row -> (sum: UInt64, key: RecordKey)? in
+        ) { row -> (place: RecordPlace, key: RecordKey)? in
             guard let record = try? Record(decoding: seal.opened(row.bytes(6))) else { return nil }
-            return (SQLiteSnapshot.place(row, id: id).sum, record.key)
+            return (SQLiteSnapshot.place(row, id: id), record.key)
         }
-        guard let (sum, name) = found.flatMap(\.self) else { return }
+        guard case (var place, let name)? = found.flatMap(\.self) else { return }
+        let snapshot = SQLiteSnapshot(db, caches: caches, trust: trust, seal: seal)
+        place.merge = try snapshot.signedMerge(at: place)?.rawValue ?? place.merge
         // Whoever follows may have looked while its key did not show it.
         counters.advance(to: floor)
         try db.run(
             """
-            UPDATE record SET id = ?, key = ?, sum = ?, arrival = CASE WHEN gone IS NULL THEN ?
-            ELSE arrival END WHERE scope = ? AND author = ? AND sequence = ?
-            """, .fixed(id), .text(name.utf8), .bits(sum), .sequence(counters.arrival),
-            .int(key.scope), .int(key.author), .sequence(sequence))
+            UPDATE record SET id = ?, key = ?, merge = ?, sum = ?,
+            arrival = CASE WHEN gone IS NULL THEN ? ELSE arrival END
+            WHERE scope = ? AND author = ? AND sequence = ?
+            """, .fixed(id), .text(name.utf8), .int(Int64(place.merge)), .bits(place.sum),
+            .sequence(counters.arrival), .int(key.scope), .int(key.author), .sequence(sequence))
         try dirty.mark(key, sequence, db)
     }
 

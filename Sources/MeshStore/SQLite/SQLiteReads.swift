@@ -41,6 +41,25 @@ extension SQLiteSnapshot {
             && commit.proof.root(present: ids) == commit.header.root
     }
 
+    /// The merge kind of a rotten row, by the policy that its commit names.
+    ///
+    /// A record's hash does not cover that column. The row's own word counts only where the commit
+    /// or the policy cannot be read either.
+    func signedMerge(at place: RecordPlace) throws -> MergeKind? {
+        let stored = MergeKind(rawValue: place.merge)
+        guard let scope = try caches.scope(db, place.log.scope),
+            let author = try caches.author(db, place.log.author)
+        else { return stored }
+        guard let name = BuiltIn.policyKey(of: scope.namespace) else {
+            return BuiltIn.policy(of: scope.namespace)?.merge
+        }
+        let log = LogName(scope: scope, author: author)
+        let named = try commit(of: log, holding: place.sequence)?.header.policy
+        let documents = try versions(of: name).map(\.held.record.body)
+        return PolicyDocument.ordered(documents, root: trust.root).map(\.policy)
+            .first { $0.id(for: scope.namespace, in: mesh) == named }?.merge ?? stored
+    }
+
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry] {
         // Of either kind there may be more than were read, also where some of those had rotted: no
         // entry of the other may come before them.

@@ -63,7 +63,7 @@ final class SQLiteSnapshot: RecordSnapshot {
         guard try isNamed || isProven(hash, place),
             let scope = try caches.scope(db, place.log.scope),
             let author = try caches.author(db, place.log.author),
-            let merge = MergeKind(rawValue: place.merge)
+            let merge = try isNamed ? MergeKind(rawValue: place.merge) : signedMerge(at: place)
         else {
             found(.row(arrival))
             return nil
