@@ -13,6 +13,18 @@ public struct Life: Hashable, Comparable, Sendable {
     /// Takes the number as it stands in a file or a message.
     public init(_ value: UInt64) { self.value = value }
 
+    /// A life to write in, from bits by chance. It is never a seal.
+    public init(drawn bits: UInt64) { value = Life(bits).isSeal ? ~bits : bits }
+
+    /// A seal, named by the lower 48 of some bits.
+    public init(sealing bits: UInt64) { value = bits | Self.firstSeal.value }
+
+    /// Numbers from this one on name seals.
+    public static let firstSeal = Life(0xffff << 48)
+
+    /// Whether it only lists earlier lives, so that their logs can be forgotten. It has no records.
+    public var isSeal: Bool { self >= Self.firstSeal }
+
     /// An order for lists that have one encoding; it says nothing about time.
     public static func < (lhs: Life, rhs: Life) -> Bool { lhs.value < rhs.value }
 }

@@ -38,9 +38,9 @@ extension RecordTransaction {
         guard let ids = commit.verifiedIDs(in: context.mesh),
             header.isSignedByMember(commit.signature, in: context.mesh)
         else { throw .refused(.badSignature) }
-        for entry in header.inherits {
-            let life = Author(node: header.author.node, life: entry.life)
-            try require(Dot(author: life, sequence: entry.through), in: header.scope)
+        // A seal stands for logs that may be gone, and a counter's cell says itself what it counts.
+        if !header.author.life.isSeal, policy.merge != .counter {
+            for end in header.inheritedEnds { try require(end, in: header.scope) }
         }
         for (index, sequence) in commit.sequences.enumerated() {
             let dot = Dot(author: header.author, sequence: sequence)
@@ -94,6 +94,9 @@ extension RecordTransaction {
     private func require(_ dot: Dot, in scope: Scope) throws(Obstacle) {
         let log = LogName(scope: scope, author: dot.author)
         if work.head(log).provenTo >= dot.sequence { return }
+        // A seal that has lost its place to another may have been the only proof.
+        let lives = work.lives(in: scope)[node: dot.author.node]
+        if lives.sealedEnd(of: dot.author.life) >= dot.sequence || lives.hasForkedSeal { return }
         // Past the cut of a revoked node nothing will ever come; up to it the operator's signature
         // stands for what may have been superseded everywhere.
         if !DocumentAdmission.appliesTo(scope),

@@ -172,6 +172,8 @@ package struct RuleCounts: Hashable, Sendable {
     package var undoDropped = 0
     package var losersDropped = 0
     package var contextsCut = 0
+    package var sealed = 0
+    package var logsForgotten = 0
     package var waiting = 0
     package var transferred = 0
     package var transfersRefused = 0
@@ -188,7 +190,7 @@ package struct RuleCounts: Hashable, Sendable {
         [
             \.written, \.ingested, \.signatures, \.verifications, \.forks, \.rewritten, \.damaged,
             \.signedAgain, \.recordsRevoked, \.recordsRestored, \.undoDropped, \.losersDropped,
-            \.contextsCut,
+            \.contextsCut, \.sealed, \.logsForgotten,
             \.waiting, \.transferred, \.transfersRefused,
         ]
     }

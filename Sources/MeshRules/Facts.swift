@@ -214,6 +214,8 @@ package struct Needs: Sendable {
     package var certificates: Set<NodeID> = []
     /// Every log of a node, in whatever scope.
     package var logsOf: Set<NodeID> = []
+    /// Logs of which is asked whether they hold no record, live or superseded.
+    package var emptyLogs: Set<LogName> = []
     /// What is held of logs of revoked nodes and does not stand.
     package var strays: Set<LogName> = []
     /// Which commits stand of logs, where their nodes were revoked.
@@ -249,7 +251,7 @@ package struct Needs: Sendable {
         keys.isEmpty && families.isEmpty && commits.isEmpty && proofs.isEmpty && records.isEmpty
             && lastCommits.isEmpty && gaps.isEmpty && certificates.isEmpty && logsOf.isEmpty
             && strays.isEmpty && inventories.isEmpty && undo.isEmpty && kept.isEmpty && !undoShares
-            && oldest.isEmpty && unproven == 0
+            && oldest.isEmpty && unproven == 0 && emptyLogs.isEmpty
             && idempotency.isEmpty && losers.isEmpty
     }
 }
@@ -274,6 +276,8 @@ package struct Facts: Sendable {
     package var certificates: [NodeID: [Certificate]] = [:]
     /// Logs of nodes with how far they go.
     package var logsOf: [NodeID: [LogName: UInt64]] = [:]
+    /// Those of the logs that were asked for that hold no record.
+    package var emptyLogs: Set<LogName> = []
     /// Which commits stand, where all lists of a log are here.
     package var inventories: [LogName: Inventory] = [:]
     /// What is here of revoked nodes and in no list.

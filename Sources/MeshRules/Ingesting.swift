@@ -16,7 +16,7 @@ extension RecordTransaction {
         var ranges: [ClosedRange<UInt64>] = []
         for (commit, list) in zip(message.commits, records) {
             ranges.append(commit.header.range)
-            if !message.isRun { needs.losers.formUnion(losers(commit)) }
+            if !message.isRun || node == context.node { needs.losers.formUnion(losers(commit)) }
             for record in list {
                 needs.keys.insert(KeyName(scope: scope, key: record.key))
                 if let name = RequestName(record.extensions) {
@@ -64,7 +64,7 @@ extension RecordTransaction {
         outcome.authorSite = newest.ticket.site
         try refuseRevoked(message)
         let head = work.head(message.log)
-        if message.isRun, message.through <= head.frontier {
+        if message.isRun, message.through <= head.frontier, !isOffer(message) {
             return outcome.isDuplicate = true
         }
         // What lies past the frontier is in no digest: kept, it could supersede what peers hold
@@ -82,8 +82,16 @@ extension RecordTransaction {
         if message.isRun { noteFork(admitted, after: head, of: message.log, &outcome) }
         let last = apply(message, admitted, head, &outcome)
         conclusion.counts.ingested += outcome.stored
-        if message.isRun, let last { advance(message, last, &outcome) }
+        if message.isRun, let last, last.header.last > head.frontier {
+            advance(message, last, &outcome)
+        }
         beginLifeIfLost(message, outcome)
+    }
+
+    /// Whether a run brings records of a sealed log. The log may be spent here, and then no
+    /// comparison opens its tree: the run is judged and answered as single places are.
+    private func isOffer(_ message: CommitsMessage) -> Bool {
+        work.lives(in: message.scope).isSealed(message.author, through: 1)
     }
 
     /// Judges the commits that are news, in order, up to the first that must wait.
@@ -94,7 +102,7 @@ extension RecordTransaction {
         let policies = work.policies(of: message.scope.namespace, root: context.root)
         var admitted: [Admitted] = []
         for (commit, list) in zip(message.commits, records) {
-            if message.isRun, commit.header.last <= head.frontier { continue }
+            if message.isRun, commit.header.last <= head.frontier, !isOffer(message) { continue }
             do throws(Obstacle) {
                 admitted.append(try judge(commit, list, certificates, policies))
                 conclusion.counts.verifications += 1
@@ -163,7 +171,8 @@ extension RecordTransaction {
         }
         var last: Commit?
         for one in admitted {
-            let stands = store(one, isFill: !message.isRun, &outcome)
+            let isFill = !message.isRun || one.commit.header.last <= head.frontier
+            let stands = store(one, isFill: isFill, &outcome)
             if message.isRun, !stands { break }
             last = one.commit
         }
@@ -183,8 +192,10 @@ extension RecordTransaction {
         _ outcome: inout IngestOutcome
     ) {
         let next = admitted.first { $0.commit.header.first == head.frontier + 1 }
-        guard let next, next.commit.header.previous != head.id else { return }
-        if let last = work.lastCommit(of: log), last.header.last == head.frontier {
+        guard let next else { return }
+        if next.commit.header.previous == head.id {
+            if log.author.node == context.node, head.isWhole { continued.insert(log) }
+        } else if let last = work.lastCommit(of: log), last.header.last == head.frontier {
             note([last], and: next.commit, &outcome)
         }
     }
@@ -193,6 +204,7 @@ extension RecordTransaction {
     mutating func move(_ log: LogName, to header: CommitHeader, _ signature: Signature) {
         work.set(
             log, work.head(log).ending(with: header, in: context.mesh), header, signature)
+        if log.author.life.isSeal { noteSeal(log) }
     }
 
     /// Begins a new life where others know more of the present one than this node does: a tail was
@@ -297,83 +309,5 @@ extension RecordTransaction {
             rows[held.dot.sequence] = HeldCommit.Row(id: held.id, isLive: isLive)
         }
         return rows
-    }
-
-    /// Puts a record among the versions of its key.
-    ///
-    /// - Returns: whether it lives.
-    private mutating func place(
-        _ held: HeldVersion, bytes: [UInt8], in scope: Scope, isFill: Bool,
-        _ outcome: inout IngestOutcome
-    ) -> Bool {
-        let lives = work.lives(in: scope)
-        let live = work.live(KeyName(scope: scope, key: held.record.key))
-        switch Merge.integrate(held.version, into: live.map(\.version), lives: lives) {
-        case .superseded(let winner):
-            if isStranger(held.dot, beside: winner) { save(held, in: scope) }
-            let undo = UndoShare(scope, of: held.dot, by: winner)
-            work.insert(held, in: scope, bytes: bytes, superseded: (winner, undo))
-            if isFill { outcome.evidence += Self.proof(scope, live, winner, over: held.dot) }
-            return false
-        case .lives(let superseded):
-            for old in live where superseded.contains(old.dot) {
-                if isStranger(held.dot, beside: old.dot) { save(old, in: scope) }
-                work.supersede(old, in: scope, by: held.dot)
-            }
-            work.insert(held, in: scope, bytes: bytes)
-            noteDocument(held.record, in: scope)
-            outcome.stored += 1
-            return true
-        }
-    }
-
-    /// A peer fills a place that is no hole here: one of both has not seen what follows from it.
-    ///
-    /// - Returns: whether the record lives now.
-    private mutating func reconsider(
-        _ held: HeldVersion, in scope: Scope, _ isLive: Bool, _ outcome: inout IngestOutcome
-    ) -> Bool {
-        let lives = work.lives(in: scope)
-        let name = KeyName(scope: scope, key: held.record.key)
-        let others = work.live(name)
-        if let winner = others.first(where: { $0.version.supersedes(held.version, lives: lives) }) {
-            outcome.evidence += Self.proof(scope, others, winner.dot, over: held.dot)
-            if isLive { work.supersede(held, in: scope, by: winner.dot) }
-        } else {
-            if isLive, work.head(LogName(scope: scope, author: held.dot.author)).forksAt != nil {
-                // Whoever sends it does not know that two machines wrote there.
-                outcome.evidence.append(.evidence(scope, held.dot.author))
-            }
-            // What had superseded it may be gone, and nobody here have noticed.
-            if !isLive { work.revive(KeptVersion(scope: scope, held: held)) }
-            for old in others where held.version.supersedes(old.version, lives: lives) {
-                work.supersede(old, in: scope, by: held.dot)
-                work.change(.notice(name))
-            }
-            return true
-        }
-        return false
-    }
-
-    /// What shows a peer why a record is superseded here: what did it and, where that does not name
-    /// the record itself, the beginning of its life, which says what that inherited.
-    private static func proof(
-        _ scope: Scope, _ versions: [HeldVersion], _ winner: Dot, over dot: Dot
-    ) -> [StreamRequest] {
-        let isNamed =
-            winner.author == dot.author
-            || versions.contains { version in
-                version.dot == winner
-                    && version.record.context.dots.contains {
-                        $0.author == dot.author && $0.sequence >= dot.sequence
-                    }
-            }
-        let own = request(scope, winner)
-        return isNamed
-            ? [own] : [.commits(scope, winner.author, holding: [1], withRecords: false), own]
-    }
-
-    static func request(_ scope: Scope, _ dot: Dot) -> StreamRequest {
-        .dots(scope, dot.author, SyncPart.entries([dot.sequence]))
     }
 }

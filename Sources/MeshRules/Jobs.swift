@@ -383,6 +383,10 @@ package enum RuleLimits {
     package static let batchWrites = 1000
     /// Bytes of records after which a commit takes no more writes of others.
     package static let draftBytes = 96 * 1024
+    /// Lives of one lineage. More make first commits longer; fewer make contexts longer.
+    package static let lineageLives = CommitHeader.inheritsMax
+    /// Lineages of a scope that one life seals; a later life seals the rest.
+    static let sealsAtOnce = 16
     /// Commits of one node that lost their place and are kept for it; the oldest goes.
     package static let losers = 4096
     /// Records of this node of which is remembered that they were written again. One that comes

@@ -26,6 +26,8 @@ package struct LogHead: Hashable, Sendable {
     package var id: Digest
     /// What the life inherited when it began.
     package var inherits: [Inheritance]
+    /// Whether the first commit can be read. If not, `inherits` is unknown.
+    package var hasBeginning = true
     /// What headers show that are kept as evidence; nil where none is kept.
     package var shown: Shown?
     /// The first place whose record has rotted or is to be proven again; nil if there is none.

@@ -13,9 +13,15 @@ package struct RuleContext: Sendable {
     package let key: SigningKey
     /// The node's certificates, the newest first.
     package let certificates: [Certificate]
+    /// How many of its lives make one lineage, 2 to 64. Peers need not agree on it.
+    package let lineageLives: Int
 
     /// Names a node.
-    package init(root: RootDocument, key: SigningKey, certificates: [Certificate]) {
+    package init(
+        root: RootDocument, key: SigningKey, certificates: [Certificate], lineageLives: Int
+    ) {
+        precondition(2...CommitHeader.inheritsMax ~= lineageLives, "\(lineageLives) lives")
+        self.lineageLives = lineageLives
         self.root = root
         self.key = key
         self.certificates = certificates
@@ -29,8 +35,10 @@ package struct RuleContext: Sendable {
 package struct RuleInput: Sendable {
     /// The life in which this node has written until now.
     package let life: Life
-    /// Lives in which this process wrote before it.
+    /// Lives in which this process wrote before it, and another machine may have too.
     package let earlier: [Life]
+    /// Whether the clock has skipped, so that the machine may have been put back (`Pulse`).
+    package let hasSkipped: Bool
     /// A number that no life has had, and a name that no epoch has had, for the case that new ones
     /// begin.
     package let spareLife: Life
@@ -43,11 +51,12 @@ package struct RuleInput: Sendable {
 
     /// Names what is so.
     package init(
-        life: Life, earlier: [Life] = [], spareLife: Life, spareEpoch: [UInt8],
+        life: Life, earlier: [Life], hasSkipped: Bool, spareLife: Life, spareEpoch: [UInt8],
         stamp: HybridTime, wall: UInt64
     ) {
         self.life = life
         self.earlier = earlier
+        self.hasSkipped = hasSkipped
         self.spareLife = spareLife
         self.spareEpoch = spareEpoch
         self.stamp = stamp
@@ -83,6 +92,8 @@ package struct RecordTransaction: Sendable {
         case weighing([UndoShare: UndoUsage])
         /// They are known: their commits are looked up.
         case trimming([KeptPlace])
+        /// Logs may be spent: whether they still hold records is looked up.
+        case forgetting
     }
 
     /// A job with what could be read of it before anything was known.
@@ -121,6 +132,10 @@ package struct RecordTransaction: Sendable {
     var lostCommits: [LogName: Set<UInt64>] = [:]
     /// Lives of this node that began in this transaction and inherit nothing.
     var rescueLives: Set<Life> = []
+    /// Logs that were sealed, or lost superseded records, in this transaction.
+    var maybeSpent: Set<LogName> = []
+    /// Logs that a peer has shown to go on from the very commit with which they end here.
+    var continued: Set<LogName> = []
     var conclusion: Conclusion
 
     /// Prepares jobs that are done together, in order.
@@ -186,11 +201,17 @@ package struct RecordTransaction: Sendable {
         case .rewritingUnproven(let scopes): return rewriteUnproven(in: scopes)
         case .weighing(let excess): return trim(excess)
         case .trimming(let places): return finishTrim(places)
+        case .forgetting: return forgetEmptyLogs()
         }
     }
 
     private mutating func judge() -> Step {
         giveUpDamagedLife()
+        if input.hasSkipped, life == input.life {
+            // The feed goes on: its positions follow the clock, so none is given twice.
+            life = input.spareLife
+            work.change(.life(life))
+        }
         var trims = false
         for job in jobs {
             switch job {
@@ -202,7 +223,7 @@ package struct RecordTransaction: Sendable {
                 conclusion.answers.append(.written(answer))
             case .ingest(let message, let records):
                 // What a peer sends may end this life: our own commits are closed before it.
-                sealDrafts()
+                signDrafts()
                 conclusion.answers.append(.ingested(ingest(message, records)))
             case .refused(let refusal):
                 var outcome = IngestOutcome()
@@ -212,7 +233,7 @@ package struct RecordTransaction: Sendable {
                 transfer(wish)
                 conclusion.answers.append(.done)
             case .damaged(let damage):
-                sealDrafts()
+                signDrafts()
                 quarantine(damage)
                 conclusion.answers.append(.done)
             case .judgeAnew(let nodes, let revocations):
@@ -230,7 +251,7 @@ package struct RecordTransaction: Sendable {
                 conclusion.answers.append(.done)
             }
         }
-        sealDrafts()
+        signDrafts()
         conclusion.wantsTrim = isOverRoom && !trims
         // Either is asked for again where both come together.
         if !work.unproven.isEmpty { return lookForPolicies(of: work.unproven) }
@@ -280,7 +301,8 @@ package struct RecordTransaction: Sendable {
     }
 
     mutating func finish() -> Step {
-        sealDrafts()
+        signDrafts()
+        if !maybeSpent.isEmpty { return lookForEmptyLogs() }
         conclusion.revoked = newlyRevoked
         conclusion.life = life
         conclusion.stamp = stamp
@@ -303,7 +325,7 @@ package struct RecordTransaction: Sendable {
     /// - Parameter forRescue: whether it inherits nothing; then it begins whatever began before.
     mutating func beginLife(forRescue: Bool = false) {
         guard life == input.life || forRescue else { return }
-        sealDrafts()
+        signDrafts()
         life = life == input.life ? input.spareLife : life.derived
         if forRescue { rescueLives.insert(life) }
         work.change(.life(life))
@@ -323,6 +345,6 @@ extension Life {
         var writer = WireWriter()
         writer.u64(value)
         let bytes = Blake2b.hash(writer.bytes).array
-        return Life(bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
+        return Life(drawn: bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     }
 }

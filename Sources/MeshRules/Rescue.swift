@@ -51,9 +51,12 @@ extension RecordTransaction {
     /// Whether something comes in a life in which this process writes or wrote, though it has not
     /// written it: its machine was put back, or a copy of it is at work. Which of two in that life
     /// had seen the other cannot be told then.
-    func isStranger(_ dot: Dot, beside other: Dot) -> Bool {
-        dot.author.node == context.node && other.author == dot.author
-            && (dot.author.life == input.life || input.earlier.contains(dot.author.life))
+    func isStranger(_ dot: Dot, beside other: Dot, in scope: Scope) -> Bool {
+        guard dot.author.node == context.node, other.author == dot.author,
+            !continued.contains(LogName(scope: scope, author: dot.author))
+        else { return false }
+        return dot.author.life == input.life
+            ? !input.hasSkipped : input.earlier.contains(dot.author.life)
     }
 
     /// Has a record written again beside what seems to replace it.

@@ -81,14 +81,12 @@ extension RecordTransaction {
     /// What the first commit of a life may have said of the node's earlier lives.
     private func beginnings(of log: LogName) -> [[Inheritance]] {
         let family = work.family(FamilyName(scope: log.scope, node: log.author.node))
-        let earlier = family.heads.filter { life, head in
-            life != log.author.life && head.frontier > 0
-                && !head.inherits.contains { $0.life == log.author.life }
-        }
-        let all = earlier.map { life, head in
-            Inheritance(life: life, through: min(head.frontier, (head.forksAt ?? .max) - 1))
-        }
-        return [work.head(log).inherits, all.sorted { $0.life < $1.life }, []]
+        let life = log.author.life
+        // A later life of its lineage repeats it. Without one, the lineage looks open.
+        let repeated = family.heads.sorted { $0.key < $1.key }.lazy.map(\.value.inherits)
+            .first { $0.contains { $0.life == life } }?.prefix { $0.life != life }
+        return [work.head(log).inherits, Array(repeated ?? []), []]
+            + family.openLineages(except: life).prefix(RuleLimits.sealsAtOnce)
     }
 }
 

@@ -50,6 +50,9 @@ package struct StartMark: Hashable, Sendable {
         self.written = written
     }
 
+    /// Fits no store.
+    package static let none = StartMark(epoch: [], position: 0, written: 0)
+
     fileprivate func fits(_ stored: StoredStart) -> Bool {
         !epoch.isEmpty && stored.epoch == epoch && stored.position >= position
             && stored.written >= written
@@ -94,7 +97,7 @@ package struct StartDecision: Hashable, Sendable {
             return
         }
         var reader = WireReader(random)
-        let next = Life((try? reader.u64()) ?? 0)
+        let next = Life(drawn: (try? reader.u64()) ?? 0)
         let last = stored.flatMap { mark?.fits($0) == true ? $0 : nil }
         (life, written) = (last?.life ?? next, last?.written ?? 0)
         epoch = (try? reader.take(8)) ?? []

@@ -112,6 +112,7 @@ extension RecordTransaction {
                 drop(dropped, from: commit)
             }
         }
+        maybeSpent.formUnion(gone.keys)
         conclusion.counts.undoDropped += places.count
         // The jobs beside it may have brought a revocation, or something to write again.
         return afterJobs()

@@ -53,6 +53,7 @@ struct Workspace {
     var undo: [LogName: [KeptVersion]] { facts.undo }
     var kept: [FamilyName: [KeptVersion]] { facts.kept }
     var logsOf: [NodeID: [LogName: UInt64]] { facts.logsOf }
+    var emptyLogs: Set<LogName> { facts.emptyLogs }
     var strays: [LogName: Strays] { facts.strays }
 
     /// Which commits stand of a log whose node was revoked; nil where that is not known.

@@ -232,64 +232,6 @@ extension RecordTransaction {
         return lives
     }
 
-    /// What the first commit of this life in a scope says of the earlier ones.
-    ///
-    /// It spares contexts the places that it names. Entries of a log replace nothing, and cells of
-    /// a counter say themselves what they count, so there it would be said for nobody: a year of
-    /// daily starts would cost a megabyte in each such scope.
-    private func inheritances(in scope: Scope, _ merge: MergeKind) -> [Inheritance] {
-        if rescueLives.contains(life) || merge == .log || merge == .counter { return [] }
-        let family = work.family(FamilyName(scope: scope, node: context.node))
-        var frontiers: [Life: UInt64] = [:]
-        for (earlier, head) in family.heads where earlier != life {
-            frontiers[earlier] = seen(of: LogName(scope: scope, author: own(earlier)), head)
-        }
-        let all = frontiers.filter { $0.value > 0 }
-            .map { Inheritance(life: $0.key, through: $0.value) }.sorted { $0.life < $1.life }
-        // The furthest are what matters most where lives are too many to be named.
-        return all.count <= CommitHeader.inheritsMax
-            ? all
-            : all.sorted { $0.through > $1.through }.prefix(CommitHeader.inheritsMax)
-                .sorted { $0.life < $1.life }
-    }
-
-    private func own(_ life: Life) -> Author { Author(node: context.node, life: life) }
-
-    /// How far this node has seen a log of its own: not what another machine wrote, nor what has
-    /// rotted here.
-    func seen(of log: LogName, _ head: LogHead) -> UInt64 {
-        let first = min(head.forksAt ?? .max, head.firstHole ?? .max, rotten(log) ?? .max)
-        return min(head.frontier, first - 1)
-    }
-
-    /// The first record of a log that was found rotten just now.
-    private func rotten(_ log: LogName) -> UInt64? {
-        work.damage.compactMap { one in
-            switch one {
-            case .record(log, let sequence): sequence
-            case .commit(log, let range): range.lowerBound
-            default: nil
-            }
-        }.min().map { max($0, 1) }
-    }
-
-    /// Whether this life is taken to have seen a record of this node that has rotted here: what it
-    /// writes would replace the record elsewhere, though no app can have read it.
-    func hasLostOwn(in scope: Scope) -> Bool {
-        guard life == input.life else { return false }
-        let family = work.family(FamilyName(scope: scope, node: context.node))
-        if family.isWhole && work.damage.isEmpty { return false }
-        guard let current = family.heads[life] else { return false }
-        if seen(of: LogName(scope: scope, author: author), current) < current.frontier {
-            return true
-        }
-        return current.inherits.contains { entry in
-            guard let head = family.heads[entry.life] else { return false }
-            let log = LogName(scope: scope, author: own(entry.life))
-            return entry.through > seen(of: log, head) && entry.through <= head.frontier
-        }
-    }
-
     /// Closes the draft of a scope where it cannot take so many records more.
     mutating func makeRoom(in scope: Scope, _ policy: PolicyID, records: Int, bytes: Int) {
         guard let draft = drafts[scope],
@@ -297,7 +239,7 @@ extension RecordTransaction {
                 || draft.byteCount + bytes > RuleLimits.draftBytes
                 || draft.records.count + records > CommitHeader.recordsMax
         else { return }
-        seal(draft)
+        sign(draft)
     }
 
     /// The place of the next record of a scope; its draft is begun where there is none.
@@ -307,7 +249,7 @@ extension RecordTransaction {
         let first = work.head(LogName(scope: scope, author: author)).frontier + 1
         let draft = Draft(
             scope: scope, author: author, policy: policy, first: first,
-            inherits: first == 1 ? inheritances(in: scope, merge) : [])
+            inherits: first == 1 ? chooseLineage(in: scope, policy: policy, merge: merge) : [])
         drafts[scope] = draft
         return draft.next
     }
@@ -331,11 +273,11 @@ extension RecordTransaction {
     }
 
     /// Signs and stores every draft.
-    mutating func sealDrafts() {
-        for draft in drafts.values.sorted(by: { $0.scope < $1.scope }) { seal(draft) }
+    mutating func signDrafts() {
+        for draft in drafts.values.sorted(by: { $0.scope < $1.scope }) { sign(draft) }
     }
 
-    private mutating func seal(_ draft: Draft) {
+    private mutating func sign(_ draft: Draft) {
         drafts[draft.scope] = nil
         guard !draft.records.isEmpty else { return }
         let log = LogName(scope: draft.scope, author: draft.author)

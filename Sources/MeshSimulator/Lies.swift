@@ -23,6 +23,8 @@ package enum Lie: String, CaseIterable, Sendable {
     case jump
     /// Two histories of one life, one for each half of the peers.
     case fork
+    /// Two seals under one name, which disagree about lives that it has written in.
+    case seal
     /// Values of one key that name each other, told to each peer in another order.
     case circle
     /// A value in a place that a revoked server had written before, signed with its stolen key.
@@ -44,7 +46,7 @@ package enum Lie: String, CaseIterable, Sendable {
 extension Simulation {
     func tell(_ lie: Lie, from node: SimulatedNode) {
         guard node.isUp, let store = node.store else { return }
-        guard let writer = Liar(node, store, life: random.next()) else { return }
+        guard let writer = Liar(node, store, life: Life(drawn: random.next())) else { return }
         mark(.lied)
         // One that is never revoked: what names a revoked node's places is not waited for.
         let honest = nodes[0]
@@ -62,6 +64,7 @@ extension Simulation {
             spread(writer.notes(key, inherits: [own]), from: node)
         case .jump: spread(writer.notes(key, first: 1 << 62), from: node)
         case .fork: fork(node, writer)
+        case .seal: sealTwice(node, store, key)
         case .backdated: backdate(node, store, key)
         case .circle: circle(node, store, key)
         case .crowd: crowd(node, store, key)
@@ -100,14 +103,32 @@ extension Simulation {
         }
     }
 
+    /// Three lives write one key. One seal lists them backwards, the other leaves the last out.
+    private func sealTwice(_ node: SimulatedNode, _ store: Store, _ key: UInt64) {
+        apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key)))
+        var lineage: [Inheritance] = []
+        for _ in 0..<3 {
+            let life = Life(drawn: random.next())
+            spread(Liar(node, store, life: life)?.notes(key, inherits: lineage), from: node)
+            lineage.append(Inheritance(life: life, through: 1))
+        }
+        guard let sealer = Liar(node, store, life: Life(sealing: random.next())) else { return }
+        let seals = [sealer.seal(lineage.reversed()), sealer.seal(Array(lineage.prefix(2)))]
+        for (place, id) in links(of: node).enumerated() {
+            if let message = seals[place % 2] { send(node, id, .commits(message.encoded)) }
+        }
+    }
+
     /// Told where everybody has heard of the revocation: to others a thief is a member still.
     private func backdate(_ accomplice: SimulatedNode, _ store: Store, _ key: UInt64) {
         for revocation in signedRevocations {
-            guard let cut = revocation.cuts.first(where: { $0.scope == Liar.scope }),
+            guard
+                let cut = revocation.cuts.first(where: { $0.scope == Liar.scope && !$0.life.isSeal }
+                ),
                 let victim = nodes.first(where: { $0.id == revocation.node }),
                 !cut.lists.isEmpty,
                 nodes.allSatisfy({ $0.id == victim.id || !$0.isUp || Self.knows(cut, $0) }),
-                let writer = Liar(victim, store, life: cut.life.value)
+                let writer = Liar(victim, store, life: cut.life)
             else { continue }
             let seen = (try? store.get(Liar.key(key), in: Liar.scope))?.versions.map(\.dot) ?? []
             let place = 1 + random.next() % cut.through
@@ -128,7 +149,7 @@ extension Simulation {
     private func circle(_ node: SimulatedNode, _ store: Store, _ key: UInt64) {
         apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key)))
         let writers = (0..<2 + Int(random.next() % 2)).compactMap { _ in
-            Liar(node, store, life: random.next())
+            Liar(node, store, life: Life(drawn: random.next()))
         }
         let next = writers.dropFirst() + writers.prefix(1)
         let values = zip(writers, next).compactMap { writer, next in
@@ -145,7 +166,9 @@ extension Simulation {
     /// Each life is well signed, and none has seen another.
     private func crowd(_ node: SimulatedNode, _ store: Store, _ key: UInt64) {
         apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key)))
-        for _ in 0..<230 { spread(Liar(node, store, life: random.next())?.notes(key), from: node) }
+        for _ in 0..<230 {
+            spread(Liar(node, store, life: Life(drawn: random.next()))?.notes(key), from: node)
+        }
     }
 
     private func makeNoise(_ node: SimulatedNode) {
@@ -181,9 +204,9 @@ private struct Liar {
     private let policies: [String: PolicyID]
     private var mesh: MeshID { node.identity.root.meshID }
 
-    init?(_ node: SimulatedNode, _ store: Store, life: UInt64) {
+    init?(_ node: SimulatedNode, _ store: Store, life: Life) {
         self.node = node
-        author = Author(node: node.id, life: Life(life))
+        author = Author(node: node.id, life: life)
         let mesh = node.identity.root.meshID
         policies = Apps.namespaces.reduce(into: [:]) { all, entry in
             all[entry.key] = entry.value.id(for: entry.key, in: mesh)
@@ -224,6 +247,19 @@ private struct Liar {
         return message(
             Self.scope, record(key, seen), first: first,
             policy: policy.map { PolicyID($0) } ?? known, inherits: inherits)
+    }
+
+    func seal(_ lineage: [Inheritance]) -> CommitsMessage? {
+        guard let policy = policies["notes"] else { return nil }
+        let header = CommitHeader(
+            scope: Self.scope, author: author, first: 1, count: 1, previous: .zero, root: .zero,
+            policy: policy, inherits: lineage)
+        let commit = Commit(
+            header: header,
+            signature: node.identity.nodeKey.sign(header.encoded, for: .commit, in: mesh),
+            proof: CommitProof(noneOf: header), records: [])
+        return CommitsMessage(
+            scope: Self.scope, author: author, after: 0, through: 1, commits: [commit])
     }
 
     func prices(_ key: UInt64) -> CommitsMessage? {

@@ -15,7 +15,8 @@ extension Simulation {
         case .image(let name): if let node = named(name) { image(node) }
         case .restore(let name): if let node = named(name) { restore(node) }
         case .snapshot(let name): if let node = named(name) { snapshot(node) }
-        case .revert(let name): if let node = named(name) { revert(node) }
+        case .revert(let name): if let node = named(name) { revert(node, withClock: false) }
+        case .rewind(let name): if let node = named(name) { revert(node, withClock: true) }
         case .copy(let name): if let node = named(name) { copy(node) }
         case .retire(let name): if let node = named(name) { retire(node) }
         case .rename(let name): if let node = named(name) { rename(node) }
@@ -57,20 +58,29 @@ extension Simulation {
     /// The machine is saved as it runs, with its memory.
     private func snapshot(_ node: SimulatedNode) {
         guard let store = node.store else { return }
-        node.snapshot = (node.disk.image, store.memory, apps.oracle.held(on: node.index))
+        let process = SimulatedNode.Process(start: store.memory, wall: node.clock.wall)
+        node.snapshot = (node.disk.image, process, apps.oracle.held(on: node.index))
         node.isSnapshotRotten = node.isRotten
     }
 
-    /// The machine is put back to what was saved. Its process goes on, as if nothing had been, in
-    /// the life and the places in which it had written before.
-    private func revert(_ node: SimulatedNode) {
+    /// The machine is put back to what was saved. Its process goes on.
+    ///
+    /// - Parameter withClock: whether its clock goes back too. Nothing tells it then, and it writes
+    ///   in places in which it had written before.
+    private func revert(_ node: SimulatedNode, withClock: Bool) {
         guard let snapshot = node.snapshot else { return }
         crash(node, power: true)
         node.disk.restore(snapshot.image)
         node.isRotten = node.isSnapshotRotten
         node.memory = snapshot.memory
         lose(node, but: snapshot.held)
-        apps.oracle.fork(disks(of: node), but: snapshot.held)
+        if withClock { node.clock.set(to: snapshot.memory.wall) }
+        // The whole promise holds where the clock shows more than two seconds.
+        if abs(node.clock.wall.distance(to: snapshot.memory.wall)) > 2000 {
+            mark(.clockSkipped)
+        } else {
+            apps.oracle.fork(disks(of: node), but: snapshot.held)
+        }
         start(node)
     }
 

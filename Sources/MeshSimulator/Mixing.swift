@@ -68,7 +68,9 @@ extension Simulation {
             later(.start(name))
         case 14: perform(.sleep(name, years: 3))
         case 15: revokeByChance(node)
-        case 16, 17: perform(node.snapshot == nil ? .snapshot(name) : .revert(name))
+        case 16, 17:
+            if node.snapshot == nil || chance(0.5) { perform(.snapshot(name)) }
+            if now.advanced(by: back) < end { later(chance(0.75) ? .revert(name) : .rewind(name)) }
         case 18: copyByChance(node, for: back)
         case 19, 20:
             perform(.disk(name, pick(DiskFault.allCases)))
@@ -83,15 +85,21 @@ extension Simulation {
         case 27: perform(.rename(name))
         case 28: if chance(0.5) { perform(.replace(name)) }
         case 29: if chance(0.5) { perform(.leave(name)) }
-        case 30, 31: startOften(name)
+        case 30, 31: startOften(name, until: end)
         default: network.loss = pick([0, 0.02, 0.1, 0.3])
         }
     }
 
-    /// A process goes on in the life of the last one; after a reboot it begins another, and names
-    /// all before it.
-    private func startOften(_ name: String) {
+    /// A process goes on in the life of the last one; after a reboot it begins another. It writes in
+    /// each, so that lineages fill up.
+    private func startOften(_ name: String, until end: Instant) {
+        let namespace = pick(["notes", "notes", "cards", "stock"])
         for count in 0..<8 {
+            schedule(after: .milliseconds(1500 * count + 700)) {
+                if self.now < end {
+                    self.perform(.write(node: name, namespace: namespace, count: 3))
+                }
+            }
             schedule(after: .milliseconds(1500 * count)) {
                 if self.chance(0.7) { return self.perform(.reboot(name)) }
                 self.perform(.stop(name))

@@ -66,7 +66,10 @@ extension Simulation {
 
     private func tick(_ node: SimulatedNode, life: Int) {
         guard node.life == life, node.isUp else { return }
-        if !node.isPaused { post(node, .tick(wall: node.clock.wall)) }
+        if !node.isPaused {
+            node.store?.beat(at: node.clock.wall)
+            post(node, .tick(wall: node.clock.wall))
+        }
         watch(node)
         schedule(after: random.jittered(.milliseconds(200), by: 0.1)) {
             self.tick(node, life: life)
@@ -346,7 +349,7 @@ extension Simulation {
             (\.recordsRevoked, .recordsRevoked), (\.recordsRestored, .recordsRestored),
             (\.forks, .forked), (\.rewritten, .rewritten), (\.damaged, .rotFound),
             (\.waiting, .logWaited), (\.signedAgain, .signedAgain),
-            (\.transferred, .rightsGiven),
+            (\.transferred, .rightsGiven), (\.sealed, .sealed), (\.logsForgotten, .logForgotten),
         ]
     }
 

@@ -34,8 +34,8 @@ package struct Scenario: Sendable {
         case wipe(String)
         /// Somebody copies the disk; somebody puts the copy back.
         case image(String), restore(String)
-        /// A virtual machine is saved with its memory; it is put back to that.
-        case snapshot(String), revert(String)
+        /// A virtual machine is saved with its memory; it is put back to that; so is its clock.
+        case snapshot(String), revert(String), rewind(String)
         /// A second machine starts from a copy of the disk, under the name with a `+`; it is taken
         /// away again.
         case copy(String), retire(String)
@@ -188,6 +188,7 @@ package struct Scenario: Sendable {
         case ("image", 1): return .image(rest[0])
         case ("restore", 1): return .restore(rest[0])
         case ("snapshot", 1): return .snapshot(rest[0])
+        case ("rewind", 1): return .rewind(rest[0])
         case ("revert", 1): return .revert(rest[0])
         case ("copy", 1): return .copy(rest[0])
         case ("retire", 1): return .retire(rest[0])
@@ -262,6 +263,12 @@ package enum Mark: String, CaseIterable, Sendable {
     case writesTorn = "writes-torn"
     /// A process began a new life.
     case lifeNew = "life-new"
+    /// A machine was put back with its memory, and its clock showed it.
+    case clockSkipped = "clock-skipped"
+    /// A server sealed a lineage.
+    case sealed
+    /// A server deleted a sealed log.
+    case logForgotten = "log-forgotten"
     /// A process went on in the life of the last one.
     case lifeKept = "life-kept"
     /// A node that had lost its database, or had an old one, was filled again.

@@ -56,17 +56,23 @@ final class SimulatedNode {
     /// What its disk held when its image was made, as far as was seen.
     var imageHeld: Set<Oracle.WriteID> = []
     /// A virtual machine as it was saved, with its memory.
-    var snapshot: (image: SimulatedDisk.Image, memory: StoredStart, held: Set<Oracle.WriteID>)?
+    var snapshot: (image: SimulatedDisk.Image, memory: Process, held: Set<Oracle.WriteID>)?
     /// What outlives a process.
     let machine = Memory()
     /// What the process remembers that goes on where the next one would start.
-    var memory: StoredStart?
+    var memory: Process?
     /// Requests with a name that were acknowledged, with what was answered.
     var answered: [(prepared: Apps.Prepared, receipts: [Receipt])] = []
     /// Sales that wait for rights, by their numbers.
     var seeking: [UInt64: (CounterRights.Holder?) -> Void] = [:]
     /// How much of what the store counts was seen already.
     var counted = RuleCounts()
+
+    /// What a process remembers, and what its clock said last.
+    struct Process {
+        let start: StoredStart
+        let wall: UInt64
+    }
 
     /// A wall clock that can be wrong.
     final class Clock: Sendable {
@@ -79,6 +85,8 @@ final class SimulatedNode {
         func advance(by duration: Duration) {
             milliseconds.withLock { $0 += duration.nanoseconds / 1_000_000 }
         }
+
+        func set(to wall: UInt64) { milliseconds.withLock { $0 = Int64(clamping: wall) } }
 
         func jump(by duration: Duration) {
             let (seconds, _) = duration.components
@@ -135,7 +143,7 @@ final class SimulatedNode {
     ///
     /// - Parameter memory: what it remembers, where no process starts but one goes on that was put
     ///   back with its machine.
-    func openStore(seed: UInt64, memory: StoredStart? = nil) throws(StoreError) {
+    func openStore(seed: UInt64, memory: Process? = nil) throws(StoreError) {
         let entropy = Mutex(SeededGenerator(seed: seed))
         let clock = clock
         let path = disk.path + "mesh.sqlite"
@@ -148,7 +156,10 @@ final class SimulatedNode {
                     (0..<count).map { _ in UInt8(truncatingIfNeeded: entropy.next()) }
                 }
             },
-            wallMilliseconds: { clock.wall }, machine: machine, memory: memory)
+            wallMilliseconds: { clock.wall }, machine: machine, memory: memory?.start,
+            // Runs are short: with lineages of two or three lives most of them have seals.
+            lineageLives: 2 + index % 2)
+        store.beat(at: memory?.wall ?? clock.wall)
         var observers = Store.Observers()
         let outbox = outbox
         observers.committed = { outbox.add(.committed($0)) }

@@ -180,7 +180,7 @@ package protocol RecordSnapshot: RecordIndex {
     ) throws -> (keys: [[UInt8]], next: [UInt8]?)
 
     /// The ends of a scope's logs, without what their lives inherited: those first that were the
-    /// last to be seen here.
+    /// last to be seen here. Seals and spent logs are left out.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)]
 
     /// Where the feed first tells of what lives in a log past a place.
@@ -228,7 +228,7 @@ package protocol RecordSnapshot: RecordIndex {
     ) throws -> (commits: [HeldCommit], next: ScrubPlace?)
 
     /// How many records of each scope are known, those that were superseded among them: the ends of
-    /// its logs together.
+    /// its logs together, also of those that only seals list.
     func knownCounts() throws -> [Scope: UInt64]
 
     /// How many records live in a scope, deletions among them.

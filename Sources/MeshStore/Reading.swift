@@ -240,10 +240,11 @@ extension Store {
     /// How many records of each scope are known, those that were superseded among them. Nothing is
     /// read again where nothing has changed since.
     package func knownCounts() throws -> [Scope: UInt64] {
-        let position = lastPosition
-        if let known = counted.withLock({ $0 }), known.position == position { return known.counts }
+        // A log can grow without news for the feed.
+        let written = writtenCount
+        if let known = counted.withLock({ $0 }), known.written == written { return known.counts }
         let counts = try read { try $0.knownCounts() }
-        counted.withLock { $0 = (position, counts) }
+        counted.withLock { $0 = (written, counts) }
         return counts
     }
 

@@ -152,7 +152,7 @@ extension Store {
     }
 
     /// Where the first commit begins that holds a record stamped at `since` or later, and whether
-    /// any record of the log is held.
+    /// the log holds any record, or a lineage on which contexts of others may rely.
     private static func first(
         _ snapshot: any RecordSnapshot, _ log: LogName, _ frontier: UInt64, _ since: UInt64?
     ) throws -> (first: UInt64?, isHeld: Bool) {
@@ -162,7 +162,7 @@ extension Store {
             let page = try snapshot.commits(of: log, after: after, limit: 64)
             for commit in page.commits {
                 let rows = try snapshot.rows(of: log, in: commit.header.range)
-                isHeld = isHeld || !rows.isEmpty
+                isHeld = isHeld || !rows.isEmpty || !commit.header.inherits.isEmpty
                 guard let since else {
                     if isHeld { return (nil, true) }
                     continue

@@ -55,6 +55,7 @@ package final class Store: Sendable {
     package let seal: StorageSeal?
     /// This node's identity.
     package let identity: DataDirectory.Identity
+    private let lineageLives: Int
     private let lease: WriterLease
     private let waiting = Mutex(Waiting())
     let machine: (any MachineMemory)?
@@ -74,8 +75,8 @@ package final class Store: Sendable {
     let addressCache = Mutex<[NodeID: AppAddresses]?>(nil)
     /// Every certificate, and the newest of each node by name.
     let roll = Mutex<(all: [Certificate], sorted: [Certificate])>(([], []))
-    /// How much is known of each scope, as of a position of the feed.
-    let counted = Mutex<(position: FeedPosition, counts: [Scope: UInt64])?>(nil)
+    /// How much is known of each scope, after so many transactions.
+    let counted = Mutex<(written: Int, counts: [Scope: UInt64])?>(nil)
     /// Answers to lists.
     package let lists = ListCache()
     /// Counters for metrics.
@@ -110,8 +111,10 @@ package final class Store: Sendable {
         lock: DataDirectory.Lock?, seal: StorageSeal? = nil,
         random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
         wallMilliseconds: @escaping @Sendable () -> UInt64,
-        machine: (any MachineMemory)? = nil, memory: StoredStart? = nil
+        machine: (any MachineMemory)? = nil, memory: StoredStart? = nil,
+        lineageLives: Int = RuleLimits.lineageLives
     ) throws(StoreError) {
+        self.lineageLives = lineageLives
         do {
             let chance = random(24)
             let now = wallMilliseconds()
@@ -274,16 +277,10 @@ package final class Store: Sendable {
     }
 
     private func perform(_ jobs: [Job]) {
-        let now = milliseconds
-        let input = present.withLock { present in
-            RuleInput(
-                life: present.life, earlier: present.earlier,
-                spareLife: Life(Self.number(random(8))),
-                spareEpoch: random(8), stamp: present.stamp, wall: now)
-        }
+        let input = nextInput()
         let context = RuleContext(
             root: identity.root, key: identity.nodeKey,
-            certificates: ownCertificates.withLock { $0 })
+            certificates: ownCertificates.withLock { $0 }, lineageLives: lineageLives)
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input)
         records.perform(transaction, under: lease) { result in
             switch result {

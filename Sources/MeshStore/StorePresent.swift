@@ -16,6 +16,7 @@ extension Store {
         /// How many places of it are written.
         private(set) var written: UInt64
         private(set) var earlier: [Life] = []
+        var pulse = Pulse()
         var epoch: [UInt8]
         var stamp = HybridTime(0)
         var revoked: Set<NodeID>
@@ -29,7 +30,7 @@ extension Store {
 
         mutating func begin(_ next: Life) {
             guard next != life else { return }
-            earlier = (earlier + [life]).suffix(Self.livesMax)
+            if !pulse.endLife() { earlier = (earlier + [life]).suffix(Self.livesMax) }
             (life, written) = (next, 0)
         }
 
@@ -43,9 +44,33 @@ extension Store {
 
     /// Tells the next process how far the store went.
     func leaveMark() {
-        let (epoch, written) = present.withLock { ($0.epoch, $0.written) }
-        machine?.write(
-            StartMark(epoch: epoch, position: lastPosition.number, written: written))
+        let position = lastPosition.number
+        present.withLock {
+            let mark = StartMark(epoch: $0.epoch, position: position, written: $0.written)
+            machine?.write($0.pulse.hasSkipped ? .none : mark)
+        }
+    }
+
+    /// Says that the process runs; to be called several times a second. See `Pulse`.
+    ///
+    /// - Parameter wall: milliseconds since 1970 by the host's clock.
+    package func beat(at wall: UInt64) {
+        present.withLock {
+            if $0.pulse.beat(at: wall) { machine?.write(.none) }
+        }
+    }
+
+    /// What chance and the clock say to the next transaction.
+    func nextInput() -> RuleInput {
+        let now = milliseconds
+        return present.withLock { present in
+            // A machine that is put back twice may draw the same bits twice.
+            let spare = Life(drawn: Self.number(random(8)) ^ now)
+            return RuleInput(
+                life: present.life, earlier: present.earlier,
+                hasSkipped: present.pulse.beginTransaction(at: wall()), spareLife: spare,
+                spareEpoch: random(8), stamp: present.stamp, wall: now)
+        }
     }
 
     /// This node as it writes now.

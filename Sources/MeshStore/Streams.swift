@@ -75,8 +75,9 @@ struct StreamReader {
             if !commits.isEmpty, bytes + size > SyncTuning.commitsBytes { break }
             seen += 1
             // What has gone is passed over, but for the end of what was looked at, and for the
-            // first, which says what its life inherited.
-            let isNeeded = one.header.first == 1 || (seen == held.count && !isWhole)
+            // first: it says what its life inherited, or from which commit the log goes on.
+            let isNeeded =
+                [1, after + 1].contains(one.header.first) || (seen == held.count && !isWhole)
             if commit.records.isEmpty, !isNeeded { continue }
             commits.append(commit)
             bytes += size
@@ -202,7 +203,17 @@ struct StreamReader {
                 shown[scope] = Set(try snapshot.logsWithEvidence(in: scope).map(\.author))
             }
             guard let authors = shown[scope], !authors.isEmpty else { continue }
-            for dot in named(by: message) where authors.contains(dot.author) {
+            let places = named(by: message)
+            // Of a node that has signed two seals under one name no place is waited for.
+            for seal in authors.filter(\.life.isSeal).sorted()
+            where places.contains(where: { $0.author.node == seal.node }) {
+                let log = LogName(scope: scope, author: seal)
+                guard before.count < StoreLimits.evidencePerRead, seen.insert(log).inserted else {
+                    continue
+                }
+                before += try evidence(log).messages
+            }
+            for dot in places where authors.contains(dot.author) {
                 let log = LogName(scope: scope, author: dot.author)
                 guard before.count < StoreLimits.evidencePerRead,
                     try snapshot.end(of: log)?.frontier ?? 0 < dot.sequence,
@@ -220,11 +231,8 @@ struct StreamReader {
 
     private func named(by message: CommitsMessage) -> [Dot] {
         message.commits.flatMap { commit in
-            commit.header.inherits.map { entry in
-                Dot(
-                    author: Author(node: message.author.node, life: entry.life),
-                    sequence: entry.through)
-            } + commit.records.flatMap { (try? Record(decoding: $0))?.context.dots ?? [] }
+            commit.header.inheritedEnds
+                + commit.records.flatMap { (try? Record(decoding: $0))?.context.dots ?? [] }
         }
     }
 

@@ -82,6 +82,7 @@ final class DictionarySnapshot: RecordSnapshot {
                 facts.logsOf[node, default: [:]][log] = content.head.frontier
             }
         }
+        facts.emptyLogs = needs.emptyLogs.filter { state.logs[$0]?.rows.isEmpty ?? true }
         addKept(needs, &facts)
         for name in needs.losers {
             facts.losers[name] = state.losers[name].map { $0.message?.presentOffsets ?? [] }
@@ -187,7 +188,8 @@ final class DictionarySnapshot: RecordSnapshot {
     }
 
     func heads(in scope: Scope, limit: Int) -> [(log: LogName, head: LogHead)] {
-        let logs = state.logs.filter { $0.key.scope == scope && $0.value.end != nil }
+        let counted = Set(trie(of: scope).states.map(\.author).filter { !$0.life.isSeal })
+        let logs = state.logs.filter { $0.key.scope == scope && counted.contains($0.key.author) }
         func last(_ log: DictionaryRecords.Log) -> UInt64 {
             log.rows.values.map(\.position).max() ?? 0
         }
@@ -267,10 +269,11 @@ final class DictionarySnapshot: RecordSnapshot {
     ) -> (commits: [HeldCommit], next: ScrubPlace?) { ([], nil) }
 
     func knownCounts() -> [Scope: UInt64] {
-        Dictionary(
-            state.logs.compactMap { log, content in
-                content.head.frontier > 0 ? (log.scope, content.head.frontier) : nil
-            }, uniquingKeysWith: +)
+        Dictionary(grouping: state.logs.values.compactMap(\.end?.header), by: \.scope).mapValues {
+            ComparedLogs.knownCount(
+                ends: $0.map { Dot(author: $0.author, sequence: $0.last) },
+                seals: $0.filter(\.author.life.isSeal))
+        }
     }
 
     func liveCount(in scope: Scope) -> Int {
@@ -346,13 +349,17 @@ final class DictionarySnapshot: RecordSnapshot {
     }
 
     func trie(of scope: Scope) -> AuthorTrie {
-        AuthorTrie(
+        var logs = ComparedLogs(
             state.logs.filter { $0.key.scope == scope && $0.value.end != nil }.map { log, content in
                 let height = DigestTree.height(of: content.head.frontier)
                 return LogState(
                     author: log.author, frontier: content.head.frontier,
                     root: hash(live(log), level: height, index: 0))
             })
+        for (log, content) in state.logs where log.scope == scope && log.author.life.isSeal {
+            if let header = content.end?.header { logs.set(seal: header) }
+        }
+        return logs.trie
     }
 
     func children(of author: Author, in scope: Scope, level: Int, index: UInt64) -> [Digest] {

@@ -40,6 +40,7 @@ extension Engine {
         if message.isRun { vouch(id, message, outcome) }
         if isNews { rightsCame(from: message.author.node, in: message.scope) }
         if let through = outcome.provenTo { proven(message.log, to: through) }
+        if message.author.life.isSeal, isNews || outcome.isFork { sealCame(message.log) }
         if park(id, ticket, outcome, now) { return }
         settle(id, ticket)
         defer { finishRound(id, now) }
@@ -158,6 +159,14 @@ extension Engine {
         came { dependency in
             if case .place(log, let sequence) = dependency { return sequence <= through }
             return false
+        }
+    }
+
+    /// A seal proves places of its node whose logs no peer sends any more.
+    private mutating func sealCame(_ seal: LogName) {
+        came { dependency in
+            guard case .place(let log, _) = dependency else { return false }
+            return log.scope == seal.scope && log.author.node == seal.author.node
         }
     }
 

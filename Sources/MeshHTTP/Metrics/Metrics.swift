@@ -161,6 +161,8 @@ extension Routes {
                 "Superseded records that are no longer kept for a revocation.",
                 counts.undoDropped
             ),
+            ("store_seals_total", "Lineages of earlier starts that were sealed.", counts.sealed),
+            ("store_logs_forgotten_total", "Sealed logs that were deleted.", counts.logsForgotten),
             (
                 "store_rewritten_total",
                 "Records written again that had lost their place to a copy of this node.",

@@ -13,7 +13,7 @@ package struct CommitHeader: Hashable, Sendable {
     /// Most bytes of a commit's encoded records, with four for the length of each.
     package static let recordBytesMax = 960 * 1024
     /// Most earlier lives that the first commit of a log inherits.
-    package static let inheritsMax = 1024
+    package static let inheritsMax = 64
     /// Longest encoded header, in bytes.
     package static let byteCountMax = 20 * 1024
 
@@ -31,7 +31,7 @@ package struct CommitHeader: Hashable, Sendable {
     package let root: Digest
     /// The policy under which the records were written; zero in namespaces of the mesh itself.
     package let policy: PolicyID
-    /// In the first commit of a log: what its life knew of the node's earlier ones, ascending.
+    /// In the first commit of a log: the lineage of its life, the oldest life first.
     package let inherits: [Inheritance]
     /// What later versions add.
     package let extensions: Extensions
@@ -98,7 +98,10 @@ package struct CommitHeader: Hashable, Sendable {
         for _ in 0..<(try reader.count("inherited lives", limit: Self.inheritsMax)) {
             let entry = Inheritance(
                 life: Life(try reader.u64()), through: try reader.shortSequence())
-            if let last = inherits.last, last.life >= entry.life { throw .unordered("lives") }
+            if inherits.contains(where: { $0.life == entry.life }) {
+                throw .invalid("a life twice")
+            }
+            if entry.life.isSeal { throw .invalid("a life that inherits a seal") }
             guard entry.life != author.life else { throw .invalid("a life that inherits itself") }
             inherits.append(entry)
         }
@@ -110,6 +113,27 @@ package struct CommitHeader: Hashable, Sendable {
             throw .tooLong("commit header", bytes.count, limit: Self.byteCountMax)
         }
         guard (first == 1) == (previous == .zero) else { throw .invalid("previous commit") }
+        if author.life.isSeal, last != 1 || root != .zero { throw .invalid("a seal with records") }
+    }
+
+    /// The only commit of a seal. Two copies of a node that seal the same sign the same.
+    package init(sealing lineage: [Inheritance], of node: NodeID, in scope: Scope, policy: PolicyID)
+    {
+        var writer = WireWriter()
+        writer.append(policy.hash)
+        for entry in lineage {
+            writer.u64(entry.life.value)
+            writer.varint(entry.through)
+        }
+        let name = Blake2b.hash(writer.bytes).array.prefix(6).reduce(0) { $0 << 8 | UInt64($1) }
+        self.init(
+            scope: scope, author: Author(node: node, life: Life(sealing: name)), first: 1, count: 1,
+            previous: .zero, root: .zero, policy: policy, inherits: lineage)
+    }
+
+    /// The last place of each life that it inherits.
+    package var inheritedEnds: [Dot] {
+        inherits.map { Dot(author: Author(node: author.node, life: $0.life), sequence: $0.through) }
     }
 
     /// The commit's name: the hash of what is signed.

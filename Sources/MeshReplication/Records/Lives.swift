@@ -20,12 +20,14 @@ package struct Inheritance: Hashable, Sendable {
 ///
 /// Lives are a tree, not a line. A life that was lost with a disk and comes back later from a peer
 /// is a stranger to the one that began without it: neither covers the other, whatever their numbers
-/// are. Each life names every earlier one that it knew, so what it knew does not hang on another
-/// life, which a revocation may cut off. See the article `RecordFormat`.
+/// are. Each life names its *lineage*: the path to it from a life that inherited nothing. So what
+/// it knew does not hang on another life, which a revocation may cut off. A *seal* repeats a
+/// lineage, and stands for its logs once nothing lives in them. See the article `Lineages`.
 package struct Lives: Hashable, Sendable {
-    /// What the first commit of each life says, ascending by life as it stands there. A node that
-    /// was started a thousand times has half a million entries.
+    /// What the first commit of each life says, the oldest life first.
     private var known: [Life: [Inheritance]] = [:]
+    /// Which seals list a life, and at which index.
+    private var seals: [Life: [Life: Int]] = [:]
     private var forks: [Life: UInt64] = [:]
 
     /// No life inherits anything.
@@ -39,11 +41,15 @@ package struct Lives: Hashable, Sendable {
         self.forks = forks
     }
 
-    /// Adds what the first commit of a life says.
+    /// Notes what the first commit of a life says, in the place of what was known of it.
     package mutating func add(_ life: Life, inherits list: [Inheritance]) {
-        if list.isEmpty { return }
-        let isAscending = zip(list, list.dropFirst()).allSatisfy { $0.life < $1.life }
-        known[life] = isAscending ? list : list.sorted { $0.life < $1.life }
+        if life.isSeal {
+            for entry in inherited(by: life) { seals[entry.life]?[life] = nil }
+            for (index, entry) in list.enumerated() {
+                seals[entry.life, default: [:]][life] = index
+            }
+        }
+        known[life] = list.isEmpty ? nil : list
     }
 
     /// Notes anew what is known of a life.
@@ -51,28 +57,32 @@ package struct Lives: Hashable, Sendable {
     /// - Parameter forksAt: from which place on it is known to have been written twice; nil if it
     ///   is not.
     package mutating func set(_ life: Life, inherits list: [Inheritance], forksAt: UInt64?) {
-        known[life] = nil
         add(life, inherits: list)
         forks[life] = forksAt
     }
 
-    /// How far a life knew an earlier one when it began.
-    package func through(_ earlier: Life, of life: Life) -> UInt64 {
-        guard let list = known[life] else { return 0 }
-        var (low, high) = (0, list.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if list[middle].life < earlier { low = middle + 1 } else { high = middle }
-        }
-        return low < list.count && list[low].life == earlier ? list[low].through : 0
+    /// What the first commit of a life says.
+    func inherited(by life: Life) -> [Inheritance] { known[life] ?? [] }
+
+    /// How far seals say that a life went; 0 if none lists it.
+    package func sealedEnd(of life: Life) -> UInt64 {
+        seals[life]?.lazy.map { seal, index in inherited(by: seal)[index].through }.max() ?? 0
     }
 
-    /// Whether whoever wrote at `later` had the place `earlier` behind it.
+    /// Whether the node has signed two seals under one name. Only one of them stands.
+    package var hasForkedSeal: Bool { forks.keys.contains(where: \.isSeal) }
+
+    /// Whether a context that names `later` covers the place `earlier`; both are of this node.
     ///
-    /// - Returns: also true for a place itself; both are of this node.
+    /// Of a sealed life only seals are asked. Some servers have forgotten its first commit, and
+    /// all must come to the same answer.
     package func reaches(_ later: Dot, _ earlier: Dot) -> Bool {
-        if later.author.life == earlier.author.life { return earlier.sequence <= later.sequence }
-        return earlier.sequence <= through(earlier.author.life, of: later.author.life)
+        let life = later.author.life
+        if life == earlier.author.life { return earlier.sequence <= later.sequence }
+        guard let listing = seals[life], !listing.isEmpty else {
+            return inherited(by: life).covers(earlier)
+        }
+        return listing.contains { seal, index in inherited(by: seal)[..<index].covers(earlier) }
     }
 
     /// Whether the writer of `later` is known to have seen `earlier` without saying so.
@@ -80,9 +90,15 @@ package struct Lives: Hashable, Sendable {
     /// Where two machines wrote in one life, a later place may be of the one and an earlier of the
     /// other: neither had seen what the other wrote.
     package func isBehind(_ earlier: Dot, _ later: Dot) -> Bool {
-        guard reaches(later, earlier) else { return false }
-        return later.author.life != earlier.author.life || later == earlier
-            || earlier.sequence < forks[earlier.author.life] ?? .max
+        let life = later.author.life
+        guard life == earlier.author.life else { return inherited(by: life).covers(earlier) }
+        return later == earlier || earlier.sequence < min(later.sequence, forks[life] ?? .max)
+    }
+}
+
+extension Sequence<Inheritance> {
+    fileprivate func covers(_ dot: Dot) -> Bool {
+        contains { $0.life == dot.author.life && dot.sequence <= $0.through }
     }
 }
 
@@ -92,6 +108,20 @@ package struct ScopeLives: Hashable, Sendable {
 
     /// Every node has had one life.
     package init() {}
+
+    /// What some seals say.
+    package init(seals: [CommitHeader]) {
+        for seal in seals { add(seal.author, inherits: seal.inherits) }
+    }
+
+    mutating func add(_ author: Author, inherits list: [Inheritance]) {
+        nodes[author.node, default: Lives()].add(author.life, inherits: list)
+    }
+
+    /// Whether a seal lists a log at least as far as a sequence, which counts from 1.
+    package func isSealed(_ author: Author, through sequence: UInt64) -> Bool {
+        nodes[author.node]?.sealedEnd(of: author.life) ?? 0 >= max(sequence, 1)
+    }
 
     /// The lives of a node.
     package subscript(node node: NodeID) -> Lives {

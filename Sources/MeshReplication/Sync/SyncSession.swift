@@ -226,18 +226,6 @@ package struct SyncSession: Sendable {
     }
 }
 
-/// How a peer broke the protocol; the session ends.
-package enum SyncRefusal: Error, Hashable {
-    /// More turns than any honest comparison needs.
-    case endless
-    /// A part that this role never gets.
-    case unexpected
-    /// A scope that was not agreed on.
-    case unknownScope
-    /// The peer says that it holds the same and cannot show it.
-    case unproven
-}
-
 // MARK: Scopes and authors
 
 extension SyncSession {
@@ -345,6 +333,10 @@ extension SyncSession {
             } else if frontier > state.frontier {
                 outcome.weLack.add(frontier - state.frontier)
                 if own.isHeld { outcome.held += 1 } else { behind.append(own) }
+            } else if their?.hash != own.hash, state.author.life.isSeal {
+                // Tails may differ because of it, so it does not wait for them to agree.
+                outcome.streams.append(
+                    .commits(scope, state.author, holding: [1], withRecords: false))
             } else if their?.hash != own.hash, state.frontier > 0 {
                 damaged.append(state)
             }

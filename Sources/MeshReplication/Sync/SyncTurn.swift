@@ -319,3 +319,15 @@ extension WireReader {
         return index
     }
 }
+
+/// How a peer broke the protocol; the session ends.
+package enum SyncRefusal: Error, Hashable {
+    /// More turns than any honest comparison needs.
+    case endless
+    /// A part that this role never gets.
+    case unexpected
+    /// A scope that was not agreed on.
+    case unknownScope
+    /// The peer says that it holds the same and cannot show it.
+    case unproven
+}

@@ -9,7 +9,7 @@ internal import MeshRules
 /// The digests of all scopes as a comparison reads them: the tries in memory, with what the disk
 /// had no room for.
 struct SQLiteDigests {
-    private(set) var tries: [Int64: AuthorTrie] = [:]
+    private(set) var scopes: [Int64: ComparedLogs] = [:]
     /// Nodes of trees that could not be stored.
     var unsaved = DigestRefresh()
     private(set) var areBuilt = false
@@ -38,7 +38,10 @@ struct SQLiteDigests {
                 LogState(author: author, frontier: row.sequence(4), root: root ?? .zero))
             return true
         }
-        tries = states.mapValues { AuthorTrie($0) }
+        scopes = states.mapValues { ComparedLogs($0) }
+        for (scope, logs) in states where logs.contains(where: \.author.life.isSeal) {
+            for seal in try SQLiteLogs.seals(in: scope, db) { scopes[scope]?.set(seal: seal) }
+        }
         areBuilt = true
         // A root that rotted is computed again from the level below it.
         for key in doubtful { try note(try DigestRefresh(rootOf: key, db), db) }
@@ -49,11 +52,13 @@ struct SQLiteDigests {
         let caches = SQLiteCaches()
         for (key, log) in refresh.logs {
             guard let author = try caches.author(db, key.author) else { continue }
-            if let log {
-                tries[key.scope, default: AuthorTrie()].set(
+            if author.life.isSeal, let seal = try SQLiteLogs.lastHeader(of: key, db) {
+                scopes[key.scope, default: ComparedLogs()].set(seal: seal)
+            } else if let log, !author.life.isSeal {
+                scopes[key.scope, default: ComparedLogs()].set(
                     LogState(author: author, frontier: log.frontier, root: log.root))
             } else {
-                tries[key.scope]?.remove(author)
+                scopes[key.scope]?.remove(author)
             }
         }
     }

@@ -27,6 +27,9 @@ struct SQLiteFacts {
             facts.certificates[node] = try snapshot.trust.certificates(of: node, db)
         }
         for node in needs.logsOf { facts.logsOf[node] = try logs(of: node) }
+        facts.emptyLogs = try needs.emptyLogs.filter { log in
+            try snapshot.caches.key(db, log).map { try SQLiteLogs.isEmpty($0, db) } ?? false
+        }
         for (log, range) in needs.undo { facts.undo[log] = try undone(by: log, range) }
         for name in needs.kept { facts.kept[name] = try kept(of: name) }
         if needs.undoShares { facts.undoShares = try undoShares() }

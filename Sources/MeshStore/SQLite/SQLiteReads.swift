@@ -109,21 +109,27 @@ extension SQLiteSnapshot {
         let firstHoles = Dictionary(holes, uniquingKeysWith: min)
         let withEvidence = Set(
             try db.rows("SELECT author FROM evidence WHERE scope = ?", .int(id)) { $0.int(0) })
+        let sealed = ScopeLives(seals: try SQLiteLogs.seals(in: id, db))
         var heads: [(log: LogName, head: LogHead)] = []
         try db.each(
             """
             SELECT log.author, node, life, frontier, header, signature, head, log.sum FROM log
             JOIN author ON author.id = log.author WHERE log.scope = ?
-            ORDER BY log.author DESC LIMIT ?
-            """, list: [.int(id), .int(Int64(limit))]
+            ORDER BY log.author DESC
+            """, list: [.int(id)]
         ) { row in
             guard let node: NodeID = row.fixed(1) else { return true }
             let author = Author(node: node, life: Life(row.bits(2)))
             let log = LogName(scope: scope, author: author)
-            guard Sums.isLog(LogKey(scope: id, author: row.int(0)), row, from: 3) else {
+            let key = LogKey(scope: id, author: row.int(0))
+            guard Sums.isLog(key, row, from: 3) else {
                 found(.head(log))
                 return true
             }
+            let isSpent =
+                try sealed.isSealed(author, through: row.sequence(3))
+                && !SQLiteLogs.hasLiveRecords(key, db)
+            if isSpent || author.life.isSeal { return true }
             let shown =
                 withEvidence.contains(row.int(0))
                 ? LogHead.Shown(try evidence(of: log).map(\.header), in: mesh) : nil
@@ -131,7 +137,7 @@ extension SQLiteSnapshot {
                 frontier: row.sequence(3), id: row.fixed(6) ?? .zero, inherits: [], shown: shown,
                 firstHole: firstHoles[row.int(0)])
             heads.append((log, head))
-            return true
+            return heads.count < limit
         }
         return heads
     }
@@ -179,16 +185,21 @@ extension SQLiteSnapshot {
     }
 
     func knownCounts() throws -> [Scope: UInt64] {
-        var counts: [Int64: UInt64] = [:]
-        try db.each("SELECT scope, frontier FROM log", list: []) { row in
-            let (sum, overflow) = counts[row.int(0), default: 0].addingReportingOverflow(
-                row.sequence(1))
-            counts[row.int(0)] = overflow ? .max : sum
+        var ends: [Int64: [Dot]] = [:]
+        try db.each(
+            "SELECT scope, node, life, frontier FROM log JOIN author ON author.id = log.author"
+        ) { row in
+            guard let node: NodeID = row.fixed(1) else { return true }
+            let author = Author(node: node, life: Life(row.bits(2)))
+            ends[row.int(0), default: []].append(Dot(author: author, sequence: row.sequence(3)))
             return true
         }
         var known: [Scope: UInt64] = [:]
-        for (id, count) in counts where count > 0 {
-            if let scope = try caches.scope(db, id) { known[scope] = count }
+        for (id, ends) in ends {
+            let hasSeals = ends.contains(where: \.author.life.isSeal)
+            let seals = hasSeals ? try SQLiteLogs.seals(in: id, db) : []
+            let count = ComparedLogs.knownCount(ends: ends, seals: seals)
+            if count > 0, let scope = try caches.scope(db, id) { known[scope] = count }
         }
         return known
     }

@@ -345,10 +345,13 @@ final class SQLiteSnapshot: RecordSnapshot {
                 }
                 continue
             }
-            let first = try commits(of: log, key, overlapping: 1...1).first
+            let first =
+                row.header.first == 1
+                ? row.header : try commits(of: log, key, overlapping: 1...1).first?.header
             heads[life] = LogHead(
-                frontier: row.frontier, id: row.head, inherits: first?.header.inherits ?? [],
+                frontier: row.frontier, id: row.head, inherits: first?.inherits ?? [],
                 shown: shown, firstHole: try firstHole(key))
+            heads[life]?.hasBeginning = first != nil
         }
         let family = Family(heads)
         caches.families[name] = family
@@ -368,7 +371,7 @@ final class SQLiteSnapshot: RecordSnapshot {
 
     func trie(of scope: Scope) throws -> AuthorTrie {
         guard let id = try caches.scopeID(db, scope) else { return AuthorTrie() }
-        return digests.tries[id] ?? AuthorTrie()
+        return digests.scopes[id]?.trie ?? AuthorTrie()
     }
 
     func children(
