@@ -172,8 +172,11 @@ def read_header(header, mesh):
     inherits = [(fields.number(8), fields.varint()) for _ in range(fields.varint())]
     if inherits and first != 1 or (first == 1) != (previous == bytes(32)):
         raise Refused("a header that contradicts itself")
-    if any(life == earlier for earlier, _ in inherits):
-        raise Refused("a life that inherits itself")
+    lineage = [earlier for earlier, _ in inherits]
+    if len({life, *lineage}) <= len(lineage) or len(lineage) > 64 or any(earlier >> 48 == 0xFFFF for earlier in lineage):
+        raise Refused("a lineage that is too long, or holds a seal or a life twice")
+    if life >> 48 == 0xFFFF and (first, count, root) != (1, 1, bytes(32)):
+        raise Refused("a seal with records")
     tags = []
     for _ in range(fields.number(1)):
         tags.append(fields.number(1))

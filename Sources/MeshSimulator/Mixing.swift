@@ -90,8 +90,7 @@ extension Simulation {
         }
     }
 
-    /// A process goes on in the life of the last one; after a reboot it begins another. It writes in
-    /// each, so that lineages fill up.
+    /// Each reboot begins another life. The server writes in each, so that lineages fill up.
     private func startOften(_ name: String, until end: Instant) {
         let namespace = pick(["notes", "notes", "cards", "stock"])
         for count in 0..<8 {

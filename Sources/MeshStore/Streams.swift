@@ -197,7 +197,8 @@ struct StreamReader {
         var before: [CommitsMessage] = []
         var seen: Set<LogName> = []
         var shown: [Scope: Set<Author>] = [:]
-        for message in chunk.messages {
+        // A seal waits for nothing. Its own evidence before it would be answered without end.
+        for message in chunk.messages where !message.author.life.isSeal {
             let scope = message.scope
             if shown[scope] == nil {
                 shown[scope] = Set(try snapshot.logsWithEvidence(in: scope).map(\.author))

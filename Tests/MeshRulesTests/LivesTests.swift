@@ -152,6 +152,42 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         }
     }
 
+    /// A machine is saved, writes a price that the centre replaces, and is put back.
+    private func reverted() async throws -> Store {
+        var till = try await open()
+        try await till.put(prices, "soup", "before")
+        let memory = till.memory
+        till.close()
+        try keep(".kept")
+        till = try await open(memory: memory)
+        try await till.put(prices, "tea", "lost history")
+        try await till.delete(prices, "soup")
+        #expect(try await till.reconcile(with: centre) != nil)
+        try await centre.put(prices, "tea", "centre")
+        till.close()
+        try putBack(".kept")
+        return try await open(memory: memory)
+    }
+
+    @Test func `with a machine's memory loses nothing where its clock shows it`() async throws {
+        let till = try await reverted()
+        till.beat(at: till.milliseconds - 60_000)
+        try await till.put(prices, "tea", "after")
+        #expect(try await till.reconcile(with: centre) != nil)
+        for store in [till, centre] {
+            #expect(Set(try store.values(prices, "tea")) == ["after", "centre"])
+            #expect(try store.values(prices, "soup") == [])
+        }
+    }
+
+    @Test func `with a machine's memory takes its own deletion if it has written nothing since`()
+        async throws
+    {
+        let till = try await reverted()
+        #expect(try await till.reconcile(with: centre) != nil)
+        for store in [till, centre] { #expect(try store.values(prices, "soup") == []) }
+    }
+
     @Test func `of which a copy runs too loses nothing of either`() async throws {
         var till = try await open()
         try await till.put(prices, "stand", "1")

@@ -45,6 +45,18 @@ private let prices = Scope("prices@site/s1")!
         try FileManager.default.copyItem(atPath: from, toPath: to)
     }
 
+    @Test(arguments: [(2000, true), (2001, false), (-2001, false)])
+    func `goes on unless the clock of the last one had skipped`(step: Int, goesOn: Bool)
+        async throws
+    {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let (store, life) = try await run("1")
+        store.beat(at: store.milliseconds)
+        store.beat(at: store.milliseconds.advanced(by: step))
+        store.close()
+        #expect(try await (run("2").life == life) == goesOn)
+    }
+
     @Test func `goes on in its life, and leaves no log more`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var lives: Set<Life> = []

@@ -136,8 +136,10 @@ enum RecordVectors {
             name, "inherits-later", header(old, inherits: [one]),
             "A later commit that says what its life inherits.")
         try refused(
-            name, "inherits-order", header(old, first: 1, previous: .zero, inherits: [two, one]),
-            "Lives that do not ascend.")
+            name, "inherits-twice",
+            header(old, first: 1, previous: .zero, inherits: [one, two, one]),
+            "A life that stands twice in a lineage.")
+        try writeSeals(old, [two, one])
         try refused(
             name, "inherits-itself",
             header(
@@ -149,6 +151,22 @@ enum RecordVectors {
             header(
                 old, first: 1, previous: .zero, inherits: [Inheritance(life: Life(1), through: 0)]),
             "A life of which nothing is inherited.")
+    }
+
+    private static func writeSeals(_ old: CommitHeader, _ lineage: [Inheritance]) throws {
+        func seal(_ lineage: [Inheritance]) -> CommitHeader {
+            CommitHeader(sealing: lineage, of: old.author.node, in: old.scope, policy: old.policy)
+        }
+        let (name, good) = ("commit-header", seal(lineage))
+        try `The vectors`().good(name, named: "seal", good.encoded, "The seal of two lives.")
+        try refused(name, "seal-records", header(good, count: 2), "A seal with a second place.")
+        try refused(
+            name, "inherits-seal", seal([Inheritance(life: good.author.life, through: 1)]).encoded,
+            "A seal in a lineage.")
+        try refused(
+            name, "inherits-65",
+            seal((1...65).map { Inheritance(life: Life($0), through: 1) }).encoded,
+            "A life too many in a lineage.")
     }
 
     private static func writeMessages(_ whole: Commit, _ good: CommitsMessage) throws {

@@ -11,8 +11,8 @@ import MeshTrust
 /// What a server carries whose machine was switched on very often: it writes in another life each
 /// time.
 enum RestartBench {
-    /// A shop that is switched on every morning, after a day, a quarter and a year.
-    private static let marks = [1, 90, 365]
+    /// A shop that is switched on every morning, after a day, a quarter, a year and five years.
+    private static let marks = [1, 90, 365, 2000]
     private static let writes = 50
     private static let left = Scope(namespace: "left", audience: .all)
 
@@ -51,6 +51,9 @@ enum RestartBench {
                 "first_write_cpu_ms": Measure.rounded(first * 1000),
                 "later_write_cpu_ms": Measure.rounded(later * 1000),
                 "follower_place_cpu_ms": Measure.rounded(place * 1000),
+                "price_logs_compared": try store.consult {
+                    try $0.trie(of: Bed.scope).states.count
+                },
                 "file_kb": size / 1024,
                 "price_bytes_told": try told(store, Bed.scope),
                 "sale_bytes_told": try told(store, left),

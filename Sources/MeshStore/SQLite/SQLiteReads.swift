@@ -55,7 +55,11 @@ extension SQLiteSnapshot {
         }
         let log = LogName(scope: scope, author: author)
         let named = try commit(of: log, holding: place.sequence)?.header.policy
-        let documents = try versions(of: name).map(\.held.record.body)
+        guard let policies = try caches.scopeID(db, name.scope) else { return stored }
+        // Not by `versions(of:)`: its prepared statement may be the one that has met the row.
+        let documents = try records(
+            "WHERE gone IS NULL AND key = ? AND scope = ?", .text(name.key.utf8), .int(policies)
+        ).map(\.held.record.body)
         return PolicyDocument.ordered(documents, root: trust.root).map(\.policy)
             .first { $0.id(for: scope.namespace, in: mesh) == named }?.merge ?? stored
     }

@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+private let prices = Scope("prices@site/s1")!
+
+extension Store {
+    /// The logs that a comparison is about, without seals.
+    fileprivate func comparedLogs() throws -> Int {
+        try consult { try $0.logs(of: prices) }.count { !$0.author.life.isSeal }
+    }
+}
+
+/// A till whose lineages have four lives.
+@Suite(.serialized) struct `A server that is rebooted often` {
+    private let mesh: TestMesh
+    private let centre: Store
+    private let identity: DataDirectory.Identity
+
+    init() async throws {
+        mesh = try TestMesh()
+        centre = try await mesh.centre(["prices": .prices])
+        identity = mesh.identity("till")
+    }
+
+    private func boot(_ work: (Store) async throws -> Void) async throws {
+        let path = mesh.path(identity)
+        let trust = TrustDirectory(root: mesh.root, own: identity.certificate)
+        let till = try Store(
+            records: SQLiteRecords(path: path, trust: trust), notes: Notes(path: path + "-notes"),
+            identity: identity, lock: nil, wallMilliseconds: { 1_700_000_000_000 }, lineageLives: 4)
+        defer { till.close() }
+        #expect(try await till.reconcile(with: centre) != nil)
+        try await work(till)
+        #expect(try await till.reconcile(with: centre) != nil)
+    }
+
+    private func pass(days: Int) async throws {
+        for day in 1...days { try await boot { try await $0.put(prices, "tea", "\(day)") } }
+    }
+
+    private func join(_ name: String, _ kind: StoreKind = .sqlite) async throws -> Store {
+        let store = try kind.open(mesh, mesh.identity(name))
+        #expect(try await store.reconcile(with: centre) != nil)
+        return store
+    }
+
+    private func revoke(_ node: NodeID, cuts: [Revocation.Cut]) async throws {
+        let revocation = Revocation(
+            of: node, created: 1, reason: "", cuts: cuts, key: mesh.revoke, mesh: mesh.root.meshID)
+        _ = try await withCheckedThrowingContinuation { continuation in
+            centre.revoke(revocation) { continuation.resume(with: $0) }
+        }
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `leaves a newcomer only its last lineage and the logs that live`(kind: StoreKind)
+        async throws
+    {
+        try await boot { try await $0.put(prices, "soup", "first day") }
+        try await pass(days: 15)
+        let late = try await join("late", kind)
+        #expect(try [centre, late].map { try $0.comparedLogs() } == [5, 5])
+        #expect(try late.values(prices, "tea") == ["15"])
+        #expect(try late.values(prices, "soup") == ["first day"])
+        // Neither is shown as behind, and an app goes from the one to the other.
+        #expect(try [centre, late].map { try $0.knownCounts()[prices] } == [16, 16])
+        let place = try centre.place(at: centre.lastPosition, of: "app", since: 0) { $0 == prices }
+        #expect(try late.resume(#require(place), of: centre.epoch) { $0 == prices } != nil)
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `has logs without records deleted once they are sealed`(kind: StoreKind) async throws {
+        try await pass(days: 5)
+        let other = try await join("other", kind)
+        try await pass(days: 3)
+        #expect(try await other.reconcile(with: centre) != nil)
+        #expect(other.statistics.counts.logsForgotten == 4)
+        // The centre still keeps what was superseded there.
+        #expect(centre.statistics.counts.logsForgotten == 0)
+    }
+
+    @Test func `deletes sealed logs when their superseded records make way`() async throws {
+        try await pass(days: 8)
+        let large = Write(.put, try RecordKey("large"), body: [UInt8](repeating: 1, count: 60_000))
+        try await boot { till in
+            for _ in 0..<300 {
+                _ = try await till.write(WriteRequest(scope: prices, writes: [large]))
+            }
+            till.settle()
+            #expect(till.statistics.counts.logsForgotten == 4)
+        }
+    }
+
+    /// The deletion names only the second life. That it had replaced the first stands in the seal.
+    @Test(arguments: [false, true])
+    func `keeps a value deleted that a long absent server brings`(isRevoked: Bool) async throws {
+        try await boot { try await $0.put(prices, "secret", "first") }
+        let absent = try await join("absent")
+        try await boot { try await $0.put(prices, "secret", "second") }
+        try await centre.delete(prices, "secret")
+        try await pass(days: 6)
+        let node = identity.certificate.node
+        if isRevoked { try await revoke(node, cuts: centre.logs(of: node, before: nil).map(\.cut)) }
+        let late = try await join("late")
+        #expect(try await late.reconcile(with: absent) != nil)
+        for store in [late, absent] { #expect(try store.values(prices, "secret") == []) }
+    }
+
+    @Test func `has a value of a spent log back when its thief is revoked`() async throws {
+        try await boot { try await $0.put(prices, "soup", "honest") }
+        let thief = try await join("thief")
+        try await thief.put(prices, "soup", "stolen")
+        #expect(try await thief.reconcile(with: centre) != nil)
+        try await pass(days: 7)
+        let late = try await join("late")
+        #expect(try late.comparedLogs() == 5)
+        try await revoke(thief.author.node, cuts: [])
+        #expect(try await late.reconcile(with: centre) != nil)
+        #expect(try late.values(prices, "soup") == ["honest"])
+    }
+
+    @Test func `is sent the last record of a sealed log again that has rotted`() async throws {
+        try await boot { try await $0.put(prices, "soup", "first day") }
+        try await pass(days: 7)
+        try mesh.rot(identity, "UPDATE record SET bytes = x'00' WHERE key = 'soup'")
+        try await boot { try $0.scrubAll() }
+        try await boot { till throws in #expect(try till.values(prices, "soup") == ["first day"]) }
+    }
+
+    /// Which of the two stands is decided by their hashes, so the liar draws until the second does.
+    @Test func `holds up nobody by signing a seal twice`() async throws {
+        let liar = PeerWriter(identity)
+        let sealer = PeerWriter(identity, life: Life(sealing: 1).value)
+        func seal(_ life: Life) -> Commit {
+            let header = CommitHeader(
+                scope: prices, author: sealer.author, first: 1, count: 1, previous: .zero,
+                root: .zero, policy: liar.policy(of: "prices"),
+                inherits: [Inheritance(life: life, through: 1)])
+            let signature = identity.nodeKey.sign(
+                header.encoded, for: .commit, in: mesh.root.meshID)
+            return Commit(
+                header: header, signature: signature, proof: CommitProof(noneOf: header),
+                records: [])
+        }
+        func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
+        let first = seal(liar.author.life)
+        let second = try #require((1...).lazy.map { seal(Life($0)) }.first { id($0) < id(first) })
+        try centre.keep(identity.certificate)
+        let others = [try await join("a"), try await join("b")]
+        _ = try await centre.take(liar.message(prices, [try liar.record("tea")]))
+        try await centre.put(prices, "tea", "honest")
+        _ = try await centre.take(sealer.run([first]))
+        let late = try await join("late")
+        // The first meets the other seal; the second meets a server that holds the same one.
+        for other in others {
+            _ = try await other.take(sealer.run([second]))
+            #expect(try await other.reconcile(with: late) != nil)
+            #expect(try other.values(prices, "tea") == ["honest"])
+        }
+    }
+}
