@@ -152,7 +152,10 @@ extension Simulation {
 
     /// Whether the box may leave is known. What it had acknowledged its heir owes from now on.
     func handedOver(_ node: SimulatedNode, _ answer: HandOver) {
-        guard case .to(let id) = answer, let heir = nodes.first(where: { $0.id == id && $0.isUp })
+        // Of a server and its copy, the heir is the one at the other end of the link.
+        let linked = node.ends.sorted { $0.key < $1.key }.filter(\.value.isEstablished)
+            .compactMap(\.value.other?.node)
+        guard case .to(let id) = answer, let heir = linked.first(where: { $0.id == id && $0.isUp })
         else {
             if case .to = answer { post(node, .stay) }
             node.store?.refuseWrites(false)
