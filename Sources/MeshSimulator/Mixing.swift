@@ -24,7 +24,11 @@ extension Simulation {
             "seats",
         ])
         if node.isUp, !node.isPaused, now >= node.opens {
-            if chance(0.08) { retry(node) } else { write(node, namespace) }
+            switch random.next() % 40 {
+            case 0, 1, 2: retry(node)
+            case 3: write(node, atOnce: ["desk", "orders", "stock", "notes", "orders", "stock"])
+            default: write(node, namespace)
+            }
         }
         schedule(after: random.jittered(.milliseconds(400), by: 0.9)) { self.work(until: end) }
     }

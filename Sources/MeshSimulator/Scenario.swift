@@ -265,6 +265,8 @@ package enum Mark: String, CaseIterable, Sendable {
     case lifeNew = "life-new"
     /// A machine was put back with its memory, and its clock showed it.
     case clockSkipped = "clock-skipped"
+    /// Requests of several apps shared one transaction.
+    case groupCommit = "group-commit"
     /// A server sealed a lineage.
     case sealed
     /// A server deleted a sealed log.
