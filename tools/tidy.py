@@ -91,6 +91,13 @@ def check_lengths(path, lines):
             start = number if match else None
 
 
+def check_labels(path, lines):
+    text = "\n".join(map(code_of, lines))
+    for match in re.finditer(r"\bfunc (\w+)((?:(?!\bfunc )[^{])*)", text):
+        if len(re.findall(r"\b_ \w+:", match[2])) > 2:
+            find(path, text.count("\n", 0, match.start()) + 1, f"{match[1]} has more than two arguments without labels")
+
+
 def check(path):
     lines = path.read_text().splitlines()
     relative = path.relative_to(TOP)
@@ -113,6 +120,7 @@ def check(path):
         return
     target = relative.parts[1]
     check_imports(path, target, lines)
+    check_labels(path, lines)
     for number, line in enumerate(lines, 1):
         code = code_of(line)
         if BANNED.search(code):

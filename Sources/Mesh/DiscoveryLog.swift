@@ -81,7 +81,7 @@ package struct DiscoveryLog: Sendable {
         if let far = heard[Self.routed] { interfaces.append(far) }
     }
 
-    mutating func refuse(_ host: String, _ code: String, _ reason: String, at now: Instant) {
+    mutating func refuse(_ host: String, _ code: String, reason: String, at now: Instant) {
         forget(at: now)
         var place = strangers.firstIndex { $0.host == host && $0.code == code }
         if place == nil, strangers.count >= Self.strangersMax {

@@ -40,7 +40,9 @@ extension MeshNode {
         _ body: [UInt8], for key: String, in namespace: String, site: String? = nil,
         contentType: String = "application/octet-stream", ifVersion version: String? = nil
     ) async throws(MeshError) -> String {
-        try await write(.put, key, namespace, site, contentType, body, version)
+        try await write(
+            .put, key, namespace: namespace, site: site, contentType: contentType, body: body,
+            version: version)
     }
 
     /// Deletes a key; the deletion stays as evidence that it was.
@@ -48,14 +50,16 @@ extension MeshNode {
         _ key: String, in namespace: String, site: String? = nil,
         ifVersion version: String? = nil
     ) async throws(MeshError) {
-        _ = try await write(.delete, key, namespace, site, "", [], version)
+        _ = try await write(
+            .delete, key, namespace: namespace, site: site, contentType: "", body: [],
+            version: version)
     }
 
     /// Reads a value from this node's own disk; nil if there is none.
     public func value(
         for key: String, in namespace: String, site: String? = nil
     ) throws(MeshError) -> MeshValue? {
-        let (scope, key) = try place(namespace, key, site)
+        let (scope, key) = try place(namespace, key, site: site)
         do {
             guard let state = try store.get(key, in: scope), let value = state.value else {
                 return nil
@@ -69,10 +73,10 @@ extension MeshNode {
     }
 
     private func write(
-        _ kind: Record.Kind, _ key: String, _ namespace: String, _ site: String?,
-        _ contentType: String, _ body: [UInt8], _ version: String?
+        _ kind: Record.Kind, _ key: String, namespace: String, site: String?,
+        contentType: String, body: [UInt8], version: String?
     ) async throws(MeshError) -> String {
-        let (scope, key) = try place(namespace, key, site)
+        let (scope, key) = try place(namespace, key, site: site)
         let write = Write(
             kind, key, contentType: contentType, body: body,
             condition: version.map { .matches([$0]) } ?? .none)
@@ -85,7 +89,7 @@ extension MeshNode {
     }
 
     private func place(
-        _ namespace: String, _ key: String, _ site: String?
+        _ namespace: String, _ key: String, site: String?
     ) throws(MeshError) -> (Scope, RecordKey) {
         let site = site ?? certificate.ticket.site
         guard !namespace.hasPrefix("_"), Name.isValid(site),

@@ -165,7 +165,7 @@ public final class MeshNode: Sendable {
         await withTaskGroup(of: Void.self) { tasks in
             let thread = LoopExecutor(group.next())
             tasks.addTask(executorPreference: thread) {
-                await self.drive(port, beacons, listening)
+                await self.drive(port, beacons, listening: listening)
             }
             tasks.addTask { await self.keepHouse() }
             if configuration.discovery { tasks.addTask { await self.refresh(beacons) } }
@@ -179,13 +179,13 @@ public final class MeshNode: Sendable {
             tasks.cancelAll()
             feed.finish()
         }
-        await shutDown(listeners, beacons, datagrams)
+        await shutDown(listeners, beacons, datagrams: datagrams)
         if let error = failure.withLock({ $0 }) { throw error }
     }
 
     /// Says goodbye, and finishes what waits for the disk.
     private func shutDown(
-        _ listeners: [any Channel], _ beacons: BeaconPort, _ datagrams: DatagramPort
+        _ listeners: [any Channel], _ beacons: BeaconPort, datagrams: DatagramPort
     ) async {
         handedOver(.refused)
         endAcknowledging()
@@ -270,7 +270,7 @@ public final class MeshNode: Sendable {
         return all.compactMap { Address($0) }
     }
 
-    private func drive(_ port: LinkPort, _ beacons: BeaconPort, _ listening: Int) async {
+    private func drive(_ port: LinkPort, _ beacons: BeaconPort, listening: Int) async {
         let identity = store.identity
         var generator = SystemRandomNumberGenerator()
         var engine = Engine(
@@ -291,7 +291,7 @@ public final class MeshNode: Sendable {
                 if case .message(let id, let bytes) = input {
                     backlog.withLock { $0.take(bytes.count, of: id) }
                 }
-                perform(engine.step(input, at: now), port, beacons, listening)
+                perform(engine.step(input, at: now), port, beacons: beacons, listening: listening)
             case .roll:
                 let roll = engine.membership.roll
                 content.tick(roll.neighbours, gone: roll.gone)
@@ -334,7 +334,7 @@ public final class MeshNode: Sendable {
 
     /// What is said to one peer in a row goes out in one piece.
     private func perform(
-        _ effects: [Effect], _ port: LinkPort, _ beacons: BeaconPort, _ listening: Int
+        _ effects: [Effect], _ port: LinkPort, beacons: BeaconPort, listening: Int
     ) {
         var words: (link: LinkID, messages: [[UInt8]])?
         for effect in effects {
@@ -347,14 +347,14 @@ public final class MeshNode: Sendable {
             if case .send(let id, let message) = effect {
                 words = (id, [message.encoded])
             } else {
-                perform(effect, port, beacons, listening)
+                perform(effect, port, beacons: beacons, listening: listening)
             }
         }
         if let words { connection(words.link)?.send(words.messages) }
     }
 
     private func perform(
-        _ effect: Effect, _ port: LinkPort, _ beacons: BeaconPort, _ listening: Int
+        _ effect: Effect, _ port: LinkPort, beacons: BeaconPort, listening: Int
     ) {
         switch effect {
         case .send(let id, let message): connection(id)?.send([message.encoded])

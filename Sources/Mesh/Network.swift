@@ -20,7 +20,7 @@ extension MeshNode {
         let callbacks = LinkCallbacks(
             established: { connection, peer in self.established(connection, peer) },
             message: { connection, bytes in self.received(connection, bytes) },
-            closed: { connection, error, reason in self.closed(connection, error, reason) },
+            closed: { connection, error, reason in self.closed(connection, error, reason: reason) },
             newRoot: { root in
                 do { _ = try self.adopt(root) } catch {
                     self.logger.log(.rootNotKept, "A root document cannot be kept: \(error)")
@@ -87,7 +87,7 @@ extension MeshNode {
         post(.linkUp(id, peer, origin))
     }
 
-    private func closed(_ connection: LinkConnection, _ error: LinkError?, _ reason: String) {
+    private func closed(_ connection: LinkConnection, _ error: LinkError?, reason: String) {
         let id = LinkID(connection.number)
         let wasUp = connections.remove(id)
         if wasUp { content.linkDown(id.number) }
@@ -102,7 +102,9 @@ extension MeshNode {
             // Who closes without a word has gone, or only looked whether the port is open. Who was
             // given a root document comes again.
             if let error, error != .selfConnect, !error.isOfRoot {
-                discoveryLog.withLock { $0.refuse(host, error.cause.rawValue, reason, at: now) }
+                discoveryLog.withLock {
+                    $0.refuse(host, error.cause.rawValue, reason: reason, at: now)
+                }
             }
             logger.log(
                 .connectionFailed, "A connection came to nothing", metadata: ["reason": "\(reason)"]
@@ -215,7 +217,7 @@ extension MeshNode {
                 discoveryLog.withLock {
                     $0.refuse(
                         HostPort.host(arrival.source) ?? "?", "interfaces_differ",
-                        "its beacons arrive, but it is in no network of this host", at: now)
+                        reason: "its beacons arrive, but it is in no network of this host", at: now)
                 }
                 throw .badSource
             }

@@ -74,7 +74,8 @@ package enum StoreWork: Sendable {
     package func perform(on store: Store) -> Input? {
         switch self {
         case .ingest: return nil
-        case .compare(let id, let session, let turn): return compare(store, id, session, turn)
+        case .compare(let id, let session, let turn):
+            return compare(store, id, session: session, turn: turn)
         case .read(let id, let request):
             let chunk = (try? store.next(request)) ?? StreamChunk()
             return .chunk(id, chunk.messages, rest: chunk.rest)
@@ -129,7 +130,7 @@ package enum StoreWork: Sendable {
     }
 
     private func compare(
-        _ store: Store, _ id: LinkID, _ session: SyncSession, _ turn: SyncTurn?
+        _ store: Store, _ id: LinkID, session: SyncSession, turn: SyncTurn?
     ) -> Input {
         var session = session
         let result: ComparisonResult

@@ -121,7 +121,7 @@ public final class Unlocking: Sendable {
         let identity = try configuration.directory.identity()
         let (inbox, feed) = AsyncStream.makeStream(of: Item.self)
         let connections = LinkTable()
-        let port = linkPort(identity, connections, feed)
+        let port = linkPort(identity, connections, feed: feed)
         let beacons = beaconPort(identity, feed)
         let addresses =
             configuration.directory.keepers()
@@ -143,8 +143,8 @@ public final class Unlocking: Sendable {
             for effect in step(&machine, item) {
                 switch effect {
                 case .found(let key): outcome = .found(key)
-                case .enrol(let card): try take(card, identity, feed)
-                default: perform(effect, port, connections, identity.certificate)
+                case .enrol(let card): try take(card, identity, feed: feed)
+                default: perform(effect, port, connections: connections, own: identity.certificate)
                 }
             }
             if case .anew = item { break loop }
@@ -160,7 +160,7 @@ public final class Unlocking: Sendable {
     /// An operator has approved this server: links stand by that from now on.
     private func take(
         _ card: Certificate, _ identity: DataDirectory.Identity,
-        _ feed: AsyncStream<Item>.Continuation
+        feed: AsyncStream<Item>.Continuation
     ) throws {
         guard try configuration.directory.adopt(card, instead: identity.certificate) else { return }
         logger.log(.approved, "An operator has approved this server")
@@ -180,7 +180,7 @@ public final class Unlocking: Sendable {
     }
 
     private func perform(
-        _ effect: KeySearch.Effect, _ port: LinkPort, _ connections: LinkTable, _ own: Certificate
+        _ effect: KeySearch.Effect, _ port: LinkPort, connections: LinkTable, own: Certificate
     ) {
         switch effect {
         case .dial(let address):
@@ -213,7 +213,7 @@ public final class Unlocking: Sendable {
 
     private func linkPort(
         _ identity: DataDirectory.Identity, _ connections: LinkTable,
-        _ feed: AsyncStream<Item>.Continuation
+        feed: AsyncStream<Item>.Continuation
     ) -> LinkPort {
         let (directory, logger) = (configuration.directory, logger)
         let callbacks = LinkCallbacks(

@@ -27,7 +27,7 @@ public struct JSONWriter: Sendable {
     }
 
     mutating func array<T>(
-        _ name: StaticString, _ items: [T], _ item: (inout JSONWriter, T) -> Void
+        _ name: StaticString, _ items: [T], item: (inout JSONWriter, T) -> Void
     ) {
         begin(name)
         bytes.append(UInt8(ascii: "["))

@@ -48,7 +48,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         if let first {
-            begin(first, context, nil)
+            begin(first, context, promise: nil)
             context.flush()
         }
         first = nil
@@ -56,11 +56,11 @@ final class ExchangeHandler: ChannelDuplexHandler {
     }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        begin(unwrapOutboundIn(data), context, promise)
+        begin(unwrapOutboundIn(data), context, promise: promise)
     }
 
     private func begin(
-        _ exchange: Exchange, _ context: ChannelHandlerContext, _ promise: EventLoopPromise<Void>?
+        _ exchange: Exchange, _ context: ChannelHandlerContext, promise: EventLoopPromise<Void>?
     ) {
         (self.exchange, hasHead, lastRead) = (exchange, false, .now())
         exchange.flow.begin(context.channel)

@@ -106,7 +106,7 @@ public struct NodeClient: Sendable {
 
     /// Brings a signed policy in; only a central node takes it.
     public func define(_ namespace: String, _ document: [UInt8]) async throws -> NamespaceView {
-        try await send("PUT", "/v1/namespaces/\(Self.escape(namespace))", document)
+        try await send("PUT", "/v1/namespaces/\(Self.escape(namespace))", body: document)
     }
 
     private static func site(_ site: String?) -> String {
@@ -121,7 +121,7 @@ public struct NodeClient: Sendable {
     /// Makes a token; its secret is in the answer, once.
     public func makeToken(_ token: TokenView, site: String? = nil) async throws -> TokenView {
         let body = Array(try MeshJSON.encode(token))
-        return try await send("POST", "/v1/tokens" + Self.site(site), body)
+        return try await send("POST", "/v1/tokens" + Self.site(site), body: body)
     }
 
     /// Takes a token back, at all servers of the site.
@@ -155,7 +155,7 @@ public struct NodeClient: Sendable {
     /// Reads a key.
     public func value(_ namespace: String, _ key: String, site: String? = nil) async throws -> Value
     {
-        let answer = try await connection.answer(Call(path: Self.path(namespace, key, site)))
+        let answer = try await connection.answer(Call(path: Self.path(namespace, key, site: site)))
         return Value(
             body: answer.body, contentType: answer.header("Content-Type") ?? "",
             etag: (answer.header("ETag") ?? "").filter { $0 != "\"" },
@@ -166,7 +166,7 @@ public struct NodeClient: Sendable {
     public func siblings(
         _ namespace: String, _ key: String, site: String? = nil
     ) async throws -> RecordsView {
-        let path = Self.path(namespace, key, site)
+        let path = Self.path(namespace, key, site: site)
         return try await get(path + (path.contains("?") ? "&" : "?") + "siblings=all")
     }
 
@@ -228,7 +228,8 @@ public struct NodeClient: Sendable {
         }
         let body = Definition(fields: index.fields, text: index.text, parts: index.parts)
         return try await send(
-            "PUT", "/v1/indexes/\(Self.escape(index.namespace))", Array(try MeshJSON.encode(body)))
+            "PUT", "/v1/indexes/\(Self.escape(index.namespace))",
+            body: Array(try MeshJSON.encode(body)))
     }
 
     /// Takes the index of a namespace away.
@@ -278,7 +279,7 @@ public struct NodeClient: Sendable {
         try Self.decode(try await connection.answer(Call(path: path)))
     }
 
-    private func send<T: Decodable>(_ method: String, _ path: String, _ body: [UInt8]) async throws
+    private func send<T: Decodable>(_ method: String, _ path: String, body: [UInt8]) async throws
         -> T
     {
         let call = Call(
@@ -292,7 +293,7 @@ public struct NodeClient: Sendable {
         }
     }
 
-    static func path(_ namespace: String, _ key: String, _ site: String?) -> String {
+    static func path(_ namespace: String, _ key: String, site: String?) -> String {
         let parts = key.split(separator: "/", omittingEmptySubsequences: false).map(Self.escape)
         let path = "/v1/records/\(Self.escape(namespace))/" + parts.joined(separator: "/")
         return site.map { "\(path)?site=\(Self.escape($0))" } ?? path

@@ -45,7 +45,7 @@ extension NodeClient {
     }
 
     /// Sends chunks for ranges of places.
-    public func sendChunks(_ manifest: String, _ places: [Range<Int>], _ bytes: [UInt8])
+    public func sendChunks(_ manifest: String, _ places: [Range<Int>], bytes: [UInt8])
         async throws
     {
         let list = places.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: ".")

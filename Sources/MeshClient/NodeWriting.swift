@@ -26,29 +26,34 @@ extension NodeClient {
     /// Writes a key; returns when the write is durable on the node, and where more is asked for
     /// once that is reached or the wait is over.
     public func put(
-        _ namespace: String, _ key: String, _ body: [UInt8], contentType: String,
-        _ options: WriteOptions = WriteOptions()
+        _ namespace: String, _ key: String, body: [UInt8], contentType: String,
+        options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
-        try await write("PUT", Self.path(namespace, key, options.site), body, contentType, options)
+        try await write(
+            "PUT", Self.path(namespace, key, site: options.site), body: body, type: contentType,
+            options: options)
     }
 
     /// Writes a value as JSON.
     public func put(
         _ namespace: String, _ key: String, json value: some Encodable,
-        _ options: WriteOptions = WriteOptions()
+        options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         let encoder = JSONEncoder()
         // A retry has to bring the same bytes.
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         return try await put(
-            namespace, key, Array(encoder.encode(value)), contentType: "application/json", options)
+            namespace, key, body: Array(encoder.encode(value)), contentType: "application/json",
+            options: options)
     }
 
     /// Deletes a key.
     public func delete(
-        _ namespace: String, _ key: String, _ options: WriteOptions = WriteOptions()
+        _ namespace: String, _ key: String, options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
-        try await write("DELETE", Self.path(namespace, key, options.site), [], nil, options)
+        try await write(
+            "DELETE", Self.path(namespace, key, site: options.site), body: [], type: nil,
+            options: options)
     }
 
     /// Adds to a counter; where the options have no name for it, one is made.
@@ -57,25 +62,26 @@ extension NodeClient {
     ///   also by what servers take that are cut off.
     public func increment(
         _ namespace: String, _ key: String, by amount: Int64, hasFloor: Bool = false,
-        _ options: WriteOptions = WriteOptions()
+        options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         var options = options
         options.idempotencyKey = options.idempotencyKey ?? requestName ?? UUID().uuidString
-        let (path, query) = Self.parts(Self.path(namespace, key, options.site))
+        let (path, query) = Self.parts(Self.path(namespace, key, site: options.site))
         return try await write(
             "POST", path + "/increment" + query,
-            Array("{\"by\":\(amount)\(hasFloor ? ",\"floor\":0" : "")}".utf8), "application/json",
-            options)
+            body: Array("{\"by\":\(amount)\(hasFloor ? ",\"floor\":0" : "")}".utf8),
+            type: "application/json",
+            options: options)
     }
 
     /// Changes fields of an object as a merge patch says.
     public func patch(
-        _ namespace: String, _ key: String, _ patch: [UInt8],
-        _ options: WriteOptions = WriteOptions()
+        _ namespace: String, _ key: String, patch: [UInt8],
+        options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         try await write(
-            "PATCH", Self.path(namespace, key, options.site), patch,
-            "application/merge-patch+json", options)
+            "PATCH", Self.path(namespace, key, site: options.site), body: patch,
+            type: "application/merge-patch+json", options: options)
     }
 
     private static func parts(_ path: String) -> (path: String, query: String) {
@@ -84,8 +90,8 @@ extension NodeClient {
     }
 
     private func write(
-        _ method: String, _ path: String, _ body: [UInt8], _ type: String?,
-        _ options: WriteOptions
+        _ method: String, _ path: String, body: [UInt8], type: String?,
+        options: WriteOptions
     ) async throws -> WriteView {
         var path = path
         for (name, value) in [("ack", options.ack), ("wait", options.wait)] {

@@ -64,7 +64,7 @@ public actor SiteClient {
             for url in urls where ContinuousClock.now < end {
                 // Of what is left of the time, so that a host without power does not take it all.
                 let patience = min(Self.patience, (end - ContinuousClock.now) / 2)
-                guard let client = client(url, patience, name) else { continue }
+                guard let client = client(url, patience, name: name) else { continue }
                 do {
                     let answer = try await work(client)
                     answered(url)
@@ -127,7 +127,7 @@ public actor SiteClient {
     /// Who is asked first for a feed.
     func first() -> (url: String, client: NodeClient)? {
         urls.lazy.compactMap { url in
-            self.client(url, Self.silence, nil).map { (url, $0) }
+            self.client(url, Self.silence, name: nil).map { (url, $0) }
         }.first
     }
 
@@ -137,7 +137,7 @@ public actor SiteClient {
         urls.append(urls.remove(at: place))
     }
 
-    private func client(_ url: String, _ patience: Duration, _ name: String?) -> NodeClient? {
+    private func client(_ url: String, _ patience: Duration, name: String?) -> NodeClient? {
         Endpoint(url: url, token: token, authority: authority).map {
             NodeClient($0, patience: patience, requestName: name, pool)
         }
@@ -148,7 +148,7 @@ public actor SiteClient {
         if let place = urls.firstIndex(of: url) { urls.insert(urls.remove(at: place), at: 0) }
         if let looked, ContinuousClock.now < looked + Self.interval { return }
         looked = ContinuousClock.now
-        guard let client = client(url, Self.patience, nil) else { return }
+        guard let client = client(url, Self.patience, name: nil) else { return }
         Task {
             guard let found = try? await client.servers().servers.flatMap(\.urls) else {
                 // Whoever knows one server alone needs the others: the next answer asks again.

@@ -47,7 +47,7 @@ package enum SealedBytes {
         writer.append(salt)
         writer.append(nonce)
         var box = [UInt8](repeating: 0, count: secret.count + tagByteCount)
-        var key = try key(passphrase, salt, cost)
+        var key = try key(passphrase, salt, cost: cost)
         defer { Sodium.wipe(&key) }
         guard crypto_secretbox_easy(&box, secret, UInt64(secret.count), nonce, key) == 0 else {
             throw .noMemory
@@ -75,7 +75,7 @@ package enum SealedBytes {
             throw .tooDear
         }
         var secret = [UInt8](repeating: 0, count: box.count - tagByteCount)
-        var key = try key(passphrase, salt, cost)
+        var key = try key(passphrase, salt, cost: cost)
         defer { Sodium.wipe(&key) }
         guard crypto_secretbox_open_easy(&secret, box, UInt64(box.count), nonce, key) == 0 else {
             throw .wrongPassphrase
@@ -84,7 +84,7 @@ package enum SealedBytes {
     }
 
     private static func key(
-        _ passphrase: [UInt8], _ salt: [UInt8], _ cost: Cost
+        _ passphrase: [UInt8], _ salt: [UInt8], cost: Cost
     ) throws(SealError) -> [UInt8] {
         var key = [UInt8](repeating: 0, count: 32)
         let code = crypto_pwhash(

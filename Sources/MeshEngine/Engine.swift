@@ -99,9 +99,9 @@ package struct Engine: ~Copyable {
     /// - Returns: what to do, in order.
     package mutating func step(_ input: Input, at now: Instant) -> [Effect] {
         switch input {
-        case .linkUp(let id, let peer, let origin): linkUp(id, peer, origin, now)
-        case .linkDown(let id, let reason): linkDown(id, reason, now)
-        case .message(let id, let bytes): receive(id, bytes, now)
+        case .linkUp(let id, let peer, let origin): linkUp(id, peer, origin: origin, now: now)
+        case .linkDown(let id, let reason): linkDown(id, reason, now: now)
+        case .message(let id, let bytes): receive(id, bytes, now: now)
         case .committed(let messages):
             for message in messages {
                 know(message)
@@ -110,40 +110,43 @@ package struct Engine: ~Copyable {
                 advanced(message.log, to: message.through)
                 if message.scope == NamespacePolicy.scope { policiesCame() }
             }
-        case .ingested(let id, let ticket, let outcome): ingested(id, ticket, outcome, now)
-        case .compared(let id, let session, let result): compared(id, session, result, now)
-        case .chunk(let id, let messages, let rest): chunk(id, messages, rest)
-        case .certificate(let id, let card): certificate(id, card, now)
+        case .ingested(let id, let ticket, let outcome):
+            ingested(id, ticket, outcome: outcome, now: now)
+        case .compared(let id, let session, let result):
+            compared(id, session, result: result, now: now)
+        case .chunk(let id, let messages, let rest): chunk(id, messages, rest: rest)
+        case .certificate(let id, let card): certificate(id, card, now: now)
         case .revoked(let list): for revocation in list { heed(revocation, now) }
         case .heeded(let id, let isGood):
-            if !isGood { strike(id, .revocations, now) }
+            if !isGood { strike(id, .revocations, now: now) }
         case .keepsLosers(let nodes): losersOf.formUnion(nodes)
         case .known(let nodes): for node in nodes { know(node, now) }
         case .datagram(let bytes, let host): membership.receive(bytes, from: host, now: now)
         case .shown(let id, let list): shown(id, list)
-        case .heard(let node, let incarnation, let address): heard(node, incarnation, address, now)
-        case .dialFailed(let address, let failure): dialFailed(address, failure, now)
+        case .heard(let node, let incarnation, let address):
+            heard(node, incarnation, address: address, now: now)
+        case .dialFailed(let address, let failure): dialFailed(address, failure, now: now)
         case .mayDial(let networks): self.networks = networks
         case .networkChanged:
             beacons.hurry(now: now)
             dials.hurry(now: now)
             for id in links.keys.sorted() { links[id]?.liveness.hurry(now: now) }
             nextLook = now
-        case .handOver(let scopes, let isForced): handOver(scopes, isForced, now)
+        case .handOver(let scopes, let isForced): handOver(scopes, isForced, now: now)
         case .stay: stay()
         case .leave: membership.declare(status: .left, now: now)
         case .sealed(let seal): self.seal(under: seal)
         case .keptKey(let id, let name):
             if let name, links[id] != nil { send(id, .deposited(name)) }
-        case .foundKey(let id, let key): found(id, key, now)
-        case .unlock(let node, let host): keeping.allow(node, host, now)
+        case .foundKey(let id, let key): found(id, key, now: now)
+        case .unlock(let node, let host): keeping.allow(node, host, now: now)
         case .acknowledge(let want): acknowledge(want, now)
         case .seekRights(let want): seekRights(want, now)
         case .transferred(let id): links[id]?.rightsWanted -= 1
         case .patienceEnded:
             perform(acknowledgements.tick(now: now))
             tickRights(now)
-        case .measured(let id, let log, let end): measured(id, log, end)
+        case .measured(let id, let log, let end): measured(id, log, end: end)
         case .heardTwin: reporting.twinHeard = now
         case .host(let state): reporting.host = state
         case .looked(let holdings): looked(holdings, now)
@@ -201,7 +204,7 @@ package struct Engine: ~Copyable {
     }
 
     private mutating func heard(
-        _ node: NodeID, _ incarnation: Incarnation, _ address: Address, _ now: Instant
+        _ node: NodeID, _ incarnation: Incarnation, address: Address, now: Instant
     ) {
         guard node != own.node, !isRevoked, revoked[node] == nil else { return }
         // Whoever has the mesh's secret could have this server knock at other services.
@@ -226,9 +229,9 @@ package struct Engine: ~Copyable {
 
 extension Engine {
     private mutating func linkUp(
-        _ id: LinkID, _ peer: LinkMachine.Peer, _ origin: LinkOrigin, _ now: Instant
+        _ id: LinkID, _ peer: LinkMachine.Peer, origin: LinkOrigin, now: Instant
     ) {
-        guard mayLink(id, peer.certificate, origin, now) else {
+        guard mayLink(id, peer.certificate, origin: origin, now: now) else {
             // Whoever is turned away is not dialled again at once.
             if let address = origin.dialled {
                 let reason =
@@ -245,17 +248,17 @@ extension Engine {
         }
         guard links.count < limits.links else {
             counters.add(.linkOverLimit)
-            return turnAway(id, peer.certificate, .tooMany)
+            return turnAway(id, peer.certificate, reason: .tooMany)
         }
         let twins = links.filter { $0.value.node == peer.certificate.node }.keys.sorted()
-        for other in twins where !resolve(id, origin, other) { return }
+        for other in twins where !resolve(id, origin, other: other) { return }
         links[id] = LinkState(peer, origin, limits: limits, now: now)
         exchanges[peer.certificate.node, default: Exchange(peer)].version = peer.version
         exchanges[peer.certificate.node]?.began(at: totals)
         share(with: id)
         // It may be back with another disk: it says anew what it holds.
         acknowledgements.forget(peer.certificate.node)
-        join(id, peer.certificate, origin, now)
+        join(id, peer.certificate, origin: origin, now: now)
         // Its own, and that of a node that has its ticket too.
         links[id]?.introductions.want(peer.certificate.node, atMost: 2)
         receive(id, certificate: peer.certificate.encoded)
@@ -274,7 +277,7 @@ extension Engine {
     ///
     /// - Returns: whether the new one stays.
     private mutating func resolve(
-        _ id: LinkID, _ origin: LinkOrigin, _ other: LinkID
+        _ id: LinkID, _ origin: LinkOrigin, other: LinkID
     ) -> Bool {
         guard let old = links[other] else { return true }
         counters.add(.linkDuplicate)
@@ -283,14 +286,14 @@ extension Engine {
         // A peer that dials again has lost the first link, whatever this end still thinks of it.
         if isSameDirection || lowerDialled {
             links[other] = nil
-            turnAway(other, old.peer.certificate, .twin)
+            turnAway(other, old.peer.certificate, reason: .twin)
             return true
         }
-        turnAway(id, old.peer.certificate, .twin)
+        turnAway(id, old.peer.certificate, reason: .twin)
         return false
     }
 
-    private mutating func linkDown(_ id: LinkID, _ reason: String, _ now: Instant) {
+    private mutating func linkDown(_ id: LinkID, _ reason: String, now: Instant) {
         calls[id] = nil
         guard let link = links.removeValue(forKey: id) else { return }
         testimony.forget(id)
@@ -314,7 +317,7 @@ extension Engine {
         part(link, now)
     }
 
-    private mutating func receive(_ id: LinkID, _ bytes: [UInt8], _ now: Instant) {
+    private mutating func receive(_ id: LinkID, _ bytes: [UInt8], now: Instant) {
         guard links[id] != nil else {
             if !hear(call: id, bytes) { counters.add(.messageLate) }
             return
@@ -351,7 +354,7 @@ extension Engine {
         case .datagramKey(let key):
             if let node = links[id]?.node { membership.keyed(node, sends: key, receives: nil) }
         case .rumours(let bytes): receive(id, rumours: bytes, now)
-        case .have(let log, let through): hear(id, log, through, now)
+        case .have(let log, let through): hear(id, log, through: through, now: now)
         case .prune: prune(id)
         case .graft: links[id]?.branch.grafted()
         case .clock(let theirs):
@@ -389,11 +392,5 @@ extension Engine {
         }
         links[id]?.introductions.shown()
         for certificate in certificates { send(id, .certificate(certificate)) }
-    }
-
-    /// Three messages in a minute that break their own signatures close a link.
-    mutating func strike(_ id: LinkID, _ forgery: CloseReason.Forgery, _ now: Instant) {
-        guard let count = links[id]?.strikes.add(now: now) else { return }
-        if count >= limits.strikes { close(id, .strikes(forgery)) }
     }
 }

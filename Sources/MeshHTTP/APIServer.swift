@@ -151,7 +151,7 @@ public struct APIServer: Sendable {
                 tasks.addTask {
                     // A monitor brings no secret, and is shown none.
                     let tls = face == .monitors ? nil : tls
-                    try await serve(.tcp(host: known, port: port), face, tls, ready: ready)
+                    try await serve(.tcp(host: known, port: port), face, tls: tls, ready: ready)
                 }
             }
             // The first that fails ends all: a port that is taken is not waited for.
@@ -178,7 +178,7 @@ public struct APIServer: Sendable {
         unlink(path)
         // The socket is made under this mask, so that it is never open to others, not for a moment.
         let mask = umask(0o177)
-        try await serve(.unix(path: path), .operators, nil) {
+        try await serve(.unix(path: path), .operators, tls: nil) {
             umask(mask)
             chmod(path, 0o600)
             await ready()
@@ -196,7 +196,7 @@ public struct APIServer: Sendable {
     }
 
     private func serve(
-        _ endpoint: Endpoint, _ face: Service.Face, _ tls: ServerTLS?,
+        _ endpoint: Endpoint, _ face: Service.Face, tls: ServerTLS?,
         ready: @escaping @Sendable () async -> Void
     ) async throws {
         let service = Service(

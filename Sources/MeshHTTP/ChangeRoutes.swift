@@ -13,9 +13,9 @@ extension Routes {
     func changes(_ call: Call) throws -> Response {
         let (request, access) = (call.request, call.access)
         let isNDJSON = Accept.names("application/x-ndjson", in: request.headers[.accept])
-        let follows = try flag("follow", request, .badFollow)
+        let follows = try flag("follow", request, code: .badFollow)
         var filter = FeedFilter(access: access)
-        filter.hasValues = try flag("values", request, .badValues)
+        filter.hasValues = try flag("values", request, code: .badValues)
         filter.prefix = Array((request.parameter("prefix") ?? "").utf8)
         filter.namespaces = try namespaces(request, access)
         filter.site = try Self.site(request.parameter("site"))
@@ -45,7 +45,7 @@ extension Routes {
         return response
     }
 
-    private func flag(_ name: String, _ request: Request, _ code: ErrorCode) throws -> Bool {
+    private func flag(_ name: String, _ request: Request, code: ErrorCode) throws -> Bool {
         let text = request.parameter(name) ?? "true"
         guard let flag = Bool(text) else {
             throw Problem(code, "\(name)=\(text): it is 'true' or 'false'")
@@ -125,7 +125,7 @@ extension Routes {
             view.conflicts += found.states.map { state in
                 ConflictView(
                     scope: scope.description, key: state.key.description, etag: state.etag,
-                    versions: state.versions.map { self.view(scope, state, $0) })
+                    versions: state.versions.map { self.view(scope, state, version: $0) })
             }
             view.next = found.next.map { "\(scope):\($0)" } ?? rest.first.map { "\($0):" }
             let isFull = view.conflicts.count >= limit || scopes.count - rest.count >= 64

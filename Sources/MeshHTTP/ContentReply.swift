@@ -56,7 +56,7 @@ enum ContentReply {
             }
         }
         fields[.contentType] = MediaType.of(found.path)
-        return try open(chosen.file, request, fields)
+        return try open(chosen.file, request, fields: fields)
     }
 
     /// Endings of files that hold another one in a shorter form, with the names of their codings.
@@ -76,7 +76,7 @@ enum ContentReply {
     }
 
     private static func open(
-        _ found: ServedRelease.File, _ request: Request, _ fields: Fields
+        _ found: ServedRelease.File, _ request: Request, fields: Fields
     ) throws -> Response {
         var response = Response(status: .ok, headers: fields)
         var range = 0..<found.byteCount

@@ -96,7 +96,7 @@ extension Routes {
     func insert(_ call: Call) async throws -> Response {
         let (manifest, places) = try named(call.request, call.name)
         let bytes = try body(call.request, upTo: Self.chunkBytesMax)
-        try await node.content.insert(manifest, places, bytes)
+        try await node.content.insert(manifest, places, bytes: bytes)
         return Response(status: .noContent)
     }
 
@@ -133,21 +133,21 @@ extension Routes {
             let left = report.own.bytesAll - min(report.own.bytesAll, report.own.bytesHere)
             return ChannelView(
                 channel: report.channel,
-                own: Self.view(report.own, own.ticket.node, own.ticket.site, told: nil),
+                own: Self.view(report.own, own.ticket.node, site: own.ticket.site, told: nil),
                 bytesPerSecond: report.rate,
                 expectedSeconds: report.rate > 1 && left > 0 ? Double(left) / report.rate : nil,
                 releases: report.releases.map(Self.view),
                 servers: report.others.filter { $0.node != own.node }.map { other in
                     let ticket = certificates[other.node]?.ticket
                     return Self.view(
-                        other.line, ticket?.node ?? "\(other.node)", ticket?.site ?? "?",
+                        other.line, ticket?.node ?? "\(other.node)", site: ticket?.site ?? "?",
                         told: max(0, (wall - Double(other.milliseconds)) / 1000))
                 })
         }
     }
 
     private static func view(
-        _ line: ChannelProgress, _ node: String, _ site: String, told: Double?
+        _ line: ChannelProgress, _ node: String, site: String, told: Double?
     ) -> ServerContentView {
         ServerContentView(
             node: node, site: site, active: line.active.map { "\($0)" },

@@ -62,13 +62,15 @@ extension Routes {
             namespaces: try store.policies().filter {
                 access.mayRead($0.namespace) || access.mayRead(NamespacePolicy.meshNamespace)
             }.map {
-                view($0.namespace, $0.policy, $0.id, $0.isCurrent, $0.document)
+                view(
+                    $0.namespace, $0.policy, id: $0.id, isCurrent: $0.isCurrent,
+                    document: $0.document)
             })
     }
 
     private func view(
-        _ name: String, _ policy: NamespacePolicy, _ id: PolicyID? = nil, _ isCurrent: Bool = true,
-        _ document: PolicyDocument? = nil
+        _ name: String, _ policy: NamespacePolicy, id: PolicyID? = nil, isCurrent: Bool = true,
+        document: PolicyDocument? = nil
     ) -> NamespaceView {
         let id = id ?? policy.id(for: name, in: store.identity.root.meshID)
         return NamespaceView(

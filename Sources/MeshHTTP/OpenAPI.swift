@@ -236,7 +236,7 @@ enum OpenAPI {
         ]
     }
 
-    private static func header(_ name: String, _ text: String, _ pattern: String) -> Object {
+    private static func header(_ name: String, _ text: String, pattern: String) -> Object {
         [
             "name": name, "in": "header", "required": false, "description": text,
             "schema": ["type": "string", "pattern": pattern] as Object,
@@ -251,7 +251,9 @@ enum OpenAPI {
         switch route.method {
         case .GET where isRecord:
             return [
-                header("If-None-Match", "Entity tags; one that fits is answered with 304.", tags)
+                header(
+                    "If-None-Match", "Entity tags; one that fits is answered with 304.",
+                    pattern: tags)
             ]
         case .PUT where isRecord, .PATCH where isRecord, .DELETE where isRecord:
             return conditions(tags) + [idempotency]
@@ -259,12 +261,15 @@ enum OpenAPI {
             return conditions(tags)
                 + [idempotency.merging(["required": true]) { $1 }]
         case .POST where route.template == "/v1/batch":
-            return [idempotency, header("Prefer", "No word on each write.", "^return=minimal$")]
+            return [
+                idempotency,
+                header("Prefer", "No word on each write.", pattern: "^return=minimal$"),
+            ]
         case .GET where route.template == "/v1/changes":
             return [
                 header(
                     "Last-Event-ID", "As `since`, by a browser that connects again.",
-                    "^(|\(cursor))$")
+                    pattern: "^(|\(cursor))$")
             ]
         default: return []
         }
@@ -281,11 +286,13 @@ enum OpenAPI {
     /// The conditions of a write.
     private static func conditions(_ pattern: String) -> [Object] {
         [
-            header("If-Match", "Entity tags of states that the writer has seen, or *.", pattern),
+            header(
+                "If-Match", "Entity tags of states that the writer has seen, or *.",
+                pattern: pattern),
             header(
                 "If-None-Match",
                 "`*`: only if the key holds no value; entity tags: only if its state is none of these.",
-                pattern),
+                pattern: pattern),
         ]
     }
 

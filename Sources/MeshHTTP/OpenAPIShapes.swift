@@ -38,12 +38,13 @@ extension OpenAPI {
         ]
     }
 
-    private static func json(_ status: Int, _ text: String, _ schema: Object) -> Success {
+    private static func json(_ status: Int, _ text: String, schema: Object) -> Success {
         Success(status: status, text: text, content: ["application/json": schema])
     }
 
     private static func json(_ summary: String, _ schema: Object? = nil) -> Description {
-        Description(summary: summary, answers: [json(200, "It is there.", schema ?? anything)])
+        Description(
+            summary: summary, answers: [json(200, "It is there.", schema: schema ?? anything)])
     }
 
     private static func bytes(_ summary: String) -> Description {
@@ -65,7 +66,10 @@ extension OpenAPI {
                 "required": true, "content": ["application/octet-stream": ["schema": octets]],
             ],
             answers: answers.isEmpty
-                ? [json(200, "It was here.", anything), json(new, "It is new.", anything)]
+                ? [
+                    json(200, "It was here.", schema: anything),
+                    json(new, "It is new.", schema: anything),
+                ]
                 : answers)
     }
 
@@ -79,7 +83,8 @@ extension OpenAPI {
 
     private static var ofRecords: [String: Description] {
         let written = reference("Written")
-        let pending = json(202, "It stands, and is not known to be as durable as asked.", written)
+        let pending = json(
+            202, "It stands, and is not known to be as durable as asked.", schema: written)
         let lines: Object = ["type": "string", "description": "A `Record` a line."]
         let events: Object = [
             "type": "string", "description": "A `Record` or a checkpoint a line.",
@@ -105,7 +110,7 @@ extension OpenAPI {
                     "content": ["application/json": ["schema": reference("Question")]],
                 ],
                 answers: [
-                    json(200, "The records.", reference("Found")),
+                    json(200, "The records.", schema: reference("Found")),
                     Success(status: 304, text: "It is what the client has."),
                 ]),
             "POST /v1/sql": Description(
@@ -155,7 +160,7 @@ extension OpenAPI {
                     "required": true,
                     "content": ["application/json": ["schema": reference("Index")]],
                 ],
-                answers: [json(200, "It is defined.", anything)]),
+                answers: [json(200, "It is defined.", schema: anything)]),
             "DELETE /v1/indexes/{namespace}": Description(
                 summary: "Takes an index away.", answers: [done]),
             "GET /v1/records/{namespace}/{key*}": Description(
@@ -174,19 +179,19 @@ extension OpenAPI {
                     "Writes the value of a key; durable here once it is answered. Any other media type is kept, too.",
                 body: ["required": true, "content": values.mapValues { ["schema": $0] }],
                 answers: [
-                    json(200, "It replaces a value.", written),
-                    json(201, "Nothing was there.", written), pending,
+                    json(200, "It replaces a value.", schema: written),
+                    json(201, "Nothing was there.", schema: written), pending,
                 ]),
             "DELETE /v1/records/{namespace}/{key*}": Description(
                 summary: "Deletes a key.",
-                answers: [json(200, "Nothing is there any more.", written), pending]),
+                answers: [json(200, "Nothing is there any more.", schema: written), pending]),
             "PATCH /v1/records/{namespace}/{key*}": Description(
                 summary: "Changes fields of an object, in a namespace that merges by fields.",
                 body: [
                     "required": true,
                     "content": ["application/merge-patch+json": ["schema": fields]],
                 ],
-                answers: [json(200, "They are as the patch says.", written), pending]),
+                answers: [json(200, "They are as the patch says.", schema: written), pending]),
             "POST /v1/records/{namespace}/{key*}/increment": Description(
                 summary: "Adds to a counter, in a namespace that merges as a counter.",
                 body: [
@@ -195,7 +200,8 @@ extension OpenAPI {
                 ],
                 answers: [
                     json(
-                        200, "It is added; `values` has the value that this server knows.", written),
+                        200, "It is added; `values` has the value that this server knows.",
+                        schema: written),
                     pending,
                 ]),
             "POST /v1/batch": Description(
@@ -205,15 +211,17 @@ extension OpenAPI {
                     "content": ["application/json": ["schema": reference("Batch")]],
                 ],
                 answers: [
-                    json(200, "All are durable here.", written),
+                    json(200, "All are durable here.", schema: written),
                     Success(status: 204, text: "The same, for `Prefer: return=minimal`."),
                     pending,
                 ]),
             "GET /v1/acknowledgements/{scope}/{place}": Description(
                 summary: "How durable an earlier write of this server is now.",
                 answers: [
-                    json(200, "As durable as is asked for.", reference("Acknowledgement")),
-                    json(202, "Not as durable, as far as is known.", reference("Acknowledgement")),
+                    json(200, "As durable as is asked for.", schema: reference("Acknowledgement")),
+                    json(
+                        202, "Not as durable, as far as is known.",
+                        schema: reference("Acknowledgement")),
                 ]),
             "GET /v1/changes": Description(
                 summary: "What changed, and what changes from now on.",
@@ -257,13 +265,13 @@ extension OpenAPI {
             "GET /v1/why/{subject*}": json("What keeps something from being in step."),
             "POST /v1/leave": Description(
                 summary: "Leaves the mesh, once another server holds all.",
-                answers: [json(200, "This server may go.", anything)]),
+                answers: [json(200, "This server may go.", schema: anything)]),
             "POST /v1/sync": Description(
                 summary: "Compares with every peer now.",
                 answers: [Success(status: 202, text: "It begins.")]),
             "POST /v1/unlock/{server*}": Description(
                 summary: "Allows a locked server its key.",
-                answers: [json(202, "It gets it when it asks.", anything)]),
+                answers: [json(202, "It gets it when it asks.", schema: anything)]),
         ]
     }
 
@@ -305,7 +313,7 @@ extension OpenAPI {
                     "required": true,
                     "content": ["application/json": ["schema": reference("Token")]],
                 ],
-                answers: [json(201, "With its secret, once.", reference("Token"))]),
+                answers: [json(201, "With its secret, once.", schema: reference("Token"))]),
             "DELETE /v1/tokens/{name}": Description(
                 summary: "Takes a token back, at all servers of the site.", answers: [done]),
         ]
@@ -327,7 +335,7 @@ extension OpenAPI {
     }
 
     private static var ofContent: [String: Description] {
-        let made = [json(201, "It is published.", anything)]
+        let made = [json(201, "It is published.", schema: anything)]
         return [
             "GET /v1/content": json("The channels."),
             "GET /v1/content/manifests/{manifest}": bytes("A manifest."),
@@ -335,7 +343,7 @@ extension OpenAPI {
             "GET /v1/content/releases/{channel}/{release}": bytes("A release."),
             "GET /v1/content/chunks/{manifest}": bytes("Chunks."),
             "POST /v1/content/begin": brought(
-                "Begins to publish.", [json(200, "What is missing.", anything)]),
+                "Begins to publish.", [json(200, "What is missing.", schema: anything)]),
             "POST /v1/content/chunks/{manifest}": brought("Brings chunks in.", [done]),
             "POST /v1/content/commit": brought("Publishes.", made),
             "POST /v1/content/rollback/{channel}": Description(

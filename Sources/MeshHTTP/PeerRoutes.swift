@@ -56,7 +56,7 @@ extension Routes {
             // Who is not linked is there because somebody who would know says so.
             let voucher =
                 member?.state == .alive ? member?.vouchers.compactMap { names[$0] }.min() : nil
-            return line(certificate, linked[node], member, snapshot, via: voucher)
+            return line(certificate, linked[node], member: member, snapshot: snapshot, via: voucher)
         }
     }
 
@@ -82,8 +82,8 @@ extension Routes {
     }
 
     private func standing(
-        _ certificate: Certificate, _ member: Member?, _ peer: PeerStatus?,
-        _ snapshot: NodeSnapshot
+        _ certificate: Certificate, _ member: Member?, peer: PeerStatus?,
+        snapshot: NodeSnapshot
     ) -> ServerStanding {
         let ticket = certificate.ticket
         return ServerStanding(
@@ -94,11 +94,11 @@ extension Routes {
     }
 
     private func line(
-        _ certificate: Certificate, _ peer: PeerStatus?, _ member: Member?,
-        _ snapshot: NodeSnapshot, via voucher: String?
+        _ certificate: Certificate, _ peer: PeerStatus?, member: Member?,
+        snapshot: NodeSnapshot, via voucher: String?
     ) -> PeerView {
         let (now, exchange) = (snapshot.at, snapshot.exchanges[certificate.node])
-        let standing = standing(certificate, member, peer, snapshot)
+        let standing = standing(certificate, member, peer: peer, snapshot: snapshot)
         var view = Self.line(certificate)
         view.state = standing.state.rawValue
         view.stateSeconds = standing.inStateFor?.seconds
@@ -132,7 +132,8 @@ extension Routes {
             certificate.node == own.node
                 ? ServerStanding(own: own.ticket.node, site: own.ticket.site, snapshot.reports)
                 : standing(
-                    certificate, members[certificate.node], linked[certificate.node], snapshot)
+                    certificate, members[certificate.node], peer: linked[certificate.node],
+                    snapshot: snapshot)
         }
         let sites = SiteStanding.all(servers).map(SiteView.init)
         return SitesView(node: own.ticket.node, sites: sites)
@@ -211,19 +212,19 @@ extension Routes {
         let snapshot = await node.snapshot()
         let lines = try lines(snapshot)
         let addresses = addresses(snapshot, lines)
-        if subject.contains("@") { return try whyScope(subject, snapshot, lines) }
+        if subject.contains("@") { return try whyScope(subject, snapshot, lines: lines) }
         let matches = lines.filter { Self.names($0, subject) }
         // Of several of one name, the one that has it now.
         let isMember: (PeerView) -> Bool = { $0.state != "left" && $0.state != "revoked" }
         if let line = matches.first(where: isMember) ?? matches.first {
-            return try await whyNode(line, snapshot, addresses)
+            return try await whyNode(line, snapshot, addresses: addresses)
         }
         if let address = addresses.first(where: { $0.address == subject }) {
             return Diagnosis.why(address)
         }
         if let policy = try store.policy(of: subject) {
             let scope = policy.scope(of: subject, site: node.certificate.ticket.site)
-            return try whyScope(scope.description, snapshot, lines)
+            return try whyScope(scope.description, snapshot, lines: lines)
         }
         guard !lines.contains(where: { $0.site == subject }) else {
             throw Problem.notFound("'\(subject)' is a site (run: meshctl sites \(subject))")
@@ -240,9 +241,9 @@ extension Routes {
     }
 
     private func whyNode(
-        _ line: PeerView, _ snapshot: NodeSnapshot, _ addresses: [AddressView]
+        _ line: PeerView, _ snapshot: NodeSnapshot, addresses: [AddressView]
     ) async throws -> WhyView {
-        if let cause = try localCause(line.node, snapshot, nil) { return cause }
+        if let cause = try localCause(line.node, snapshot, scope: nil) { return cause }
         if line.state == "revoked" { return try whyRevoked(line.node, line.id) }
         if line.state == "self" {
             return WhyView(line.node, "in_step", "this node itself, and nothing is in its way")
@@ -279,7 +280,7 @@ extension Routes {
 
     /// What keeps this node itself from being in step with anybody.
     private func localCause(
-        _ subject: String, _ snapshot: NodeSnapshot, _ scope: Scope?
+        _ subject: String, _ snapshot: NodeSnapshot, scope: Scope?
     ) throws -> WhyView? {
         if store.isRevoked(node.certificate) {
             return try whyRevoked(subject, node.certificate.node.description)
@@ -320,7 +321,7 @@ extension Routes {
     }
 
     private func whyScope(
-        _ subject: String, _ snapshot: NodeSnapshot, _ lines: [PeerView]
+        _ subject: String, _ snapshot: NodeSnapshot, lines: [PeerView]
     ) throws -> WhyView {
         guard let scope = Scope(subject) else {
             throw Problem(.badScope, "'\(subject)' is not a scope such as orders@site/s12")
@@ -336,7 +337,7 @@ extension Routes {
                 "no namespace '\(scope.namespace)' has been heard of here; its records wait for its policy",
                 next: "at the centre: meshctl namespace list")
         }
-        if let cause = try localCause(subject, snapshot, scope) { return cause }
+        if let cause = try localCause(subject, snapshot, scope: scope) { return cause }
         let holders = snapshot.peers.filter { $0.certificate.allows(.read, scope) }
         guard !holders.isEmpty else {
             return WhyView(

@@ -15,10 +15,10 @@ extension Routes {
         guard call.access.mayRead(call.name, key.utf8) else {
             throw Problem.forbidden("the token does not allow to read this of \(call.name)")
         }
-        return .now(try read(call.request, try scope(call.name, call.request), key))
+        return .now(try read(call.request, try scope(call.name, call.request), key: key))
     }
 
-    private func read(_ request: Request, _ scope: Scope, _ key: RecordKey) throws -> Response {
+    private func read(_ request: Request, _ scope: Scope, key: RecordKey) throws -> Response {
         let shows = request.parameter("siblings") ?? "shown"
         guard ["shown", "all"].contains(shows) else {
             throw Problem(.badSiblings, "siblings=\(shows): it is 'shown' or 'all'")
@@ -29,7 +29,7 @@ extension Routes {
         if shows == "all",
             state.versions.contains(where: { $0.record.kind == .put })
         {
-            let records = state.versions.map { view(scope, state, $0) }
+            let records = state.versions.map { view(scope, state, version: $0) }
             return try Self.json(RecordsView(records: records, next: nil))
         }
         guard let value = state.value else {
@@ -57,7 +57,7 @@ extension Routes {
             status: .ok, headers: headers, body: .bytes(ByteBuffer(bytes: value.record.body)))
     }
 
-    func view(_ scope: Scope, _ state: KeyState, _ version: StoredVersion) -> RecordView {
+    func view(_ scope: Scope, _ state: KeyState, version: StoredVersion) -> RecordView {
         RecordView(
             scope: scope.description, key: version.record.key.description,
             contentType: version.record.contentType, body: version.record.body,
@@ -100,7 +100,7 @@ extension Routes {
         }
         let limit = try limit(request)
         if Accept.names("application/x-ndjson", in: request.headers[.accept]) {
-            return .now(stream(scope, prefix, after, limit))
+            return .now(stream(scope, prefix, after: after, limit: limit))
         }
         let name = ListCache.Name(scope: scope, query: String(request.query))
         let (known, mark) = store.lists.find(name)
@@ -108,12 +108,12 @@ extension Routes {
         return .read {
             var writer = JSONWriter()
             if let after {
-                let page = try page(scope, prefix, after, limit ?? 100)
+                let page = try page(scope, prefix, after: after, limit: limit ?? 100)
                 RecordsView(records: page.records, next: page.next?.description).write(to: &writer)
             } else {
                 let limit = limit ?? 100
                 let (states, place) = try store.listToFollow(scope, prefix: prefix, limit: limit)
-                let page = page(scope, states, limit)
+                let page = page(scope, states, limit: limit)
                 RecordsView(
                     records: page.records, next: page.next?.description,
                     cursor: FeedCursor(epoch: store.epoch, place).text
@@ -135,20 +135,21 @@ extension Routes {
 
     /// What stands under so many keys, and the last of them where more may follow.
     private func page(
-        _ scope: Scope, _ prefix: [UInt8], _ after: RecordKey?, _ limit: Int
+        _ scope: Scope, _ prefix: [UInt8], after: RecordKey?, limit: Int
     ) throws -> (records: [RecordView], next: RecordKey?) {
-        page(scope, try store.list(scope, prefix: prefix, after: after, limit: limit), limit)
+        page(scope, try store.list(scope, prefix: prefix, after: after, limit: limit), limit: limit)
     }
 
     private func page(
-        _ scope: Scope, _ states: [KeyState], _ limit: Int
+        _ scope: Scope, _ states: [KeyState], limit: Int
     ) -> (records: [RecordView], next: RecordKey?) {
-        let records = states.flatMap { state in state.listed.map { view(scope, state, $0) } }
+        let records = states.flatMap { state in state.listed.map { view(scope, state, version: $0) }
+        }
         return (records, states.count == limit ? states.last?.key : nil)
     }
 
     private func stream(
-        _ scope: Scope, _ prefix: [UInt8], _ after: RecordKey?, _ limit: Int?
+        _ scope: Scope, _ prefix: [UInt8], after: RecordKey?, limit: Int?
     ) -> Response {
         Response(
             status: .ok,
@@ -157,7 +158,7 @@ extension Routes {
                 var (after, left) = (after, limit ?? .max)
                 while left > 0 {
                     let count = min(500, left)
-                    let page = try page(scope, prefix, after, count)
+                    let page = try page(scope, prefix, after: after, limit: count)
                     left -= count
                     var lines = JSONWriter()
                     for record in page.records {

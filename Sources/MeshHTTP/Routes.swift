@@ -29,7 +29,7 @@ struct Routes: Sendable {
     var store: Store { node.store }
 
     /// Carries out what a request asks for.
-    func respond(_ request: Request, _ match: RouteTable.Match, _ access: Access) throws -> Answer {
+    func respond(_ request: Request, _ match: RouteTable.Match, access: Access) throws -> Answer {
         try match.route.act(self, Call(request: request, names: match.names, access: access))
     }
 

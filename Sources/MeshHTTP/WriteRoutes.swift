@@ -16,7 +16,7 @@ internal import NIOHTTP1
 extension Routes {
     func write(_ call: Call) throws -> Answer {
         let (scope, key) = try place(call)
-        return try write(call.request, scope, key, call.access)
+        return try write(call.request, scope, key: key, access: call.access)
     }
 
     /// What a request that writes one key is about.
@@ -53,33 +53,33 @@ extension Routes {
     }
 
     private func write(
-        _ request: Request, _ scope: Scope, _ key: RecordKey, _ access: Access
+        _ request: Request, _ scope: Scope, key: RecordKey, access: Access
     ) throws -> Answer {
         let isPut = request.method == .PUT
         let body = isPut ? request.body : []
         let type = request.headers[.contentType] ?? "application/octet-stream"
         if isPut { try Self.check(body, of: type) }
         let effect: Write.Effect = isPut ? .put(contentType: type, body: body) : .delete
-        return try write(effect, request, scope, key, access, named: body)
+        return try write(effect, request, scope: scope, key: key, access: access, named: body)
     }
 
     /// - Parameter content: what else tells the request from others that have its name.
     private func write(
-        _ effect: Write.Effect, _ request: Request, _ scope: Scope, _ key: RecordKey,
-        _ access: Access, named content: [UInt8]
+        _ effect: Write.Effect, _ request: Request, scope: Scope, key: RecordKey,
+        access: Access, named content: [UInt8]
     ) throws -> Answer {
         let write = try admitted(
             Write(effect, key, condition: try condition(request)), to: scope.namespace, access)
         var job = WriteRequest(scope: scope, writes: [write])
         job.first.objection = try schemas.objection(to: write, in: scope)
         job.idempotency = try idempotency(
-            request, access, "\(request.method.rawValue) \(scope) \(key)", content)
+            request, access, what: "\(request.method.rawValue) \(scope) \(key)", body: content)
         let isPut = request.method == .PUT
         return .written(job, try demand(request, of: [scope.namespace])) { receipts, outcome in
             guard let receipt = receipts.first else { return Response(status: .noContent) }
             let tag = receipt.etag
             return try answer(
-                receipts, [tag], outcome, status: isPut && receipt.isNew ? .created : .ok,
+                receipts, [tag], outcome: outcome, status: isPut && receipt.isNew ? .created : .ok,
                 headers: [.eTag: "\"\(tag)\""])
         }
     }
@@ -92,7 +92,8 @@ extension Routes {
             throw Problem(StoreError.unnamed(key))
         }
         return try write(
-            .increment(amount, hasFloor: hasFloor), call.request, scope, key, call.access,
+            .increment(amount, hasFloor: hasFloor), call.request, scope: scope, key: key,
+            access: call.access,
             named: Array("\(amount)\(hasFloor ? " floor" : "")".utf8))
     }
 
@@ -126,7 +127,8 @@ extension Routes {
             throw Problem(.patchTypeRefused, "a patch is of type \(wanted), not '\(type)'")
         }
         return try write(
-            .patch(request.body), request, scope, key, call.access, named: request.body)
+            .patch(request.body), request, scope: scope, key: key, access: call.access,
+            named: request.body)
     }
 
     /// What the request asks of the key's state (RFC 9110, §13.1).
@@ -156,7 +158,7 @@ extension Routes {
     static let noTags = Problem(.badIfNoneMatch, "If-None-Match takes entity tags, or *")
 
     private func idempotency(
-        _ request: Request, _ access: Access, _ what: @autoclosure () -> String, _ body: [UInt8]
+        _ request: Request, _ access: Access, what: @autoclosure () -> String, body: [UInt8]
     ) throws -> (name: String, request: Digest)? {
         guard let name = request.headers[.idempotencyKey] else { return nil }
         guard (1...128).contains(name.utf8.count) else {
@@ -168,7 +170,7 @@ extension Routes {
 
     /// - Parameter status: where the writes are as durable as was asked for.
     private func answer(
-        _ receipts: [Receipt], _ tags: [String], _ outcome: AckOutcome,
+        _ receipts: [Receipt], _ tags: [String], outcome: AckOutcome,
         status: HTTPResponseStatus = .ok, headers: Fields = [:]
     ) throws -> Response {
         var headers = headers
@@ -216,7 +218,8 @@ extension Routes {
         }
         var job = WriteRequest(first, Array(parts.dropFirst()))
         let scopes = parts.map(\.scope.description).joined(separator: " ")
-        job.idempotency = try idempotency(request, access, "batch \(scopes)", request.body)
+        job.idempotency = try idempotency(
+            request, access, what: "batch \(scopes)", body: request.body)
         let demand = try demand(request, of: Set(byNamespace.keys))
         let starts = parts.indices.map { end in
             parts[..<end].reduce(0) { $0 + $1.writes.count }
@@ -231,12 +234,12 @@ extension Routes {
                     return Response(status: .noContent, headers: headers)
                 }
                 let ordered = order.map { $0.map { receipts[$0] } } ?? receipts
-                return try answer(ordered, [], outcome, headers: headers)
+                return try answer(ordered, [], outcome: outcome, headers: headers)
             }
         }
         return .written(job, demand) { receipts, outcome in
             let ordered = order.map { $0.map { receipts[$0] } } ?? receipts
-            return try answer(ordered, ordered.map(\.etag), outcome)
+            return try answer(ordered, ordered.map(\.etag), outcome: outcome)
         }
     }
 

@@ -83,16 +83,16 @@ extension FieldIndex {
                 // Expressions may take long for each row.
                 sqlite3_progress_handler(db.sqliteConnection, 100, isLate, end)
                 defer { sqlite3_progress_handler(db.sqliteConnection, 0, nil, nil) }
-                return try answer(query, index.tables, joined, db)
+                return try answer(query, index.tables, joined: joined, db: db)
             }
         }
     }
 
     private func answer(
-        _ query: Query, _ tables: IndexTables, _ joined: IndexTables?, _ db: Database
+        _ query: Query, _ tables: IndexTables, joined: IndexTables?, db: Database
     ) throws -> QueryAnswer {
         var (answer, sql) = (QueryAnswer(), QuerySQL())
-        var hits = sql.hits(query, tables, joined)
+        var hits = sql.hits(query, tables, joined: joined)
         var arguments = StatementArguments(sql.arguments)
         let order = Self.order(query, tables)
         if query.wantsTotal || !query.facets.isEmpty || joined != nil {
@@ -106,7 +106,7 @@ extension FieldIndex {
             )
             .execute(arguments: arguments)
             answer.total = try Int.fetchOne(db, sql: "SELECT count(*) FROM temp.hit")
-            answer.facets = try query.facets.map { ($0, try Self.count($0, tables, db)) }
+            answer.facets = try query.facets.map { ($0, try Self.count($0, tables, db: db)) }
             hits = "FROM temp.hit x JOIN \(tables.rows) d ON d.id = x.id"
             arguments = StatementArguments()
         }
@@ -114,15 +114,15 @@ extension FieldIndex {
         let ids = try Row.fetchAll(
             db.makeStatement(sql: "SELECT d.id, d.key, d.site \(hits) \(page)"),
             arguments: arguments)
-        let link = QuerySQL.split(query, tables, joined).link
+        let link = QuerySQL.split(query, tables, joined: joined).link
         var (bytes, taken) = (0, 0)
         for row in ids.prefix(query.limit) where bytes <= Self.bytesMax {
             taken += 1
             let (id, key, site): (Int64, String, String) = (row[0], row[1], row[2])
-            guard let hit = try hit(query.namespace, key, site) else { continue }
+            guard let hit = try hit(query.namespace, key, site: site) else { continue }
             bytes += hit.state.value?.record.body.count ?? 0
             answer.hits.append(
-                (hit, try link.map { try others(of: id, $0, query, tables, db) } ?? []))
+                (hit, try link.map { try others(of: id, $0, query, tables: tables, db: db) } ?? []))
         }
         if ids.count > taken { answer.next = query.offset + taken }
         return answer
@@ -141,7 +141,7 @@ extension FieldIndex {
     }
 
     private static func count(
-        _ path: FieldPath, _ tables: IndexTables, _ db: Database
+        _ path: FieldPath, _ tables: IndexTables, db: Database
     ) throws -> [(value: Scalar, count: Int)] {
         let (source, column, count): (String, String, String)
         if let names = path.list, let list = tables.list(names),
@@ -166,19 +166,18 @@ extension FieldIndex {
     }
 
     private func others(
-        of id: Int64, _ link: QuerySQL.Link, _ query: Query, _ tables: IndexTables, _ db: Database
+        of id: Int64, _ link: QuerySQL.Link, _ query: Query, tables: IndexTables, db: Database
     ) throws -> [QueryAnswer.Hit] {
         var sql = QuerySQL()
-        let text = sql.joined(to: id, link, query, tables)
+        let text = sql.joined(to: id, link, query, tables: tables)
         return try Row.fetchAll(
             db.makeStatement(sql: text + " LIMIT \(Self.joinedMax)"),
             arguments: StatementArguments(sql.arguments)
-        ).compactMap { try hit(link.join.namespace, $0[0], $0[1]) }
+        ).compactMap { try hit(link.join.namespace, $0[0], site: $0[1]) }
     }
 
     /// The record of a row, verified, as it is now; nil where it has gone meanwhile.
-    private func hit(_ namespace: String, _ key: String, _ site: String) throws -> QueryAnswer.Hit?
-    {
+    private func hit(_ namespace: String, _ key: String, site: String) throws -> QueryAnswer.Hit? {
         guard let scope = try store.policy(of: namespace)?.scope(of: namespace, site: site),
             let state = try store.get(try RecordKey(key), in: scope), state.value != nil
         else { return nil }

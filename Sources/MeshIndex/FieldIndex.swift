@@ -126,16 +126,16 @@ package final class FieldIndex: Sendable {
         // What comes meanwhile is told by the feed.
         if state.withLock({ $0.indexes.isEmpty }) {
             let (position, epoch) = (store.lastPosition, store.epoch)
-            try database.write { try self.save(position, epoch, $0) }
+            try database.write { try self.save(position, epoch, db: $0) }
             state.withLock { ($0.position, $0.epoch) = (position, epoch) }
         }
         state.withLock { $0.indexes[namespace] = NamespaceIndex(tables: tables, isWhole: false) }
-        work.async { self.fill(namespace, tables, scopes[...], after: nil) }
+        work.async { self.fill(namespace, tables, scopes: scopes[...], after: nil) }
     }
 
     /// Takes in a page of what is there, and goes on with the next: others get their turn between.
     private func fill(
-        _ namespace: String, _ tables: IndexTables, _ scopes: ArraySlice<Scope>, after: RecordKey?
+        _ namespace: String, _ tables: IndexTables, scopes: ArraySlice<Scope>, after: RecordKey?
     ) {
         let isWanted = state.withLock { $0.indexes[namespace]?.tables.number == tables.number }
         guard isWanted, let database = state.withLock({ $0.database }) else { return }
@@ -156,13 +156,13 @@ package final class FieldIndex: Sendable {
             }
             let page = try store.list(scope, prefix: [], after: after, limit: Self.pageCount)
             try database.write { db in
-                for one in page { try Self.put(one, in: scope, tables, db) }
+                for one in page { try Self.put(one, in: scope, tables, db: db) }
             }
             state.withLock { $0.indexes[namespace]?.count += page.count }
             let isLast = page.count < Self.pageCount
             work.async {
                 self.fill(
-                    namespace, tables, isLast ? scopes.dropFirst() : scopes,
+                    namespace, tables, scopes: isLast ? scopes.dropFirst() : scopes,
                     after: isLast ? nil : page.last?.key)
             }
         } catch {
@@ -198,13 +198,13 @@ package final class FieldIndex: Sendable {
                 for change in changed {
                     guard let index = indexes[change.scope.namespace] else { continue }
                     if let state = change.state {
-                        try Self.put(state, in: change.scope, index.tables, db)
+                        try Self.put(state, in: change.scope, index.tables, db: db)
                     } else {
                         let (key, site) = ("\(change.key)", Self.site(of: change.scope))
-                        try index.tables.put(key, site: site, nil, isThere: false, db)
+                        try index.tables.put(key, site: site, nil, isThere: false, db: db)
                     }
                 }
-                try self.save(reached, epoch, db)
+                try self.save(reached, epoch, db: db)
             }
             state.withLock { state in
                 state.position = reached
@@ -216,11 +216,11 @@ package final class FieldIndex: Sendable {
     }
 
     private static func put(
-        _ state: KeyState, in scope: Scope, _ tables: IndexTables, _ db: Database
+        _ state: KeyState, in scope: Scope, _ tables: IndexTables, db: Database
     ) throws {
         let record = state.value?.record
         try tables.put(
-            "\(state.key)", site: site(of: scope), record?.body, isThere: record != nil, db)
+            "\(state.key)", site: site(of: scope), record?.body, isThere: record != nil, db: db)
     }
 
     /// The site whose records a scope has; empty for what several share.
@@ -236,7 +236,7 @@ package final class FieldIndex: Sendable {
         CREATE TABLE IF NOT EXISTS place(one INTEGER PRIMARY KEY, epoch BLOB, position INTEGER);
         """
 
-    private func save(_ position: FeedPosition, _ epoch: [UInt8], _ db: Database) throws {
+    private func save(_ position: FeedPosition, _ epoch: [UInt8], db: Database) throws {
         try db.execute(
             sql: "INSERT OR REPLACE INTO place VALUES(1, ?, ?)",
             arguments: [Data(epoch), Int64(clamping: position.number)])

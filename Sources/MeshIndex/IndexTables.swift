@@ -87,45 +87,45 @@ struct IndexTables: Sendable {
     }
 
     /// Puts what is kept of a record in the place of what was; nil takes it out.
-    func put(_ key: String, site: String, _ value: [UInt8]?, isThere: Bool, _ db: Database) throws {
+    func put(_ key: String, site: String, _ value: [UInt8]?, isThere: Bool, db: Database) throws {
         let known = try Int64.fetchOne(
             db.cachedStatement(sql: "SELECT id FROM \(rows) WHERE key = ? AND site = ?"),
             arguments: [key, site])
         if let known {
-            try run(db, "DELETE FROM \(rows) WHERE id = ?", [known])
+            try run(db, "DELETE FROM \(rows) WHERE id = ?", values: [known])
             for list in extraction.lists.indices {
-                try run(db, "DELETE FROM \(elements(list)) WHERE doc = ?", [known])
+                try run(db, "DELETE FROM \(elements(list)) WHERE doc = ?", values: [known])
             }
             if !definition.texts.isEmpty {
-                try run(db, "DELETE FROM \(texts) WHERE rowid = ?", [known])
+                try run(db, "DELETE FROM \(texts) WHERE rowid = ?", values: [known])
             }
         }
         guard isThere else { return }
         let extract = extraction.extract(value)
         let values: [(any DatabaseValueConvertible)?] =
             [known, key, site, extract.value.stored] + extract.fields.map(\.stored)
-        try insert(db, rows, values)
+        try insert(db, rows, values: values)
         let id = known ?? db.lastInsertedRowID
         for (list, elements) in extract.elements.enumerated() {
             for element in elements {
-                try insert(db, self.elements(list), [id] + element.map(\.stored))
+                try insert(db, self.elements(list), values: [id] + element.map(\.stored))
             }
         }
         if !definition.texts.isEmpty {
             let columns = definition.texts.indices.map { "w\($0)" }.joined(separator: ", ")
-            try insert(db, "\(texts)(rowid, \(columns))", [id] + extract.texts)
+            try insert(db, "\(texts)(rowid, \(columns))", values: [id] + extract.texts)
         }
     }
 
     private func insert(
-        _ db: Database, _ table: String, _ values: [(any DatabaseValueConvertible)?]
+        _ db: Database, _ table: String, values: [(any DatabaseValueConvertible)?]
     ) throws {
         let places = Array(repeating: "?", count: values.count).joined(separator: ", ")
-        try run(db, "INSERT INTO \(table) VALUES(\(places))", values)
+        try run(db, "INSERT INTO \(table) VALUES(\(places))", values: values)
     }
 
     private func run(
-        _ db: Database, _ sql: String, _ values: [(any DatabaseValueConvertible)?]
+        _ db: Database, _ sql: String, values: [(any DatabaseValueConvertible)?]
     ) throws {
         try db.cachedStatement(sql: sql).execute(arguments: StatementArguments(values))
     }

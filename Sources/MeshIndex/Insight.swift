@@ -75,7 +75,9 @@ final class Insight {
             (SQLITE_LIMIT_VARIABLE_NUMBER, 100), (SQLITE_LIMIT_TRIGGER_DEPTH, 0),
         ] as [(Int32, Int32)] { sqlite3_limit(connection, limit, most) }
         let own = Unmanaged.passUnretained(self).toOpaque()
-        sqlite3_set_authorizer(connection, { Insight.judge($0, $1, $2, $3, $4, $5) }, own)
+        sqlite3_set_authorizer(
+            connection, { Insight.judge($0, $1, first: $2, second: $3, database: $4, inside: $5) },
+            own)
         sqlite3_progress_handler(connection, Self.stepsBetweenLooks, { Insight.isLate($0) }, own)
     }
 
@@ -175,9 +177,9 @@ final class Insight {
     ]
 
     private static func judge(
-        _ own: UnsafeMutableRawPointer?, _ action: Int32, _ first: UnsafePointer<CChar>?,
-        _ second: UnsafePointer<CChar>?, _ database: UnsafePointer<CChar>?,
-        _ inside: UnsafePointer<CChar>?
+        _ own: UnsafeMutableRawPointer?, _ action: Int32, first: UnsafePointer<CChar>?,
+        second: UnsafePointer<CChar>?, database: UnsafePointer<CChar>?,
+        inside: UnsafePointer<CChar>?
     ) -> Int32 {
         guard let own else { return SQLITE_DENY }
         let insight = Unmanaged<Insight>.fromOpaque(own).takeUnretainedValue()
@@ -240,11 +242,13 @@ final class Insight {
             )
         }
         try checkWhatOpens(sql)
-        for (index, value) in arguments.enumerated() { bind(value, Int32(index + 1), statement) }
+        for (index, value) in arguments.enumerated() {
+            bind(value, Int32(index + 1), statement: statement)
+        }
         return try read(statement)
     }
 
-    private func bind(_ value: Scalar, _ place: Int32, _ statement: OpaquePointer) {
+    private func bind(_ value: Scalar, _ place: Int32, statement: OpaquePointer) {
         let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
         switch value {
         case .null: sqlite3_bind_null(statement, place)

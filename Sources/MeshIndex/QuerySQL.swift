@@ -10,7 +10,7 @@ struct QuerySQL {
 
     /// The records that are found: `FROM … WHERE …`, with `d` for the row of each, and `x` for its
     /// text. With a join a record stands there once for each that belongs to it.
-    mutating func hits(_ query: Query, _ tables: IndexTables, _ joined: IndexTables?) -> String {
+    mutating func hits(_ query: Query, _ tables: IndexTables, joined: IndexTables?) -> String {
         var (sources, parts) = (["\(tables.rows) d"], [String]())
         if let text = query.text {
             sources.append("\(tables.texts) x ON x.rowid = d.id")
@@ -20,15 +20,15 @@ struct QuerySQL {
         if case .one(let site) = query.sites {
             parts.append("d.site IN ('', \(bind(site.databaseValue)))")
         }
-        let (condition, link) = Self.split(query, tables, joined)
+        let (condition, link) = Self.split(query, tables, joined: joined)
         parts.append(sql(condition, tables))
         if let link {
             // Tables side by side: SQLite begins with the one in which fewest are left.
             if let path = link.join.key.path.list, let list = tables.list(path) {
                 sources.append("\(tables.elements(list)) e ON e.doc = d.id")
-                parts.append(sql(link.element, tables, list))
+                parts.append(sql(link.element, tables, list: list))
             }
-            let other = other(link, query, tables)
+            let other = other(link, query, tables: tables)
             sources.append("\(link.tables.rows) s ON \(other.place)")
             parts.append(other.condition)
         }
@@ -64,7 +64,7 @@ struct QuerySQL {
     /// Takes out what the selector says of the elements by which other records are found: both have
     /// to hold of one element.
     static func split(
-        _ query: Query, _ tables: IndexTables, _ joined: IndexTables?
+        _ query: Query, _ tables: IndexTables, joined: IndexTables?
     ) -> (rest: Condition, link: Link?) {
         guard let join = query.join, let joined else { return (query.condition, nil) }
         var parts: [Condition] = [query.condition]
@@ -79,7 +79,7 @@ struct QuerySQL {
 
     /// The records that another names, as `s`: where they stand, and what they have to be.
     private mutating func other(
-        _ link: Link, _ query: Query, _ tables: IndexTables
+        _ link: Link, _ query: Query, tables: IndexTables
     ) -> (place: String, condition: String) {
         let template = link.join.key
         let element = template.path.list.flatMap { tables.list($0) }
@@ -99,14 +99,14 @@ struct QuerySQL {
 
     /// The keys and sites of the other records that belong to a row.
     mutating func joined(
-        to row: Int64, _ link: Link, _ query: Query, _ tables: IndexTables
+        to row: Int64, _ link: Link, _ query: Query, tables: IndexTables
     ) -> String {
         var (source, parts) = ("\(tables.rows) d", ["d.id = \(bind(row.databaseValue))"])
         if let path = link.join.key.path.list, let list = tables.list(path) {
             source += " JOIN \(tables.elements(list)) e ON e.doc = d.id"
-            parts.append(sql(link.element, tables, list))
+            parts.append(sql(link.element, tables, list: list))
         }
-        let other = other(link, query, tables)
+        let other = other(link, query, tables: tables)
         source += " JOIN \(link.tables.rows) s ON \(other.place)"
         parts.append(other.condition)
         return
@@ -121,12 +121,14 @@ struct QuerySQL {
     }
 
     private mutating func sql(
-        _ condition: Condition, _ tables: IndexTables, _ list: Int? = nil, row: String = "d"
+        _ condition: Condition, _ tables: IndexTables, list: Int? = nil, row: String = "d"
     ) -> String {
         switch condition {
-        case .all(let parts): return joined(parts, "AND", "1", tables, list, row)
-        case .any(let parts): return joined(parts, "OR", "0", tables, list, row)
-        case .not(let part): return "((\(sql(part, tables, list, row: row))) IS NOT TRUE)"
+        case .all(let parts):
+            return joined(parts, "AND", empty: "1", tables: tables, list: list, row: row)
+        case .any(let parts):
+            return joined(parts, "OR", empty: "0", tables: tables, list: list, row: row)
+        case .not(let part): return "((\(sql(part, tables, list: list, row: row))) IS NOT TRUE)"
         case .field(let path, let test):
             if let list {
                 return tables.column(of: path, in: list).map { sql(test, "e.\($0)") } ?? "0"
@@ -137,18 +139,18 @@ struct QuerySQL {
             return sql(.element(names, .field(path.inElement, test)), tables, row: row)
         case .element(let names, let part):
             guard let list = tables.list(names) else { return "0" }
-            let inner = sql(part, tables, list)
+            let inner = sql(part, tables, list: list)
             return "\(row).id IN (SELECT e.doc FROM \(tables.elements(list)) e WHERE \(inner))"
         }
     }
 
     private mutating func joined(
-        _ parts: [Condition], _ word: String, _ empty: String, _ tables: IndexTables, _ list: Int?,
-        _ row: String
+        _ parts: [Condition], _ word: String, empty: String, tables: IndexTables, list: Int?,
+        row: String
     ) -> String {
         if parts.isEmpty { return empty }
         var all: [String] = []
-        for part in parts { all.append(sql(part, tables, list, row: row)) }
+        for part in parts { all.append(sql(part, tables, list: list, row: row)) }
         return "(\(all.joined(separator: " \(word) ")))"
     }
 
@@ -156,7 +158,7 @@ struct QuerySQL {
         switch test {
         case .equals(.null): return "\(column) IS NULL"
         case .equals(let value): return "\(column) = \(bind(value.stored))"
-        case .compares(let order, let value): return compare(column, order, value)
+        case .compares(let order, let value): return compare(column, order, value: value)
         case .among(let values):
             var places: [String] = []
             for value in values where value != .null { places.append(bind(value.stored)) }
@@ -181,7 +183,7 @@ struct QuerySQL {
 
     /// Values of one kind lie beside each other; those of another are not to be found with them.
     private mutating func compare(
-        _ column: String, _ order: Test.Order, _ value: Scalar
+        _ column: String, _ order: Test.Order, value: Scalar
     ) -> String {
         let (lowest, end): (String?, String)
         switch value {

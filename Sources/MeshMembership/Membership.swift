@@ -151,14 +151,14 @@ extension Membership {
         named[node.short] = node
         unsettled.insert(node)
         let (said, vouches) = early.take(node)
-        for words in said { hear(words.presence, words.address, from: words.teller, now) }
+        for words in said { hear(words.presence, words.address, from: words.teller, now: now) }
         for one in vouches { hear(one.vouch, from: one.teller, now) }
     }
 
     /// Another node has this member's name and place: it has left, whatever it says.
     package mutating func retire(_ node: NodeID, now: Instant) {
         guard let member = table[node], !member.isRetired else { return }
-        set(node, .left, now)
+        set(node, .left, now: now)
         table[node]?.isRetired = true
         table[node]?.wordsAtRetirement = member.version
     }
@@ -166,13 +166,13 @@ extension Membership {
     /// A member has its name and place back: what it says counts again. One that was silent since
     /// another took them stays gone until it speaks.
     package mutating func reinstate(_ node: NodeID, now: Instant) {
-        if node == own { return speak(presence.version.next, presence.status, presence.wan) }
+        if node == own { return speak(presence.version.next, presence.status, wan: presence.wan) }
         guard let member = table[node], member.state == .left, member.isRetired else { return }
         table[node]?.isRetired = false
         guard member.presence?.status ?? .alive == .alive,
             member.isLinked || member.version > member.wordsAtRetirement
         else { return }
-        set(node, .alive, now)
+        set(node, .alive, now: now)
         settle(node, now)
     }
 
@@ -180,7 +180,7 @@ extension Membership {
     package mutating func revoke(_ node: NodeID, now: Instant) {
         guard let member = table[node], member.state != .revoked else { return }
         table[node]?.isRetired = false
-        set(node, .revoked, now)
+        set(node, .revoked, now: now)
         table[node]?.isRetired = true
         keys.forget(node)
         retellings.forget(node.short)
@@ -210,7 +210,7 @@ extension Membership {
         table[node]?.evidence.hear(now)
         table[node]?.evidence.prove(now)
         if let host { table[node]?.host = host }
-        if member.state != .left { set(node, .alive, now) }
+        if member.state != .left { set(node, .alive, now: now) }
         settle(node, now)
         for part in parts(of: everyone(for: node)) { effects.append(.tell(node, part)) }
     }
@@ -225,9 +225,9 @@ extension Membership {
         linkedNodes.remove(node)
         if isNear(member) {
             if isOrderly, member.state != .left {
-                set(node, .away, now)
+                set(node, .away, now: now)
             } else if member.state == .alive {
-                begin(.urgent, node, now)
+                begin(.urgent, node, now: now)
             }
         } else {
             settle(node, now)
@@ -272,7 +272,7 @@ extension Membership {
         guard let member = table[node] else { return }
         table[node]?.evidence.hear(now)
         let isBack = member.state == .suspect || member.state == .away
-        if isBack, member.presence?.status ?? .alive == .alive { set(node, .alive, now) }
+        if isBack, member.presence?.status ?? .alive == .alive { set(node, .alive, now: now) }
     }
 
     /// Keys for datagrams were exchanged on a link.
@@ -288,11 +288,11 @@ extension Membership {
     ) {
         let (status, wan) = (status ?? presence.status, wan ?? presence.wan)
         guard status != presence.status || wan != presence.wan else { return }
-        speak(presence.version.next, status, wan)
+        speak(presence.version.next, status, wan: wan)
     }
 
     mutating func speak(
-        _ version: Presence.Version, _ status: Presence.Status, _ wan: Presence.WAN
+        _ version: Presence.Version, _ status: Presence.Status, wan: Presence.WAN
     ) {
         presence = Presence(
             key: identity.key, mesh: identity.mesh, version: version, status: status, wan: wan,
@@ -348,14 +348,14 @@ extension Membership {
         }
     }
 
-    mutating func set(_ node: NodeID, _ state: Member.State, _ now: Instant) {
+    mutating func set(_ node: NodeID, _ state: Member.State, now: Instant) {
         guard let old = table[node], !old.isRetired else { return }
         if state != .suspect { table[node]?.suspicion = Suspicion() }
         guard old.state != state else { return }
         table[node]?.state = state
         table[node]?.since = now
         table[node]?.silentSince = nil
-        settlePlace(node, old, state, now)
+        settlePlace(node, old, state: state, now: now)
         if state == .away {
             table[node]?.retry.begin(now, tuning)
             questions.forget(node)
@@ -370,7 +370,7 @@ extension Membership {
     }
 
     private mutating func settlePlace(
-        _ node: NodeID, _ member: Member, _ state: Member.State, _ now: Instant
+        _ node: NodeID, _ member: Member, state: Member.State, now: Instant
     ) {
         let isThere = state == .alive || state == .suspect
         if state == .suspect || state == .away {

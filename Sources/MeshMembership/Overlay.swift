@@ -53,7 +53,7 @@ struct Overlay: Sendable {
         let places = places(of: node)
         positions[node] = places
         for (ring, position) in places.enumerated() {
-            let index = index(ring, position, node)
+            let index = index(ring, position, node: node)
             rings[ring].insert(Place(position: position, node: node), at: index)
         }
         neighbours = neighbours(of: own)
@@ -62,7 +62,7 @@ struct Overlay: Sendable {
     mutating func remove(_ node: NodeID) {
         guard node != own, let places = positions.removeValue(forKey: node) else { return }
         for (ring, position) in places.enumerated() {
-            let index = index(ring, position, node)
+            let index = index(ring, position, node: node)
             if index < rings[ring].count, rings[ring][index].node == node {
                 rings[ring].remove(at: index)
             }
@@ -77,7 +77,7 @@ struct Overlay: Sendable {
     }
 
     /// The first place on a ring that is not before a node's.
-    private func index(_ ring: Int, _ position: UInt64, _ node: NodeID) -> Int {
+    private func index(_ ring: Int, _ position: UInt64, node: NodeID) -> Int {
         var (low, high) = (0, rings[ring].count)
         while low < high {
             let middle = (low + high) / 2
@@ -96,7 +96,7 @@ struct Overlay: Sendable {
         for (ring, position) in places(of: node).enumerated() {
             let places = rings[ring]
             guard !places.isEmpty else { continue }
-            let index = index(ring, position, node)
+            let index = index(ring, position, node: node)
             let isThere = index < places.count && places[index].node == node
             found.insert(places[(index + places.count - 1) % places.count].node)
             found.insert(places[(isThere ? index + 1 : index) % places.count].node)

@@ -108,7 +108,7 @@ public struct Oracle: Sendable {
                 history: forked[disk]))
         if forked[disk] != nil { writes[writes.count - 1].mayReturn = true }
         byCell[cell, default: []].append(writes.count - 1)
-        confuse(cell, replaces, disk)
+        confuse(cell, replaces, disk: disk)
         // Whoever is revoked and has not heard of it writes for nobody.
         writes[writes.count - 1].isCut = revoked.contains(disk)
         return writes.count - 1
@@ -167,12 +167,14 @@ public struct Oracle: Sendable {
             writes[id].mayReturn = true
         }
         for disk in disks { forked[disk, default: 0] += 1 }
-        for id in writes.indices { confuse(writes[id].cell, writes[id].replaces, writes[id].disk) }
+        for id in writes.indices {
+            confuse(writes[id].cell, writes[id].replaces, disk: writes[id].disk)
+        }
     }
 
     /// Where another server has replaced what one of the two histories says, nobody can tell which
     /// of them its writer had seen.
-    private mutating func confuse(_ cell: Cell, _ replaced: Set<WriteID>, _ disk: DiskID) {
+    private mutating func confuse(_ cell: Cell, _ replaced: Set<WriteID>, disk: DiskID) {
         guard forked[disk] == nil, replaced.contains(where: { writes[$0].isForked }) else {
             return
         }

@@ -71,10 +71,10 @@ package struct Extraction: Sendable {
     }
 
     private static func change(
-        _ place: inout Place, _ names: some Collection<String>, _ change: (inout Place) -> Void
+        _ place: inout Place, _ names: some Collection<String>, change: (inout Place) -> Void
     ) {
         guard let name = names.first else { return change(&place) }
-        Self.change(&place.below[name, default: Place()], names.dropFirst(), change)
+        Self.change(&place.below[name, default: Place()], names.dropFirst(), change: change)
     }
 
     /// What is wanted of a record; of one whose value is no JSON nothing.
@@ -92,7 +92,7 @@ package struct Extraction: Sendable {
             if ![.object, .array].contains(json.kind) {
                 found.value = try Self.scalar(&json)
             } else {
-                try read(&json, top, &found)
+                try read(&json, top, found: &found)
             }
             try json.end()
             return found
@@ -100,14 +100,14 @@ package struct Extraction: Sendable {
     }
 
     private func read(
-        _ json: inout StrictJSON, _ place: Place, _ found: inout Extract
+        _ json: inout StrictJSON, _ place: Place, found: inout Extract
     ) throws(StrictJSON.Failure) {
         switch json.kind {
         case .object:
             var members = try json.beginObject()
             while let name = try json.nextMember(&members) {
                 if let below = place.below[name] {
-                    try read(&json, below, &found)
+                    try read(&json, below, found: &found)
                 } else {
                     try json.skipValue()
                 }
@@ -117,7 +117,7 @@ package struct Extraction: Sendable {
             var items = try json.beginArray()
             while try json.nextElement(&items) {
                 var row = [Scalar](repeating: .null, count: lists[list].fields.count)
-                try element(&json, elements[list], lists[list].fields, &row)
+                try element(&json, elements[list], fields: lists[list].fields, row: &row)
                 found.elements[list].append(row)
             }
         case .text, .number, .bool, .null:
@@ -131,15 +131,15 @@ package struct Extraction: Sendable {
     }
 
     private func element(
-        _ json: inout StrictJSON, _ place: Place, _ fields: [IndexDefinition.Field],
-        _ row: inout [Scalar]
+        _ json: inout StrictJSON, _ place: Place, fields: [IndexDefinition.Field],
+        row: inout [Scalar]
     ) throws(StrictJSON.Failure) {
         switch json.kind {
         case .object:
             var members = try json.beginObject()
             while let name = try json.nextMember(&members) {
                 if let below = place.below[name] {
-                    try element(&json, below, fields, &row)
+                    try element(&json, below, fields: fields, row: &row)
                 } else {
                     try json.skipValue()
                 }

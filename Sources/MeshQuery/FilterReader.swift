@@ -14,11 +14,11 @@ package enum FilterReader {
         _ name: String, _ text: String, kind: (FieldPath) -> IndexDefinition.Kind?
     ) throws(QueryRefusal) -> Condition {
         guard let path = FieldPath(name) else { throw QueryRefusal("'\(name)' is no field") }
-        return try condition(path, text, kind(path) ?? .any)
+        return try condition(path, text, kind: kind(path) ?? .any)
     }
 
     private static func condition(
-        _ path: FieldPath, _ text: String, _ kind: IndexDefinition.Kind
+        _ path: FieldPath, _ text: String, kind: IndexDefinition.Kind
     ) throws(QueryRefusal) -> Condition {
         let parts = text.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2 else {
@@ -30,7 +30,7 @@ package enum FilterReader {
             .field(path, values.count == 1 ? .equals(values[0]) : .among(values))
         }
         switch word {
-        case "not": return .not(try condition(path, operand, kind))
+        case "not": return .not(try condition(path, operand, kind: kind))
         case "eq": return equality(scalars(operand, kind))
         case "neq": return .not(equality(scalars(operand, kind)))
         case "lt": return .field(path, .compares(.less, value()))

@@ -10,7 +10,9 @@ package enum Projection {
     package static func object(of bytes: [UInt8], with paths: [FieldPath]) -> [UInt8]? {
         guard var json = try? StrictJSON(bytes), json.kind == .object else { return nil }
         var found: [String: [UInt8]] = [:]
-        guard (try? read(&json, [], Set(paths.map(\.names)), &found)) != nil else { return nil }
+        guard (try? read(&json, [], wanted: Set(paths.map(\.names)), found: &found)) != nil else {
+            return nil
+        }
         var object: [UInt8] = [UInt8(ascii: "{")]
         for path in paths {
             guard let value = found[path.names.joined(separator: ".")] else { continue }
@@ -22,8 +24,8 @@ package enum Projection {
     }
 
     private static func read(
-        _ json: inout StrictJSON, _ above: [String], _ wanted: Set<[String]>,
-        _ found: inout [String: [UInt8]]
+        _ json: inout StrictJSON, _ above: [String], wanted: Set<[String]>,
+        found: inout [String: [UInt8]]
     ) throws(StrictJSON.Failure) {
         var members = try json.beginObject()
         while let name = try json.nextMember(&members) {
@@ -31,7 +33,7 @@ package enum Projection {
             if wanted.contains(path) {
                 found[path.joined(separator: ".")] = try json.raw()
             } else if json.kind == .object, wanted.contains(where: { $0.starts(with: path) }) {
-                try read(&json, path, wanted, &found)
+                try read(&json, path, wanted: wanted, found: &found)
             } else {
                 try json.skipValue()
             }

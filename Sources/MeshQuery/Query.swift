@@ -100,16 +100,18 @@ package struct Query: Hashable, Sendable {
     package func check(_ definition: (String) throws -> IndexDefinition?) throws {
         var wanted = condition.paths.union(orders.map(\.path)).union(facets)
         if let join { wanted.insert(join.key.path) }
-        try Self.check(wanted, text != nil, namespace, try definition(namespace))
+        try Self.check(
+            wanted, text != nil, namespace: namespace, definition: try definition(namespace))
         if let join {
             let theirs = try definition(join.namespace)
-            try Self.check(join.condition.paths, false, join.namespace, theirs)
+            try Self.check(
+                join.condition.paths, false, namespace: join.namespace, definition: theirs)
         }
     }
 
     private static func check(
-        _ wanted: Set<FieldPath>, _ wantsText: Bool, _ namespace: String,
-        _ definition: IndexDefinition?
+        _ wanted: Set<FieldPath>, _ wantsText: Bool, namespace: String,
+        definition: IndexDefinition?
     ) throws(Missing) {
         let missing = wanted.filter { !$0.isBuiltIn && definition?.kind(of: $0) == nil }
         let needsText = wantsText && definition?.texts.isEmpty ?? true

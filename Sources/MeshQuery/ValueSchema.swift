@@ -72,7 +72,7 @@ package struct ValueSchema: Sendable {
     package func check(_ bytes: [UInt8], isPatch: Bool = false) throws(Violation) {
         do {
             var json = try StrictJSON(bytes)
-            try Self.check(&json, root, "the value", isPatch: isPatch)
+            try Self.check(&json, root, place: "the value", isPatch: isPatch)
         } catch let violation as Violation { throw violation } catch let failure
             as StrictJSON.Failure
         {
@@ -81,7 +81,7 @@ package struct ValueSchema: Sendable {
     }
 
     private static func check(
-        _ json: inout StrictJSON, _ node: Node, _ place: String, isPatch: Bool
+        _ json: inout StrictJSON, _ node: Node, place: String, isPatch: Bool
     ) throws {
         func refuse(_ why: String) -> Violation { Violation(description: "\(place) \(why)") }
         if node.isNever { throw refuse("is not to be there") }
@@ -93,8 +93,8 @@ package struct ValueSchema: Sendable {
             }
             guard node.options.isEmpty else { throw refuse("is none of what it may be") }
             return kind == .object
-                ? try checkObject(&json, node, place, isPatch: isPatch)
-                : try checkArray(&json, node, place)
+                ? try checkObject(&json, node, place: place, isPatch: isPatch)
+                : try checkArray(&json, node, place: place)
         }
         let value = try scalar(&json)
         guard node.kinds.isEmpty || node.kinds.contains(where: { value.isOf($0) }) else {
@@ -129,7 +129,7 @@ package struct ValueSchema: Sendable {
     }
 
     private static func checkObject(
-        _ json: inout StrictJSON, _ node: Node, _ place: String, isPatch: Bool
+        _ json: inout StrictJSON, _ node: Node, place: String, isPatch: Bool
     ) throws {
         let prefix = place == "the value" ? "" : place + "."
         var (members, missing) = (try json.beginObject(), isPatch ? [] : node.required)
@@ -146,18 +146,18 @@ package struct ValueSchema: Sendable {
                 try json.skipValue()
                 continue
             }
-            try check(&json, below, prefix + name, isPatch: isPatch)
+            try check(&json, below, place: prefix + name, isPatch: isPatch)
         }
         if let name = missing.first { throw Violation(description: "\(prefix)\(name) is missing") }
     }
 
     private static func checkArray(
-        _ json: inout StrictJSON, _ node: Node, _ place: String
+        _ json: inout StrictJSON, _ node: Node, place: String
     ) throws {
         var (elements, count) = (try json.beginArray(), 0)
         while try json.nextElement(&elements) {
             if let item = node.items.first {
-                try check(&json, item, "\(place)[\(count)]", isPatch: false)
+                try check(&json, item, place: "\(place)[\(count)]", isPatch: false)
             } else {
                 try json.skipValue()
             }

@@ -23,8 +23,8 @@ extension RecordTransaction {
     }
 
     func judge(
-        _ commit: Commit, _ records: [Record], _ certificates: [Certificate],
-        _ policies: [Workspace.NamedPolicy]
+        _ commit: Commit, _ records: [Record], certificates: [Certificate],
+        policies: [Workspace.NamedPolicy]
     ) throws(Obstacle) -> Admitted {
         let header = commit.header
         guard let named = policies.first(where: { $0.id == header.policy }) else {

@@ -24,11 +24,11 @@ package enum DocumentAdmission {
     }
 
     static func judge(_ record: Record, in scope: Scope, root: RootDocument) throws(Refusal) {
-        try judge(record.kind, record.key, record.body, in: scope, root: root)
+        try judge(record.kind, record.key, body: record.body, in: scope, root: root)
     }
 
     static func judge(
-        _ kind: Record.Kind, _ key: RecordKey, _ body: [UInt8], in scope: Scope,
+        _ kind: Record.Kind, _ key: RecordKey, body: [UInt8], in scope: Scope,
         root: RootDocument
     ) throws(Refusal) {
         switch scope.namespace {

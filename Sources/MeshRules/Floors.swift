@@ -9,7 +9,7 @@ extension RecordTransaction {
     ///
     /// - Parameter plan: what the request did to the counter before.
     func checkFloor(
-        _ increment: Increment, _ plan: KeyPlan, _ key: RecordKey, in scope: Scope
+        _ increment: Increment, _ plan: KeyPlan, key: RecordKey, in scope: Scope
     ) throws(WriteRefusal) {
         if increment.amount >= 0 { return }
         let versions = live(key, in: scope)

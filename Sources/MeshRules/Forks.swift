@@ -14,7 +14,7 @@ extension RecordTransaction {
     /// - Returns: whether the new commit takes the place of those that are here.
     mutating func settleFork(
         _ admitted: Admitted, _ rivals: [HeldCommit], isFill: Bool,
-        _ outcome: inout IngestOutcome
+        outcome: inout IngestOutcome
     ) -> Bool {
         let commit = admitted.commit
         note(rivals, and: commit, &outcome)

@@ -43,7 +43,7 @@ extension RecordTransaction {
     mutating func ingest(_ message: CommitsMessage, _ records: [[Record]]) -> IngestOutcome {
         var outcome = IngestOutcome()
         outcome.before = work.head(message.log).frontier
-        do throws(Refusal) { try take(message, records, &outcome) } catch {
+        do throws(Refusal) { try take(message, records, outcome: &outcome) } catch {
             outcome.refusal = error
         }
         let head = work.head(message.log)
@@ -54,7 +54,7 @@ extension RecordTransaction {
     }
 
     private mutating func take(
-        _ message: CommitsMessage, _ records: [[Record]], _ outcome: inout IngestOutcome
+        _ message: CommitsMessage, _ records: [[Record]], outcome: inout IngestOutcome
     ) throws(Refusal) {
         guard context.certificates.contains(where: { $0.allows(.read, message.scope) }) else {
             throw .wrongAudience
@@ -75,15 +75,16 @@ extension RecordTransaction {
         {
             // Headers alone say nothing that is missing here.
             outcome.hasGap = message.commits.contains { !$0.records.isEmpty } || message.isRun
-            witness(message, certificates, &outcome)
+            witness(message, certificates, outcome: &outcome)
             return beginLifeIfLost(message, outcome)
         }
-        let admitted = try judge(message, records, certificates, head, &outcome)
+        let admitted = try judge(
+            message, records, certificates: certificates, head: head, outcome: &outcome)
         if message.isRun { noteFork(admitted, after: head, of: message.log, &outcome) }
-        let last = apply(message, admitted, head, &outcome)
+        let last = apply(message, admitted, head: head, outcome: &outcome)
         conclusion.counts.ingested += outcome.stored
         if message.isRun, let last, last.header.last > head.frontier {
-            advance(message, last, &outcome)
+            advance(message, last, outcome: &outcome)
         }
         beginLifeIfLost(message, outcome)
     }
@@ -96,26 +97,27 @@ extension RecordTransaction {
 
     /// Judges the commits that are news, in order, up to the first that must wait.
     private mutating func judge(
-        _ message: CommitsMessage, _ records: [[Record]], _ certificates: [Certificate],
-        _ head: LogHead, _ outcome: inout IngestOutcome
+        _ message: CommitsMessage, _ records: [[Record]], certificates: [Certificate],
+        head: LogHead, outcome: inout IngestOutcome
     ) throws(Refusal) -> [Admitted] {
         let policies = work.policies(of: message.scope.namespace, root: context.root)
         var admitted: [Admitted] = []
         for (commit, list) in zip(message.commits, records) {
             if message.isRun, commit.header.last <= head.frontier, !isOffer(message) { continue }
             do throws(Obstacle) {
-                admitted.append(try judge(commit, list, certificates, policies))
+                admitted.append(
+                    try judge(commit, list, certificates: certificates, policies: policies))
                 conclusion.counts.verifications += 1
             } catch {
                 switch error {
                 case .waits(let dependency):
                     outcome.waits = dependency
-                    witness(message, certificates, &outcome)
+                    witness(message, certificates, outcome: &outcome)
                 case .refused(let refusal):
                     // A forgery says nothing about the log that it claims to be of.
                     guard refusal.blocksLog else { throw refusal }
                     outcome.refusal = refusal
-                    witness(message, certificates, &outcome)
+                    witness(message, certificates, outcome: &outcome)
                 }
                 return admitted
             }
@@ -128,7 +130,7 @@ extension RecordTransaction {
     ///
     /// Only of who may write there, whatever policy the header names: he could as well write.
     private mutating func witness(
-        _ message: CommitsMessage, _ certificates: [Certificate], _ outcome: inout IngestOutcome
+        _ message: CommitsMessage, _ certificates: [Certificate], outcome: inout IngestOutcome
     ) {
         let policies = work.policies(of: message.scope.namespace, root: context.root)
         guard let last = message.commits.max(by: { $0.header.last < $1.header.last }),
@@ -162,8 +164,8 @@ extension RecordTransaction {
     ///
     /// - Returns: the last that stands of a run; nil if none does.
     private mutating func apply(
-        _ message: CommitsMessage, _ admitted: [Admitted], _ head: LogHead,
-        _ outcome: inout IngestOutcome
+        _ message: CommitsMessage, _ admitted: [Admitted], head: LogHead,
+        outcome: inout IngestOutcome
     ) -> Commit? {
         // A life's inheritance counts before its first record does.
         if let first = admitted.first?.commit.header, first.first == 1, head.frontier == 0 {
@@ -180,7 +182,7 @@ extension RecordTransaction {
     }
 
     private mutating func advance(
-        _ message: CommitsMessage, _ last: Commit, _ outcome: inout IngestOutcome
+        _ message: CommitsMessage, _ last: Commit, outcome: inout IngestOutcome
     ) {
         outcome.hasAdvanced = true
         move(message.log, to: last.header, last.signature)
@@ -203,7 +205,8 @@ extension RecordTransaction {
     /// Moves the end of a log.
     mutating func move(_ log: LogName, to header: CommitHeader, _ signature: Signature) {
         work.set(
-            log, work.head(log).ending(with: header, in: context.mesh), header, signature)
+            log, work.head(log).ending(with: header, in: context.mesh), header: header,
+            signature: signature)
         if log.author.life.isSeal { noteSeal(log) }
     }
 
@@ -227,7 +230,9 @@ extension RecordTransaction {
         var rivals = existing.filter { $0.header != header }
         if let end = trimmedEnd(header, existing) { rivals.append(end) }
         if isFill { noteBrokenChain(commit, &outcome) }
-        if !rivals.isEmpty, !settleFork(admitted, rivals, isFill: isFill, &outcome) { return false }
+        if !rivals.isEmpty, !settleFork(admitted, rivals, isFill: isFill, outcome: &outcome) {
+            return false
+        }
         if admitted.merge == .counter, isOfOwnSite(outcome) { rememberIncrements(admitted) }
         var rows = known?.rows ?? orphans(of: header)
         if known == nil { saveOrphans(admitted) }
@@ -239,7 +244,8 @@ extension RecordTransaction {
                         let held = HeldVersion(
                             dot: Dot(author: header.author, sequence: sequence), id: id,
                             record: record, merge: admitted.merge)
-                        let isLive = reconsider(held, in: header.scope, row.isLive, &outcome)
+                        let isLive = reconsider(
+                            held, in: header.scope, row.isLive, outcome: &outcome)
                         rows[sequence] = HeldCommit.Row(id: id, isLive: isLive)
                     }
                     continue
@@ -258,7 +264,8 @@ extension RecordTransaction {
         // Its proof and ours are of one signed root, so together they are one too.
         let proof = known.flatMap { $0.proof.merging(commit.proof) } ?? commit.proof
         work.keep(
-            header, commit.signature, proof, LeafParity(of: rows, proof, from: header.first),
+            header, commit.signature, proof: proof,
+            parity: LeafParity(of: rows, proof, from: header.first),
             rows: rows)
         if isFill {
             for sequence in commit.sequences {

@@ -58,7 +58,7 @@ extension RecordTransaction {
     private mutating func sign(seal header: CommitHeader) {
         let signature = context.key.sign(header.encoded, for: .commit, in: context.mesh)
         let proof = CommitProof(noneOf: header)
-        work.keep(header, signature, proof, LeafParity(of: [], count: 1), rows: [:])
+        work.keep(header, signature, proof: proof, parity: LeafParity(of: [], count: 1), rows: [:])
         move(header.log, to: header, signature)
         conclusion.counts.signatures += 1
         conclusion.counts.sealed += 1

@@ -46,7 +46,7 @@ extension RecordTransaction {
             if let first = work.commits(of: log, overlapping: 1...1).first?.header {
                 head.inherits = first.inherits
             }
-            work.set(log, head, last.header, last.signature)
+            work.set(log, head, header: last.header, signature: last.signature)
         }
         // A key may show what was hidden from those who follow: they look at everything anew.
         if damage.contains(.index) { beginEpoch() }
@@ -115,8 +115,8 @@ extension RecordTransaction {
             work.change(.doubt(log, commit.header.range))
         } else if !dropped.isEmpty {
             work.keep(
-                commit.header, commit.signature, commit.proof.dropping(dropped),
-                commit.parity.dropping(dropped), rows: rows)
+                commit.header, commit.signature, proof: commit.proof.dropping(dropped),
+                parity: commit.parity.dropping(dropped), rows: rows)
         }
     }
 }

@@ -45,7 +45,7 @@ extension RecordTransaction {
             guard part.writes.indices.contains(index - part.start) else { return nil }
             let write = part.writes[index - part.start]
             writes[index] = NeighboursWrites.content(
-                write.kind, write.key, write.contentType, write.body)
+                write.kind, write.key, type: write.contentType, body: write.body)
         }
         guard NeighboursWrites.hash(writes) == told.request else { return nil }
         return Array(told.receipts[part.start..<part.start + part.writes.count])
@@ -64,7 +64,7 @@ private struct NeighboursWrites {
         guard carried.count == count, receipts[carried.index] == nil else { return }
         receipts[carried.index] = Receipt(dot: dot, live: [dot], isNew: carried.isNew)
         writes[carried.index] = Self.content(
-            record.kind, record.key, record.contentType, record.body)
+            record.kind, record.key, type: record.contentType, body: record.body)
     }
 
     /// Writes of a request of which one record is enough. Of more, one in so many has to be here
@@ -84,7 +84,7 @@ private struct NeighboursWrites {
     }
 
     static func content(
-        _ kind: Record.Kind, _ key: RecordKey, _ type: String, _ body: [UInt8]
+        _ kind: Record.Kind, _ key: RecordKey, type: String, body: [UInt8]
     ) -> Digest {
         var writer = WireWriter(reserving: body.count + 256)
         writer.u8(kind.rawValue)

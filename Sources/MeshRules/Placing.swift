@@ -19,7 +19,9 @@ extension RecordTransaction {
             if isStranger(held.dot, beside: winner, in: scope) { save(held, in: scope) }
             let undo = UndoShare(scope, of: held.dot, by: winner)
             work.insert(held, in: scope, bytes: bytes, superseded: (winner, undo))
-            if isFill { outcome.evidence += Self.proof(scope, live, winner, over: held.dot) }
+            if isFill {
+                outcome.evidence += Self.proof(scope, live, winner: winner, over: held.dot)
+            }
             return false
         case .lives(let superseded):
             for old in live where superseded.contains(old.dot) {
@@ -37,13 +39,13 @@ extension RecordTransaction {
     ///
     /// - Returns: whether the record lives now.
     mutating func reconsider(
-        _ held: HeldVersion, in scope: Scope, _ isLive: Bool, _ outcome: inout IngestOutcome
+        _ held: HeldVersion, in scope: Scope, _ isLive: Bool, outcome: inout IngestOutcome
     ) -> Bool {
         let lives = work.lives(in: scope)
         let name = KeyName(scope: scope, key: held.record.key)
         let others = work.live(name)
         if let winner = others.first(where: { $0.version.supersedes(held.version, lives: lives) }) {
-            outcome.evidence += Self.proof(scope, others, winner.dot, over: held.dot)
+            outcome.evidence += Self.proof(scope, others, winner: winner.dot, over: held.dot)
             if isLive { work.supersede(held, in: scope, by: winner.dot) }
         } else {
             if isLive, work.head(LogName(scope: scope, author: held.dot.author)).forksAt != nil {
@@ -64,7 +66,7 @@ extension RecordTransaction {
     /// What shows a peer why a record is superseded here: what did it and, where that does not name
     /// the record itself, the beginning of its life, which says what that inherited.
     private static func proof(
-        _ scope: Scope, _ versions: [HeldVersion], _ winner: Dot, over dot: Dot
+        _ scope: Scope, _ versions: [HeldVersion], winner: Dot, over dot: Dot
     ) -> [StreamRequest] {
         let isNamed =
             winner.author == dot.author

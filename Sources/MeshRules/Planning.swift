@@ -68,7 +68,7 @@ extension RecordTransaction {
         var plan = Plan()
         for (index, write) in request.writes.enumerated() {
             var key = keys[write.key] ?? keyPlan(live(write.key, in: request.scope), merge)
-            let step = try step(write, at: index, &key, of: request, merge)
+            let step = try step(write, at: index, &key, of: request, merge: merge)
             let records = count(step)
             if records > 0 {
                 plan.recordCount += records
@@ -116,7 +116,7 @@ extension RecordTransaction {
     }
 
     private func check(
-        _ write: Write, _ key: KeyPlan, in scope: Scope, _ merge: MergeKind
+        _ write: Write, _ key: KeyPlan, in scope: Scope, merge: MergeKind
     ) throws(WriteRefusal) {
         let current = key.live.isEmpty ? nil : EntityTag.of(key.live)
         guard write.condition.holds(of: current, holdsValue: key.holdsValue) else {
@@ -130,7 +130,7 @@ extension RecordTransaction {
 
     private func step(
         _ write: Write, at index: Int, _ key: inout KeyPlan, of request: RequestPart,
-        _ merge: MergeKind
+        merge: MergeKind
     ) throws(WriteRefusal) -> PlannedWrite {
         let scope = request.scope
         guard write.effect.isOf(merge) else {
@@ -142,12 +142,12 @@ extension RecordTransaction {
             let increment = try increment(write, amount, at: index, of: request)
             // What was counted before has its answer, whatever became of the key since.
             if known(increment, of: write.key, in: scope) != nil { return .known(increment) }
-            try check(write, key, in: scope, merge)
-            if hasFloor { try checkFloor(increment, key, write.key, in: scope) }
+            try check(write, key, in: scope, merge: merge)
+            if hasFloor { try checkFloor(increment, key, key: write.key, in: scope) }
             try add(increment, to: &key, write.key, in: scope)
             return .increment(increment)
         }
-        try check(write, key, in: scope, merge)
+        try check(write, key, in: scope, merge: merge)
         switch write.effect {
         // Where no value is, a deletion would be evidence against nothing, kept for ever.
         case .delete where !key.holdsValue: return .nothing

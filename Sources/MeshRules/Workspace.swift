@@ -189,7 +189,7 @@ struct Workspace {
     }
 
     mutating func set(
-        _ log: LogName, _ head: LogHead, _ header: CommitHeader, _ signature: Signature
+        _ log: LogName, _ head: LogHead, header: CommitHeader, signature: Signature
     ) {
         var head = head
         if let shown = head.shown, shown.forksAt == nil, shown.through <= head.frontier {
@@ -242,8 +242,8 @@ struct Workspace {
 
     /// A commit that is kept; later jobs of the transaction find it, if they asked for its log.
     mutating func keep(
-        _ header: CommitHeader, _ signature: Signature, _ proof: CommitProof,
-        _ parity: LeafParity, rows: @autoclosure () -> [UInt64: HeldCommit.Row]
+        _ header: CommitHeader, _ signature: Signature, proof: CommitProof,
+        parity: LeafParity, rows: @autoclosure () -> [UInt64: HeldCommit.Row]
     ) {
         changes.append(.commit(header, signature, proof, parity))
         guard facts.commits[header.log] != nil else { return }

@@ -157,7 +157,7 @@ extension RecordTransaction {
         for write in request.writes {
             do throws(Refusal) {
                 try DocumentAdmission.judge(
-                    write.kind, write.key, write.body, in: scope, root: context.root)
+                    write.kind, write.key, body: write.body, in: scope, root: context.root)
             } catch {
                 throw .limit("'\(write.key)' is not a document with the signatures it needs")
             }
@@ -289,11 +289,11 @@ extension RecordTransaction {
             key: context.key, mesh: context.mesh)
         conclusion.counts.signatures += 1
         work.keep(
-            whole.header, whole.signature, whole.proof,
-            LeafParity(of: draft.ids, count: draft.ids.count), rows: draft.rows)
+            whole.header, whole.signature, proof: whole.proof,
+            parity: LeafParity(of: draft.ids, count: draft.ids.count), rows: draft.rows)
         work.set(
-            log, head.ending(with: whole.header, in: context.mesh), whole.header,
-            whole.signature)
+            log, head.ending(with: whole.header, in: context.mesh), header: whole.header,
+            signature: whole.signature)
         let proof = whole.proof.dropping(draft.superseded)
         let commit = Commit(
             header: whole.header, signature: whole.signature, proof: proof,

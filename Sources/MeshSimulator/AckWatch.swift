@@ -116,7 +116,7 @@ struct AckWatch {
 extension Simulation {
     /// One app in four wants more than its own server's disk.
     func wantMore(
-        _ node: SimulatedNode, _ prepared: Apps.Prepared, _ receipts: [Receipt]
+        _ node: SimulatedNode, _ prepared: Apps.Prepared, receipts: [Receipt]
     ) {
         guard let store = node.store, let dot = receipts.compactMap(\.dot).max(),
             dot.author.node == node.id
@@ -151,7 +151,7 @@ extension Simulation {
     }
 
     func acknowledged(
-        _ node: SimulatedNode, _ number: UInt64, _ reached: Acknowledgements.Reached
+        _ node: SimulatedNode, _ number: UInt64, reached: Acknowledgements.Reached
     ) {
         if let fault = acks.acknowledged(number, reached, by: node.id, among: nodes) {
             return fail("\(node.name): \(fault)")

@@ -74,7 +74,7 @@ extension Apps {
     // MARK: Writing
 
     mutating func increment(
-        _ node: SimulatedNode, _ store: Store, _ scope: Scope, _ random: inout SeededGenerator
+        _ node: SimulatedNode, _ store: Store, scope: Scope, random: inout SeededGenerator
     ) throws -> Prepared? {
         let count = random.next() % 6 == 0 ? 1 + Int(random.next() % 5) : 1
         var (writes, parts): ([Write], [[Prepared.Part]]) = ([], [])
@@ -103,7 +103,7 @@ extension Apps {
 
     /// An app changes fields of an object, puts another in its place, or deletes it.
     mutating func change(
-        _ node: SimulatedNode, _ store: Store, _ scope: Scope, _ random: inout SeededGenerator
+        _ node: SimulatedNode, _ store: Store, scope: Scope, random: inout SeededGenerator
     ) throws -> Prepared? {
         let key = try RecordKey("o/\(random.next() % 4)")
         let state = try store.get(key, in: scope)

@@ -90,8 +90,8 @@ struct Apps {
 
     /// What an app on a node would write; nil if it may not write there.
     mutating func request(
-        _ node: SimulatedNode, _ store: Store, _ namespace: String,
-        _ random: inout SeededGenerator
+        _ node: SimulatedNode, _ store: Store, namespace: String,
+        random: inout SeededGenerator
     ) throws -> Prepared? {
         guard let policy = try store.policy(of: namespace) else { return nil }
         let isCentral = node.identity.certificate.ticket.isCentral
@@ -99,8 +99,8 @@ struct Apps {
         let scope = policy.scope(of: namespace, site: node.site)
         narrated = ""
         switch policy.merge {
-        case .counter: return try increment(node, store, scope, &random)
-        case .fields: return try change(node, store, scope, &random)
+        case .counter: return try increment(node, store, scope: scope, random: &random)
+        case .fields: return try change(node, store, scope: scope, random: &random)
         case .register, .log: break
         }
         let count = random.next() % 6 == 0 ? 1 + Int(random.next() % 20) : 1
@@ -127,7 +127,7 @@ struct Apps {
             writes.append(
                 Write(
                     kind, key, body: kind == .put ? Array("w\(id)".utf8) : [],
-                    condition: condition(state, isFirst, &random)))
+                    condition: condition(state, isFirst, random: &random)))
             parts.append([Prepared.Part(cell: cell, id: id)])
         }
         guard !writes.isEmpty else { return nil }
@@ -160,7 +160,7 @@ struct Apps {
     }
 
     private func condition(
-        _ state: KeyState?, _ isFirst: Bool, _ random: inout SeededGenerator
+        _ state: KeyState?, _ isFirst: Bool, random: inout SeededGenerator
     ) -> Write.Condition {
         guard random.next() % 3 == 0, isFirst else { return .none }
         return state.map { .matches([$0.etag]) } ?? .holdsNone
@@ -272,7 +272,7 @@ struct Apps {
                 guard node.identity.certificate.allows(.read, scope) else { continue }
                 held[scope, default: 0] += 1
                 if let (other, first) = roots[scope], other != root {
-                    let logs = try Self.logs(first, node, scope)
+                    let logs = try Self.logs(first, node, scope: scope)
                     return "\(scope) differs between \(first.name) and \(node.name): \(logs)"
                 }
                 roots[scope] = (root, node)
@@ -287,7 +287,7 @@ struct Apps {
 
     /// Which logs of a scope two nodes know differently, and what holds them.
     private static func logs(
-        _ one: SimulatedNode, _ other: SimulatedNode, _ scope: Scope
+        _ one: SimulatedNode, _ other: SimulatedNode, scope: Scope
     ) throws -> String {
         func states(_ node: SimulatedNode) throws -> [Author: LogState] {
             let all = try node.store?.consult { try $0.trie(of: scope).states } ?? []

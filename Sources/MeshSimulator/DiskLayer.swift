@@ -114,13 +114,13 @@ private final class Handle: Sendable {
                 defer { slots = [:] }
                 return slots
             }
-            for (slot, flag) in held { _ = shared.slots(slot, 1, SQLITE_SHM_UNLOCK | flag) }
+            for (slot, flag) in held { _ = shared.slots(slot, 1, flags: SQLITE_SHM_UNLOCK | flag) }
         }
     }
 
     /// Takes or gives back locks of the log's index.
-    func slots(_ offset: Int, _ count: Int, _ flags: Int32) -> Bool {
-        guard shared.slots(offset, count, flags) else { return false }
+    func slots(_ offset: Int, _ count: Int, flags: Int32) -> Bool {
+        guard shared.slots(offset, count, flags: flags) else { return false }
         let isUnlock = flags & SQLITE_SHM_UNLOCK != 0
         let kind = flags & (SQLITE_SHM_SHARED | SQLITE_SHM_EXCLUSIVE)
         slots.withLock { slots in
@@ -197,7 +197,7 @@ private final class SharedFile: Sendable {
         return UnsafeMutableRawPointer(bitPattern: address)
     }
 
-    func slots(_ offset: Int, _ count: Int, _ flags: Int32) -> Bool {
+    func slots(_ offset: Int, _ count: Int, flags: Int32) -> Bool {
         state.withLock { state in
             let range = offset..<min(8, offset + count)
             let isExclusive = flags & SQLITE_SHM_EXCLUSIVE != 0
@@ -276,7 +276,7 @@ private func setPathMethods(_ layer: UnsafeMutablePointer<sqlite3_vfs>) {
 
 private func openFile(
     _ layer: UnsafeMutablePointer<sqlite3_vfs>?, _ name: UnsafePointer<CChar>?,
-    _ file: UnsafeMutablePointer<sqlite3_file>?, _ flags: Int32, _ out: UnsafeMutablePointer<Int32>?
+    file: UnsafeMutablePointer<sqlite3_file>?, flags: Int32, out: UnsafeMutablePointer<Int32>?
 ) -> Int32 {
     guard let file else { return SQLITE_CANTOPEN }
     file.pointee.pMethods = nil
@@ -366,7 +366,7 @@ private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
     }
     methods.pointee.xShmLock = { file, offset, count, flags in
         guard let handle = handle(file) else { return SQLITE_IOERR }
-        return handle.slots(Int(offset), Int(count), flags) ? SQLITE_OK : SQLITE_BUSY
+        return handle.slots(Int(offset), Int(count), flags: flags) ? SQLITE_OK : SQLITE_BUSY
     }
     methods.pointee.xShmBarrier = { _ in atomicMemoryFence(ordering: .sequentiallyConsistent) }
     methods.pointee.xShmUnmap = { file, _ in

@@ -64,10 +64,10 @@ extension Simulation {
             spread(writer.notes(key, inherits: [own]), from: node)
         case .jump: spread(writer.notes(key, first: 1 << 62), from: node)
         case .fork: fork(node, writer)
-        case .seal: sealTwice(node, store, key)
-        case .backdated: backdate(node, store, key)
-        case .circle: circle(node, store, key)
-        case .crowd: crowd(node, store, key)
+        case .seal: sealTwice(node, store, key: key)
+        case .backdated: backdate(node, store, key: key)
+        case .circle: circle(node, store, key: key)
+        case .crowd: crowd(node, store, key: key)
         case .policy: spread(writer.notes(key, policy: Blake2b.hash([9])), from: node)
         case .grant:
             guard !node.identity.certificate.ticket.isCentral else { return }
@@ -75,7 +75,7 @@ extension Simulation {
         case .forgery: spread(writer.forgery(key), from: node)
         case .frontier:
             let log = LogName(scope: Liar.scope, author: author)
-            for id in links(of: node) { send(node, id, .have(log, through: 1 << 30)) }
+            for id in links(of: node) { send(node, id, message: .have(log, through: 1 << 30)) }
         case .noise: makeNoise(node)
         }
     }
@@ -87,7 +87,7 @@ extension Simulation {
 
     private func spread(_ message: CommitsMessage?, from node: SimulatedNode) {
         guard let message else { return }
-        for id in links(of: node) { send(node, id, .commits(message.encoded)) }
+        for id in links(of: node) { send(node, id, message: .commits(message.encoded)) }
     }
 
     /// Both histories are well signed: it is the business of all others to keep the same one.
@@ -99,12 +99,12 @@ extension Simulation {
         let (one, other) = (writer.notes(keys.0), writer.notes(keys.1))
         for (place, id) in links(of: node).enumerated() {
             guard let message = place.isMultiple(of: 2) ? one : other else { continue }
-            send(node, id, .commits(message.encoded))
+            send(node, id, message: .commits(message.encoded))
         }
     }
 
     /// Three lives write one key. One seal lists them backwards, the other leaves the last out.
-    private func sealTwice(_ node: SimulatedNode, _ store: Store, _ key: UInt64) {
+    private func sealTwice(_ node: SimulatedNode, _ store: Store, key: UInt64) {
         apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key)))
         var lineage: [Inheritance] = []
         for _ in 0..<3 {
@@ -115,12 +115,12 @@ extension Simulation {
         guard let sealer = Liar(node, store, life: Life(sealing: random.next())) else { return }
         let seals = [sealer.seal(lineage.reversed()), sealer.seal(Array(lineage.prefix(2)))]
         for (place, id) in links(of: node).enumerated() {
-            if let message = seals[place % 2] { send(node, id, .commits(message.encoded)) }
+            if let message = seals[place % 2] { send(node, id, message: .commits(message.encoded)) }
         }
     }
 
     /// Told where everybody has heard of the revocation: to others a thief is a member still.
-    private func backdate(_ accomplice: SimulatedNode, _ store: Store, _ key: UInt64) {
+    private func backdate(_ accomplice: SimulatedNode, _ store: Store, key: UInt64) {
         for revocation in signedRevocations {
             guard
                 let cut = revocation.cuts.first(where: { $0.scope == Liar.scope && !$0.life.isSeal }
@@ -146,7 +146,7 @@ extension Simulation {
     }
 
     /// Places have numbers, so what is signed first can name what is signed later.
-    private func circle(_ node: SimulatedNode, _ store: Store, _ key: UInt64) {
+    private func circle(_ node: SimulatedNode, _ store: Store, key: UInt64) {
         apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key)))
         let writers = (0..<2 + Int(random.next() % 2)).compactMap { _ in
             Liar(node, store, life: Life(drawn: random.next()))
@@ -158,13 +158,13 @@ extension Simulation {
         for (place, id) in links(of: node).enumerated() {
             // Each waits for the place that it names, which the next one shows.
             for turn in 0..<2 * values.count {
-                send(node, id, .commits(values[(place + turn) % values.count].encoded))
+                send(node, id, message: .commits(values[(place + turn) % values.count].encoded))
             }
         }
     }
 
     /// Each life is well signed, and none has seen another.
-    private func crowd(_ node: SimulatedNode, _ store: Store, _ key: UInt64) {
+    private func crowd(_ node: SimulatedNode, _ store: Store, key: UInt64) {
         apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key)))
         for _ in 0..<230 {
             spread(Liar(node, store, life: Life(drawn: random.next()))?.notes(key), from: node)
@@ -183,7 +183,7 @@ extension Simulation {
                 case 4: .credit(UInt32(truncatingIfNeeded: random.next()))
                 default: .syncEnd
                 }
-            send(node, id, message)
+            send(node, id, message: message)
         }
     }
 }

@@ -128,7 +128,7 @@ extension Simulation {
     /// The process ends in good order.
     func stop(_ node: SimulatedNode) {
         guard node.isUp else { return }
-        for number in node.ends.keys.sorted() { send(node, LinkID(number), .goodbye) }
+        for number in node.ends.keys.sorted() { send(node, LinkID(number), message: .goodbye) }
         let ends = node.ends
         node.engine = nil
         node.store?.close()
@@ -173,7 +173,7 @@ extension Simulation {
         case .send(let id, let message):
             trace(message.encoded.prefix(64))
             if case .holding(let bytes) = message { heed(node, saysIn: bytes) }
-            send(node, id, message)
+            send(node, id, message: message)
         case .close(let id, let reason):
             if reason == .silence { mark(.linkLost) }
             if let end = node.ends[id.number] { close(end, "\(reason)") }
@@ -190,8 +190,8 @@ extension Simulation {
         case .adopt, .enrol, .keeper:
             preconditionFailure("no scenario changes the secret, approves or seals a server")
         case .handedOver(let answer): handedOver(node, answer)
-        case .acknowledged(let number, let reached): acknowledged(node, number, reached)
-        case .transfer(let id, let wish): transfer(node, id, wish)
+        case .acknowledged(let number, let reached): acknowledged(node, number, reached: reached)
+        case .transfer(let id, let wish): transfer(node, id, wish: wish)
         case .rightsSought(let number, let holder): rightsSought(node, number, from: holder)
         case .note(let notice, _): say("\(node.name): \(notice)")
         case .compare, .ingest, .read, .keep, .show, .heed, .remember, .depart, .keepKey,
@@ -209,11 +209,11 @@ extension Simulation {
         node.storeFree = max(now, node.storeFree).advanced(by: took)
         schedule(at: node.storeFree) {
             guard node.life == life, let store = node.store else { return }
-            self.perform(node, store, work)
+            self.perform(node, store, work: work)
         }
     }
 
-    private func perform(_ node: SimulatedNode, _ store: Store, _ work: StoreWork) {
+    private func perform(_ node: SimulatedNode, _ store: Store, work: StoreWork) {
         var answer: Input?
         if case .ingest(let id, let ticket) = work {
             let result = Self.wait { store.ingest([ticket.message], done: $0) }

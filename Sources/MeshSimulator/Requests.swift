@@ -27,7 +27,9 @@ extension Simulation {
         guard let store = node.store else { return }
         do {
             let calls = try namespaces.compactMap { namespace in
-                try apps.request(node, store, namespace, &random).map { call(node, $0) }
+                try apps.request(node, store, namespace: namespace, random: &random).map {
+                    call(node, $0)
+                }
             }
             submit(calls, to: node)
         } catch { failed(node, error) }
@@ -39,7 +41,7 @@ extension Simulation {
             switch result {
             case .success(let receipts):
                 self.apps.acknowledge(prepared)
-                self.wantMore(node, prepared, receipts)
+                self.wantMore(node, prepared, receipts: receipts)
                 if prepared.request.idempotency != nil {
                     node.answered.append((prepared, receipts))
                 }

@@ -67,12 +67,12 @@ extension Simulation {
             let name = "sale \(random.next())"
             request.idempotency = (name, Blake2b.hash(Array(name.utf8)))
             apps.sales.ask(node.site, amount)
-            sell(node, request, amount, tries: 16)
+            sell(node, request, amount: amount, tries: 16)
         } catch { failed(node, error) }
     }
 
     private func sell(
-        _ node: SimulatedNode, _ request: WriteRequest, _ amount: Int64, tries: Int
+        _ node: SimulatedNode, _ request: WriteRequest, amount: Int64, tries: Int
     ) {
         write(
             node, request,
@@ -85,7 +85,7 @@ extension Simulation {
                             self.mark(.soldOut)
                             return self.apps.sales.answer(node.site, amount, isDone: false)
                         }
-                        self.sell(node, request, amount, tries: tries - 1)
+                        self.sell(node, request, amount: amount, tries: tries - 1)
                     }
                 case .failure(let error):
                     if Self.isRefusal(error) {
@@ -120,7 +120,7 @@ extension Simulation {
     }
 
     /// A neighbour is given rights, if there are any.
-    func transfer(_ node: SimulatedNode, _ id: LinkID, _ wish: RightsWish) {
+    func transfer(_ node: SimulatedNode, _ id: LinkID, wish: RightsWish) {
         let life = node.life
         schedule(after: .microseconds(Int(200 + random.next() % 3000))) {
             guard node.life == life, let store = node.store else { return }

@@ -145,7 +145,7 @@ final class SimulatedDisk: Sendable {
             }
             for name in state.files.keys.sorted() {
                 guard var file = state.files[name] else { continue }
-                Self.lose(&file, &seed, &loss)
+                Self.lose(&file, &seed, loss: &loss)
                 state.files[name] = file
             }
             state.isDead = false
@@ -176,7 +176,7 @@ final class SimulatedDisk: Sendable {
     }
 
     private static func lose(
-        _ file: inout File, _ random: inout SeededGenerator, _ loss: inout Loss
+        _ file: inout File, _ random: inout SeededGenerator, loss: inout Loss
     ) {
         let changes = file.unsynced
         file.unsynced = []
@@ -189,7 +189,7 @@ final class SimulatedDisk: Sendable {
                 for start in stride(from: 0, to: change.after.count, by: sectorByteCount)
                 where random.next() % 2 == 0 {
                     let end = min(start + sectorByteCount, change.after.count)
-                    put(Array(change.after[start..<end]), change.offset + start, &file.bytes)
+                    put(Array(change.after[start..<end]), change.offset + start, bytes: &file.bytes)
                 }
             default: loss.lost += 1
             }
@@ -201,17 +201,17 @@ final class SimulatedDisk: Sendable {
         if bytes.count < change.lengths.0 {
             bytes += [UInt8](repeating: 0, count: change.lengths.0 - bytes.count)
         }
-        put(change.before, change.offset, &bytes)
+        put(change.before, change.offset, bytes: &bytes)
     }
 
     private static func redo(_ change: Change, _ bytes: inout [UInt8]) {
         if change.lengths.1 < change.lengths.0, bytes.count > change.lengths.1 {
             bytes.removeLast(bytes.count - change.lengths.1)
         }
-        put(change.after, change.offset, &bytes)
+        put(change.after, change.offset, bytes: &bytes)
     }
 
-    private static func put(_ part: [UInt8], _ offset: Int, _ bytes: inout [UInt8]) {
+    private static func put(_ part: [UInt8], _ offset: Int, bytes: inout [UInt8]) {
         if part.isEmpty { return }
         let end = offset + part.count
         if bytes.count < end { bytes += [UInt8](repeating: 0, count: end - bytes.count) }
@@ -287,7 +287,7 @@ final class SimulatedDisk: Sendable {
             state.files[name] = nil
             let end = min(length, offset + bytes.count)
             let before = offset < end ? Array(file.bytes[offset..<end]) : []
-            Self.put(bytes, offset, &file.bytes)
+            Self.put(bytes, offset, bytes: &file.bytes)
             state.changes += 1
             file.unsynced.append(
                 Change(

@@ -88,12 +88,12 @@ extension Simulation {
 
     func send(_ datagram: [UInt8], from: SimulatedNode, to address: Address) {
         guard let to = nodes.first(where: { $0.address == address }) else { return }
-        deliver(datagram, from, to) { self.post($0, .datagram($1, from: from.host)) }
+        deliver(datagram, from, to: to) { self.post($0, .datagram($1, from: from.host)) }
     }
 
     private func deliver(
-        _ datagram: [UInt8], _ from: SimulatedNode, _ to: SimulatedNode,
-        _ take: @escaping (SimulatedNode, [UInt8]) -> Void
+        _ datagram: [UInt8], _ from: SimulatedNode, to: SimulatedNode,
+        take: @escaping (SimulatedNode, [UInt8]) -> Void
     ) {
         guard network.carries(from, to: to), !chance(network.loss) else { return }
         var bytes = datagram
@@ -118,7 +118,7 @@ extension Simulation {
             counter: counter)
         let bytes = beacon.encoded(mesh: mesh, key: secret.beaconKey)
         for to in nodes where to !== from && to.site == from.site {
-            deliver(bytes, from, to) { to, bytes in
+            deliver(bytes, from, to: to) { to, bytes in
                 guard
                     let beacon = try? Beacon(
                         decoding: bytes, mesh: mesh, key: { _ in secret.beaconKey })
@@ -170,7 +170,7 @@ extension Simulation {
         return SimulatedLink.End(node, dialled: dialling, machine: machine)
     }
 
-    func send(_ node: SimulatedNode, _ id: LinkID, _ message: LinkMessage) {
+    func send(_ node: SimulatedNode, _ id: LinkID, message: LinkMessage) {
         guard let end = node.ends[id.number] else { return }
         do throws(LinkError) {
             transmit(end, .bytes(try end.machine.seal(message.encoded)))

@@ -223,7 +223,7 @@ struct SimulatedTrust {
     ) -> DataDirectory.Identity {
         let node = SigningKey(seed: Self.bytes(&random))
         let link = AgreementKey(secret: Self.bytes(&random))
-        return identity(name, site: site, isCentral: isCentral, seeds: seeds, node, link)
+        return identity(name, site: site, isCentral: isCentral, seeds: seeds, node, link: link)
     }
 
     /// A policy as an operator signs it.
@@ -241,12 +241,12 @@ struct SimulatedTrust {
         let ticket = old.certificate.ticket
         return identity(
             name, site: ticket.site, isCentral: ticket.isCentral, seeds: old.seeds, old.nodeKey,
-            old.linkKey)
+            link: old.linkKey)
     }
 
     private mutating func identity(
         _ name: String, site: String, isCentral: Bool, seeds: [String], _ node: SigningKey,
-        _ link: AgreementKey
+        link: AgreementKey
     ) -> DataDirectory.Identity {
         let ticketKey = SigningKey(seed: Self.bytes(&random))
         ticketCount += 1

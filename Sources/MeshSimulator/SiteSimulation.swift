@@ -201,7 +201,7 @@ package final class SiteSimulation {
 
     private func perform(_ server: Server, _ effect: Effect) {
         switch effect {
-        case .send(let id, let message): send(server, id, message)
+        case .send(let id, let message): send(server, id, message: message)
         case .close(let id, let reason):
             guard let line = server.links.removeValue(forKey: id) else { return }
             drop(line, "\(reason)")
@@ -217,7 +217,7 @@ package final class SiteSimulation {
         case .beacon: beacon(server)
         case .compare(let id, let session, _):
             schedule(after: .milliseconds(1)) { self.post(server, .compared(id, session, .failed)) }
-        case .ingest(let id, let ticket): ingest(server, id, ticket)
+        case .ingest(let id, let ticket): ingest(server, id, ticket: ticket)
         case .keep(let id, let bytes): post(server, .certificate(id, certificates[bytes]))
         case .show(let id, let node): post(server, .shown(id, shown[node].map { [$0] } ?? []))
         case .read, .remember, .depart, .correctClock, .note, .adopt, .enrol, .handedOver, .keeper,
@@ -227,7 +227,7 @@ package final class SiteSimulation {
         }
     }
 
-    private func ingest(_ server: Server, _ id: LinkID, _ ticket: IngestTicket) {
+    private func ingest(_ server: Server, _ id: LinkID, ticket: IngestTicket) {
         let message = ticket.message
         let log = LogName(scope: message.scope, author: message.author)
         let frontier = server.known[log] ?? 0
@@ -311,7 +311,7 @@ package final class SiteSimulation {
         return LinkID(server.nextLink)
     }
 
-    private func send(_ server: Server, _ id: LinkID, _ message: LinkMessage) {
+    private func send(_ server: Server, _ id: LinkID, message: LinkMessage) {
         guard var line = server.links[id] else { return }
         let bytes = message.encoded
         count(server, bytes.count + 18 + 66)

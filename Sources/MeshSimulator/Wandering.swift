@@ -28,7 +28,7 @@ struct Wanderer {
     ///
     /// - Returns: whether it goes on from where it was; if not it has to list anew.
     mutating func connect(
-        _ node: SimulatedNode, _ store: Store, _ scopes: (Scope) -> Bool
+        _ node: SimulatedNode, _ store: Store, scopes: (Scope) -> Bool
     ) throws -> Bool {
         host = (node.index, node.life, store.epoch)
         let resumed = try place.flatMap { try store.resume($0, of: epoch, scopes) }
@@ -67,7 +67,7 @@ extension Apps {
         if !wanderer.isWith(node) {
             guard moves || before == nil else { return false }
             if hasRotten { wanderer.forgetLogs() }
-            hasGoneOn = try wanderer.connect(node, store, scopes)
+            hasGoneOn = try wanderer.connect(node, store, scopes: scopes)
             if !hasGoneOn {
                 let all = try everything(store).filter { node.reads($0.key.scope) }
                 oracle.restart(wanderer.name, all)

@@ -27,7 +27,7 @@ package struct StoredVersion: Sendable {
 extension StoredVersion {
     /// The same place with what is shown there.
     fileprivate func showing(
-        _ kind: MeshReplication.Record.Kind, _ type: String, _ body: [UInt8],
+        _ kind: MeshReplication.Record.Kind, _ type: String, body: [UInt8],
         position: FeedPosition
     ) -> StoredVersion {
         StoredVersion(
@@ -96,7 +96,7 @@ package struct KeyState: Sendable {
                 }
             })
         let body = Array("{\"value\":\(sum.value)}".utf8)
-        return [latest.showing(.put, "application/json", body, position: newest(of: cells))]
+        return [latest.showing(.put, "application/json", body: body, position: newest(of: cells))]
     }
 
     /// The object that fields make, in the place of the latest of them, then other versions of
@@ -116,8 +116,8 @@ package struct KeyState: Sendable {
         let position = newest(of: parts)
         let object =
             set.holdsValue
-            ? latest.showing(.put, "application/json", set.object, position: position)
-            : latest.showing(.delete, "", [], position: position)
+            ? latest.showing(.put, "application/json", body: set.object, position: position)
+            : latest.showing(.delete, "", body: [], position: position)
         return [object] + siblings
     }
 

@@ -297,7 +297,7 @@ extension Store {
         try records.keep(certificate)
         // See `compareCertificates`, which makes up for one that can't be kept now.
         let bytes = certificate.encoded
-        try? notes.keep(.certificate, Blake2b.hash(bytes).array, bytes)
+        try? notes.keep(.certificate, Blake2b.hash(bytes).array, value: bytes)
         if certificate.node == identity.certificate.node { try readOwnCertificates() }
     }
 

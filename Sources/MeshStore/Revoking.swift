@@ -133,7 +133,8 @@ extension Store {
             return try logs.compactMap {
                 log, frontier -> (cut: Revocation.Cut, frontier: UInt64)? in
                 if DocumentAdmission.appliesTo(log.scope) { return nil }
-                let (first, isHeld) = try Self.first(snapshot, log, frontier, since)
+                let (first, isHeld) = try Self.first(
+                    snapshot, log, frontier: frontier, since: since)
                 let through = first.map { $0 - 1 } ?? frontier
                 guard through < frontier || isHeld else { return nil }
                 let lists = try snapshot.makeLists(of: log, through: through, frontier)
@@ -154,7 +155,7 @@ extension Store {
     /// Where the first commit begins that holds a record stamped at `since` or later, and whether
     /// the log holds any record, or a lineage on which contexts of others may rely.
     private static func first(
-        _ snapshot: any RecordSnapshot, _ log: LogName, _ frontier: UInt64, _ since: UInt64?
+        _ snapshot: any RecordSnapshot, _ log: LogName, frontier: UInt64, since: UInt64?
     ) throws -> (first: UInt64?, isHeld: Bool) {
         var after: UInt64 = 0
         var isHeld = false

@@ -42,7 +42,7 @@ extension Store {
     package func keepScrubPlace(_ place: ScrubPlace) {
         var writer = WireWriter()
         for number in place.numbers { writer.u64(number) }
-        try? notes.keep(.scrub, [], writer.bytes)
+        try? notes.keep(.scrub, [], value: writer.bytes)
     }
 
     /// Walks the next commits: what the store derives from them, the header's signature, the rows,

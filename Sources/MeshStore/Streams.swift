@@ -145,7 +145,7 @@ struct StreamReader {
                 chunk.messages.append(filling(log, try load(held, keeping: wanted)))
             } else if let end = try snapshot.end(of: log), end.header.range.contains(place) {
                 // Nothing lives of it, so nothing but its header is kept.
-                chunk.messages.append(bare(log, end.header, end.signature))
+                chunk.messages.append(bare(log, end.header, signature: end.signature))
             }
         }
         return chunk
@@ -167,12 +167,14 @@ struct StreamReader {
 
     func evidence(_ log: LogName) throws -> StreamChunk {
         var chunk = StreamChunk()
-        chunk.messages = try snapshot.evidence(of: log).map { bare(log, $0.header, $0.signature) }
+        chunk.messages = try snapshot.evidence(of: log).map {
+            bare(log, $0.header, signature: $0.signature)
+        }
         return chunk
     }
 
     private func bare(
-        _ log: LogName, _ header: CommitHeader, _ signature: Signature
+        _ log: LogName, _ header: CommitHeader, signature: Signature
     ) -> CommitsMessage {
         filling(
             log,
@@ -222,7 +224,7 @@ struct StreamReader {
                     let furthest = try snapshot.evidence(of: log)
                         .max(by: { $0.header.last < $1.header.last })
                 else { continue }
-                before.append(bare(log, furthest.header, furthest.signature))
+                before.append(bare(log, furthest.header, signature: furthest.signature))
             }
         }
         var chunk = chunk

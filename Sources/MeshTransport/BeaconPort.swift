@@ -150,14 +150,14 @@ package final class BeaconPort: Sendable {
 
     /// An interface that was made anew has another index.
     private static func key(_ device: NIONetworkDevice) -> String? {
-        device.address.flatMap { key(device.name, device.interfaceIndex, $0) }
+        device.address.flatMap { key(device.name, device.interfaceIndex, address: $0) }
     }
 
     private static func key(_ sender: Sender) -> String? {
-        key(sender.name, sender.index, sender.address)
+        key(sender.name, sender.index, address: sender.address)
     }
 
-    private static func key(_ name: String, _ index: Int, _ address: SocketAddress) -> String? {
+    private static func key(_ name: String, _ index: Int, address: SocketAddress) -> String? {
         address.ipAddress.map { "\(name) \(index) \($0)" }
     }
 
@@ -247,20 +247,20 @@ package final class BeaconPort: Sendable {
             // Nobody reads what comes to it.
             _ =
                 isV4
-                ? socket.set(CInt(IPPROTO_IP), IP_MULTICAST_ALL, CInt(0))
-                : socket.set(CInt(IPPROTO_IPV6), 29, CInt(0))  // IPV6_MULTICAST_ALL
+                ? socket.set(CInt(IPPROTO_IP), IP_MULTICAST_ALL, value: CInt(0))
+                : socket.set(CInt(IPPROTO_IPV6), 29, value: CInt(0))  // IPV6_MULTICAST_ALL
         }
         let ttl = CInt(clamping: settings.ttl)
         let level = CInt(isV4 ? IPPROTO_IP : IPPROTO_IPV6)
         let isSet =
             if isV4, case .v4(let v4) = address {
-                socket.set(level, IP_MULTICAST_IF, v4.address.sin_addr)
-                    && socket.set(level, IP_MULTICAST_TTL, ttl)
-                    && socket.set(level, IP_MULTICAST_LOOP, CInt(1))
+                socket.set(level, IP_MULTICAST_IF, value: v4.address.sin_addr)
+                    && socket.set(level, IP_MULTICAST_TTL, value: ttl)
+                    && socket.set(level, IP_MULTICAST_LOOP, value: CInt(1))
             } else {
-                socket.set(level, IPV6_MULTICAST_IF, CInt(clamping: device.interfaceIndex))
-                    && socket.set(level, IPV6_MULTICAST_HOPS, ttl)
-                    && socket.set(level, IPV6_MULTICAST_LOOP, CInt(1))
+                socket.set(level, IPV6_MULTICAST_IF, value: CInt(clamping: device.interfaceIndex))
+                    && socket.set(level, IPV6_MULTICAST_HOPS, value: ttl)
+                    && socket.set(level, IPV6_MULTICAST_LOOP, value: CInt(1))
             }
         guard isSet else { return nil }
         return Sender(

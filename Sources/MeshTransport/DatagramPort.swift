@@ -27,16 +27,18 @@ package final class DatagramPort: Sendable {
         group: any EventLoopGroup, host: String, port: Int,
         heard: @escaping @Sendable ([UInt8], SocketAddress) -> Void
     ) async throws -> DatagramPort {
-        var pairs = [try await bind(group, host, port, heard)]
-        if host == ListenHost.every, let other = try? await bind(group, "::", port, heard) {
+        var pairs = [try await bind(group, host, port: port, heard: heard)]
+        if host == ListenHost.every,
+            let other = try? await bind(group, "::", port: port, heard: heard)
+        {
             pairs.append(other)
         }
         return DatagramPort(pairs.map(\.0), pairs.map(\.1))
     }
 
     private static func bind(
-        _ group: any EventLoopGroup, _ host: String, _ port: Int,
-        _ heard: @escaping @Sendable ([UInt8], SocketAddress) -> Void
+        _ group: any EventLoopGroup, _ host: String, port: Int,
+        heard: @escaping @Sendable ([UInt8], SocketAddress) -> Void
     ) async throws -> (DatagramSocket, any Channel) {
         let socket = try DatagramSocket(boundTo: try ListenHost.address(host, port: port))
         let bootstrap = DatagramBootstrap(group: group)

@@ -34,11 +34,11 @@ final class DatagramSocket: Sendable {
         guard opened >= 0 else { throw IOError(errnoCode: errno, reason: "socket") }
         descriptor = Mutex(opened)
         // What waits for the hardware address of a neighbour that is gone takes room from the rest.
-        set(SOL_SOCKET, SO_SNDBUF, Self.bufferBytes)
+        set(SOL_SOCKET, SO_SNDBUF, value: Self.bufferBytes)
         if isShared {
-            for option in [SO_REUSEADDR, SO_REUSEPORT] { set(SOL_SOCKET, option, CInt(1)) }
+            for option in [SO_REUSEADDR, SO_REUSEPORT] { set(SOL_SOCKET, option, value: CInt(1)) }
         }
-        let isReady = family == .inet || set(CInt(IPPROTO_IPV6), IPV6_V6ONLY, CInt(1))
+        let isReady = family == .inet || set(CInt(IPPROTO_IPV6), IPV6_V6ONLY, value: CInt(1))
         guard isReady, address.withSockaddr({ bind(opened, $0, $1) }) == 0 else {
             let error = IOError(errnoCode: errno, reason: "bind \(address)")
             close()
@@ -52,7 +52,7 @@ final class DatagramSocket: Sendable {
     ///
     /// - Returns: whether it was taken.
     @discardableResult
-    func set<Value>(_ level: CInt, _ name: CInt, _ value: Value) -> Bool {
+    func set<Value>(_ level: CInt, _ name: CInt, value: Value) -> Bool {
         descriptor.withLock { descriptor in
             guard let descriptor else { return false }
             return withUnsafeBytes(of: value) {

@@ -91,7 +91,9 @@ package struct InterfaceAddress: Sendable {
         let descriptor = socket(AF_NETLINK, kind, 0)
         guard descriptor >= 0 else { return errno }
         defer { close(descriptor) }
-        guard write(descriptor, message, message.count) == message.count else { return errno }
+        guard write(descriptor, message, message.count) == message.count else {
+            return errno
+        }
         var answer = [UInt8](repeating: 0, count: 1024)
         let count = recv(descriptor, &answer, answer.count, 0)
         guard count >= 20 else { return count < 0 ? errno : EIO }
@@ -111,12 +113,12 @@ package struct InterfaceAddress: Sendable {
             let frame: [UInt8] =
                 everybody + hardware + [8, 6] + [0, 1, 8, 0, 6, 4, 0, operation] + hardware + bytes
                 + (operation == 1 ? [UInt8](repeating: 0, count: 6) : hardware) + bytes
-            Self.send(frame, descriptor, index)
+            Self.send(frame, descriptor, index: index)
         }
     }
 
     /// A `sockaddr_ll` is family, protocol in the order of networks, interface, and the receiver.
-    private static func send(_ frame: [UInt8], _ descriptor: CInt, _ index: UInt32) {
+    private static func send(_ frame: [UInt8], _ descriptor: CInt, index: UInt32) {
         withUnsafeTemporaryAllocation(byteCount: 20, alignment: 4) { address in
             address.initializeMemory(as: UInt8.self, repeating: 0)
             address.storeBytes(of: UInt16(AF_PACKET), as: UInt16.self)

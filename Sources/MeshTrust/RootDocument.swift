@@ -90,7 +90,7 @@ package struct RootDocument: Sendable {
         let body = fields.body
         let message = SigningContext.root.message(mesh: .zero, body: body)
         let version = Version(
-            fields, body, Self.sign(message, fields.roots, roots), earlier: [])
+            fields, body, Self.sign(message, fields.roots, signers: roots), earlier: [])
         versions = [version]
         current = version
         honours = Honours([])
@@ -116,8 +116,8 @@ package struct RootDocument: Sendable {
         writer.append(encoded)
         Self.encode(
             Version(
-                fields, body, Self.sign(message, fields.roots, signers),
-                earlier: Self.sign(message, current.rootKeys, signers)), to: &writer)
+                fields, body, Self.sign(message, fields.roots, signers: signers),
+                earlier: Self.sign(message, current.rootKeys, signers: signers)), to: &writer)
         return try RootDocument(decoding: writer.bytes, honours: honours)
     }
 
@@ -141,7 +141,7 @@ package struct RootDocument: Sendable {
         let expected = mesh
         let mesh = MeshID(Blake2b.hash(message).bytes)
         guard expected == nil || expected == mesh else { throw .notASuccessor }
-        try Self.verify(first.signatures, message, first)
+        try Self.verify(first.signatures, message, version: first)
         var versions = [first]
         var last = first
         while reader.left > 0 {
@@ -152,8 +152,8 @@ package struct RootDocument: Sendable {
                 next.link?.previous == Self.hash(last, in: mesh)
             else { throw .notASuccessor }
             let message = SigningContext.root.message(mesh: mesh, body: next.body)
-            try Self.verify(next.earlierSignatures, message, last)
-            try Self.verify(next.signatures, message, next)
+            try Self.verify(next.earlierSignatures, message, version: last)
+            try Self.verify(next.signatures, message, version: next)
             versions.append(next)
             last = next
         }

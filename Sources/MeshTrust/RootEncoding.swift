@@ -45,7 +45,7 @@ extension RootDocument {
     }
 
     static func sign(
-        _ message: [UInt8], _ keys: [Bytes32], _ signers: [SigningKey]
+        _ message: [UInt8], _ keys: [Bytes32], signers: [SigningKey]
     ) -> [(index: UInt8, signature: Signature)] {
         keys.enumerated().compactMap { index, key in
             signers.first { $0.publicKey.id == key }.map {
@@ -78,7 +78,7 @@ extension RootDocument {
 
     static func verify(
         _ signatures: [(index: UInt8, signature: Signature)], _ message: [UInt8],
-        _ version: Version
+        version: Version
     ) throws(TrustError) {
         for (index, signature) in signatures {
             guard Int(index) < version.rootKeys.count else { throw .badSignature("root document") }

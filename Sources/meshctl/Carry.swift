@@ -93,7 +93,7 @@ struct ContentImport: AsyncParsableCommand {
         for (place, chunk) in layout.chunks.enumerated() {
             let bytes = try take(handle, Int(chunk.byteCount))
             if wanted.contains(place) {
-                try await client.sendChunks(name, [place..<(place + 1)], bytes)
+                try await client.sendChunks(name, [place..<(place + 1)], bytes: bytes)
             }
             read += UInt64(bytes.count)
             bar.show(read)

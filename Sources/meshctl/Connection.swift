@@ -32,13 +32,13 @@ struct Connection: ParsableArguments {
 
     private func endpoint() throws -> Endpoint {
         let environment = ProcessInfo.processInfo.environment
-        if let url { return try Self.http(url, tokenFile, authority, "--url") }
+        if let url { return try Self.http(url, tokenFile, authority: authority, source: "--url") }
         if let socket { return .socket(socket) }
         if let data { return .socket(data + "/admin.sock") }
         if context == nil, let url = environment["MESH_URL"] {
             return try Self.http(
                 url, tokenFile ?? environment["MESH_TOKEN_FILE"],
-                authority ?? environment["MESH_AUTHORITY"], "$MESH_URL")
+                authority: authority ?? environment["MESH_AUTHORITY"], source: "$MESH_URL")
         }
         if context == nil, let data = environment["MESH_DATA"] {
             return .socket(data + "/admin.sock")
@@ -54,14 +54,15 @@ struct Connection: ParsableArguments {
                 return .socket(try Tunnel.open(to: host, socket: context.remoteSocket))
             }
             return try Self.http(
-                context.url ?? "", context.tokenFile, context.authority, "context \(name)")
+                context.url ?? "", context.tokenFile, authority: context.authority,
+                source: "context \(name)")
         }
         return .socket("/var/lib/mesh/admin.sock")
     }
 
     /// - Parameter source: where the address was given, for the error.
     static func http(
-        _ url: String, _ tokenFile: String?, _ authority: String?, _ source: String
+        _ url: String, _ tokenFile: String?, authority: String?, source: String
     ) throws -> Endpoint {
         let token = try tokenFile.map { path in
             guard let bytes = FileManager.default.contents(atPath: path) else {

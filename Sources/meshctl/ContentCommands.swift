@@ -65,7 +65,7 @@ struct Publish: AsyncParsableCommand {
         let client = try connection.client()
         let keyFolder = KeyFolder(keys)
         let root = try keyFolder.root()
-        let latest = try await Publication.latest(client, channel, root)
+        let latest = try await Publication.latest(client, channel, root: root)
         let bar = ProgressBar("reading")
         let source = try ContentFolder(folder, channel: channel, skipLinks: skipLinks) {
             bar.show($0)
@@ -82,13 +82,13 @@ struct Publish: AsyncParsableCommand {
             manifestBytes: UInt32(bytes.count), totalBytes: source.manifest.byteCount,
             files: UInt32(source.manifest.files.count), created: Publication.now,
             message: message, activateAt: activateAt, stages: try stages(), holdSeconds: hold)
-        if dryRun { return try await explain(client, source, latest, release) }
+        if dryRun { return try await explain(client, source, latest: latest, release: release) }
         let signers = try keyFolder.signingKeys("publish-\(channel)-\(charter.epoch)-")
         let signed = SignedRelease(
             release, charter: charter, mesh: root.meshID, signers: signers,
             wayBack: Publication.wayBack(from: release, to: latest?.release))
         try Publication.check(signed, root)
-        try await Publication.send(client, signed, bytes, source)
+        try await Publication.send(client, signed, manifest: bytes, source: source)
         Console.line("\(channel) \(release.number)")
     }
 
@@ -126,7 +126,7 @@ struct Publish: AsyncParsableCommand {
     }
 
     private func explain(
-        _ client: NodeClient, _ source: ContentFolder, _ latest: SignedRelease?, _ release: Release
+        _ client: NodeClient, _ source: ContentFolder, latest: SignedRelease?, release: Release
     ) async throws {
         var known: Set<Digest> = []
         if let latest, let old = try await client.manifest("\(latest.release.manifest)") {
@@ -145,7 +145,7 @@ enum Publication {
     static var now: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
 
     static func latest(
-        _ client: NodeClient, _ channel: String, _ root: RootDocument
+        _ client: NodeClient, _ channel: String, root: RootDocument
     ) async throws -> SignedRelease? {
         guard let bytes = try await client.latestRelease(channel) else { return nil }
         return try verified(bytes, of: channel, root)
@@ -210,7 +210,7 @@ enum Publication {
 
     /// Sends what is missing, then lets the release out.
     static func send(
-        _ client: NodeClient, _ signed: SignedRelease, _ manifest: [UInt8], _ source: ContentFolder
+        _ client: NodeClient, _ signed: SignedRelease, manifest: [UInt8], source: ContentFolder
     ) async throws {
         var body = WireWriter()
         body.long(signed.encoded)
@@ -229,7 +229,7 @@ enum Publication {
                 batch.append(place)
                 rest = rest.dropFirst()
             }
-            try await client.sendChunks("\(signed.release.manifest)", ranges(batch), bytes)
+            try await client.sendChunks("\(signed.release.manifest)", ranges(batch), bytes: bytes)
             sent += UInt64(bytes.count)
             bar.show(sent)
         }
@@ -288,7 +288,7 @@ struct Rollback: AsyncParsableCommand {
         try Sodium.start()
         let folder = KeyFolder(keys)
         let root = try folder.root()
-        guard let latest = try await Publication.latest(client, channel, root) else {
+        guard let latest = try await Publication.latest(client, channel, root: root) else {
             throw Failure("there is no channel '\(channel)'", code: 4)
         }
         let old = try await earlier(client, root)
@@ -351,7 +351,7 @@ struct Rotate: AsyncParsableCommand {
         try Sodium.start()
         let folder = KeyFolder(keys)
         let latest = try await Publication.latest(
-            try connection.client(), channel, try folder.root())
+            try connection.client(), channel, root: try folder.root())
         let known = max(latest?.charter.epoch ?? 0, try folder.charter(channel)?.epoch ?? 0)
         guard known < .max else { throw Failure("there are no more epochs") }
         let charter = try folder.makeCharter(

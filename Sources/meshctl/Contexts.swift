@@ -92,7 +92,7 @@ struct ContextCommand: ParsableCommand {
             if let ssh, ssh.isEmpty || ssh.hasPrefix("-") {
                 throw ValidationError("'\(ssh)' is not a host")
             }
-            if let url { _ = try Connection.http(url, nil, nil, "--url") }
+            if let url { _ = try Connection.http(url, nil, authority: nil, source: "--url") }
         }
 
         func run() throws {

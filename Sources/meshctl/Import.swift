@@ -121,7 +121,7 @@ protocol TableRows {
 }
 
 /// A key that names its line where it is none.
-private func checked(_ key: [UInt8], _ file: String, _ line: Int) throws -> [UInt8] {
+private func checked(_ key: [UInt8], _ file: String, line: Int) throws -> [UInt8] {
     do throws(KeyError) { _ = try RecordKey(validating: key) } catch {
         throw Failure("\(file):\(line): '\(String(decoding: key, as: UTF8.self))': \(error)")
     }
@@ -173,7 +173,7 @@ struct SeparatedRows: TableRows {
         row.key =
             places.count == 1
             ? fields[places[0]] : Array(places.map { fields[$0] }.joined(separator: [0x2f]))
-        row.key = try checked(row.key, file, row.line)
+        row.key = try checked(row.key, file, line: row.line)
         row.value.reserveCapacity(fields.reduce(2) { $0 + $1.count + 24 })
         row.value.append(UInt8(ascii: "{"))
         for index in fields.indices {
@@ -227,7 +227,7 @@ struct ObjectRows: TableRows {
             }
             return "\(value)"
         }
-        let key = try checked(Array(parts.joined(separator: "/").utf8), file, line)
+        let key = try checked(Array(parts.joined(separator: "/").utf8), file, line: line)
         if object["etag"] is String, object["deleted"] as? Bool == true {
             throw Failure("\(file):\(line): a deletion; only values are imported")
         }

@@ -194,29 +194,29 @@ extension KeysCommand {
             let root = try folder.root()
             let client = try connection.client()
             try Self.compare(root, try await client.root())
-            if role == .secret { return try await changeSecret(folder, root, client) }
-            var survey = try await look(client, folder, root)
+            if role == .secret { return try await changeSecret(folder, root, client: client) }
+            var survey = try await look(client, folder, root: root)
             survey.show()
             if dryRun { return }
             let signers = try folder.rootKeys(of: root, for: "a new root document")
             while true {
                 try Console.demand(root.name, given: confirm, to: "retire the \(role.rawValue) key")
                 // Somebody may have thought for long: what has come meanwhile is asked for too.
-                let now = try await look(client, folder, root)
+                let now = try await look(client, folder, root: root)
                 if now.stands == survey.stands { break }
                 survey = now
                 Console.line("What the server knows has changed meanwhile:")
                 survey.show()
                 if confirm != nil { throw Failure("nothing was done; look at it, and ask again") }
             }
-            let next = try folder.next(role, after: root, survey.stands, signers)
+            let next = try folder.next(role, after: root, survey.stands, signers: signers)
             try folder.write(next)
             Console.complain("version \(next.version) of the root document is in \(keys)/root")
             try await client.take(next)
         }
 
         private func look(
-            _ client: NodeClient, _ folder: KeyFolder, _ root: RootDocument
+            _ client: NodeClient, _ folder: KeyFolder, root: RootDocument
         ) async throws -> Survey {
             var survey = Survey(
                 role, root: root, issued: try folder.issuedTickets(), takesAll: all, also: also,
@@ -227,7 +227,7 @@ extension KeysCommand {
         }
 
         private func changeSecret(
-            _ folder: KeyFolder, _ root: RootDocument, _ client: NodeClient
+            _ folder: KeyFolder, _ root: RootDocument, client: NodeClient
         ) async throws {
             guard connection.url == nil else {
                 throw Failure(
@@ -265,7 +265,7 @@ extension KeyFolder {
     /// Makes new keys of a role and the version of the root document that names them.
     fileprivate func next(
         _ role: KeysCommand.Rotate.Role, after root: RootDocument, _ stands: Set<Digest>,
-        _ signers: [SigningKey]
+        signers: [SigningKey]
     ) throws -> RootDocument {
         guard stands.count <= Honours.countMax else {
             throw Failure(

@@ -207,7 +207,7 @@ struct KeyFolder {
 
     /// Signs a namespace's policy with the enrol key, now.
     func define(
-        _ namespace: String, _ policy: NamespacePolicy, _ acknowledged: AckLevel
+        _ namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel
     ) throws -> PolicyDocument {
         try Sodium.start()
         let root = try root()

@@ -43,7 +43,7 @@ extension NamespaceCommand {
             }
             // A key that is missing is missed before anything is deleted.
             let policy = NamespacePolicy(audience: audience, writers: .nobody, merge: merge)
-            let document = try KeyFolder(keys).define(name, policy, .local)
+            let document = try KeyFolder(keys).define(name, policy, acknowledged: .local)
             try Console.demand(
                 name, given: confirm, to: delete ? "delete all its records" : "retire it")
             if delete {

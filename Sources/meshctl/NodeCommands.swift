@@ -279,7 +279,7 @@ struct NamespaceCommand: AsyncParsableCommand {
                     )
                 }
             }
-            let document = try KeyFolder(keys).define(name, policy, try level())
+            let document = try KeyFolder(keys).define(name, policy, acknowledged: try level())
             _ = try await client.define(name, document.encoded)
         }
     }

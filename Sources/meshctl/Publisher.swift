@@ -31,7 +31,7 @@ struct ContentFolder {
             if let fault = ContentPath.fault(Array(path.utf8)) {
                 throw Failure("'\(path)' cannot be published: \(fault)")
             }
-            files.append(try Self.cut(root, path, &read, progress))
+            files.append(try Self.cut(root, path, read: &read, progress: progress))
         }
         guard files.count <= ContentSpecification.filesMax else {
             throw Failure(
@@ -82,7 +82,7 @@ struct ContentFolder {
     }
 
     private static func cut(
-        _ root: String, _ path: String, _ read: inout UInt64, _ progress: (UInt64) -> Void
+        _ root: String, _ path: String, read: inout UInt64, progress: (UInt64) -> Void
     ) throws -> Manifest.File {
         let whole = "\(root)/\(path)"
         let handle = open(whole, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
@@ -100,7 +100,7 @@ struct ContentFolder {
             if !isAtEnd, buffer.count - start < ContentSpecification.chunkBytesMax {
                 buffer.removeFirst(start)
                 start = 0
-                isAtEnd = try !Self.fill(&buffer, handle, whole)
+                isAtEnd = try !Self.fill(&buffer, handle, path: whole)
             }
             guard start < buffer.count else { break }
             let length = buffer.withUnsafeBytes {
@@ -117,8 +117,7 @@ struct ContentFolder {
     }
 
     /// - Returns: whether there was more.
-    private static func fill(_ buffer: inout [UInt8], _ handle: CInt, _ path: String) throws -> Bool
-    {
+    private static func fill(_ buffer: inout [UInt8], _ handle: CInt, path: String) throws -> Bool {
         let size = 4 << 20
         var failed = false
         let more = [UInt8](unsafeUninitializedCapacity: size) { space, count in

@@ -66,7 +66,9 @@ struct Survey {
             try await lookAtServers(client)
             try await lookAtPolicies(client)
             for change in try folder.secrets(of: root).changes where change.isGood(under: root) {
-                note("changes of the secret", change.body, .secret, "epoch \(change.secret.epoch)")
+                note(
+                    "changes of the secret", change.body, context: .secret,
+                    text: "epoch \(change.secret.epoch)")
             }
         case .revoke:
             for view in try await client.revocations().revocations {
@@ -75,8 +77,9 @@ struct Survey {
                     revocation.stands
                 else { continue }
                 note(
-                    "revocations", revocation.body, .revocation,
-                    "\(view.site ?? "-")/\(view.node), \(Console.date(view.createdMs)): \(view.reason)"
+                    "revocations", revocation.body, context: .revocation,
+                    text:
+                        "\(view.site ?? "-")/\(view.node), \(Console.date(view.createdMs)): \(view.reason)"
                 )
             }
         case .root: try await lookAtChannels(client, folder)
@@ -100,7 +103,7 @@ struct Survey {
             }
             let isIssued = certificate.stands && issued.contains { $0.document == document }
             let isKept = isNamed || isIssued || (takesAll && certificate.stands)
-            sort("servers", document, id, name, isKept: isKept)
+            sort("servers", document, name: id, text: name, isKept: isKept)
             // The operator's word for it stands or falls with it.
             guard let approval = certificate.approval else { continue }
             let word = Honours.name(of: approval.body, for: .approval)
@@ -116,8 +119,9 @@ struct Survey {
             else { continue }
             let policy = document.policy
             note(
-                "policies", document.body, .definition,
-                "\(document.namespace) (audience \(policy.audience.name), writers \(policy.writers.name), merge \(policy.merge.name)), \(Console.date(document.created))"
+                "policies", document.body, context: .definition,
+                text:
+                    "\(document.namespace) (audience \(policy.audience.name), writers \(policy.writers.name), merge \(policy.merge.name)), \(Console.date(document.created))"
             )
         }
     }
@@ -127,7 +131,7 @@ struct Survey {
     ) async throws {
         var charters: [Charter] = []
         for channel in try await client.content().channels.map(\.channel) {
-            if let signed = try await Publication.latest(client, channel, root) {
+            if let signed = try await Publication.latest(client, channel, root: root) {
                 charters.append(signed.charter)
             }
         }
@@ -136,19 +140,20 @@ struct Survey {
         }
         for charter in charters where charter.stands {
             note(
-                "charters", charter.body, .charter, "\(charter.channel), epoch \(charter.epoch)")
+                "charters", charter.body, context: .charter,
+                text: "\(charter.channel), epoch \(charter.epoch)")
         }
     }
 
     private mutating func note(
-        _ kind: String, _ body: [UInt8], _ context: SigningContext, _ text: String
+        _ kind: String, _ body: [UInt8], context: SigningContext, text: String
     ) {
         let document = Honours.name(of: body, for: context)
-        sort(kind, document, document.description, text, isKept: true)
+        sort(kind, document, name: document.description, text: text, isKept: true)
     }
 
     private mutating func sort(
-        _ kind: String, _ document: Digest, _ name: String, _ text: String, isKept: Bool
+        _ kind: String, _ document: Digest, name: String, text: String, isKept: Bool
     ) {
         let isExcepted = except.contains { $0.count >= 8 && name.hasPrefix($0) }
         if isExcepted { excepted.insert(name) }

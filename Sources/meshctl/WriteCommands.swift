@@ -79,7 +79,8 @@ struct Put: AsyncParsableCommand {
         (options.ifMatch, options.ifAbsent) = (ifMatch, ifAbsent)
         let bytes = Input.bytes(value)
         let answer = try await connection.client().put(
-            namespace, key, bytes, contentType: type ?? Input.mediaType(of: bytes), options)
+            namespace, key, body: bytes, contentType: type ?? Input.mediaType(of: bytes),
+            options: options)
         Console.line(answer.etags.first ?? "")
         try Durability.check(answer)
     }
@@ -98,7 +99,8 @@ struct Delete: AsyncParsableCommand {
 
     func run() async throws {
         try Durability.check(
-            try await connection.client().delete(namespace, key, durability.options(place)))
+            try await connection.client().delete(namespace, key, options: durability.options(place))
+        )
     }
 }
 
@@ -124,7 +126,7 @@ struct IncrementCommand: AsyncParsableCommand {
 
     func run() async throws {
         let answer = try await connection.client().increment(
-            namespace, key, by: amount, hasFloor: floor, durability.options(place))
+            namespace, key, by: amount, hasFloor: floor, options: durability.options(place))
         if let value = answer.values?.first ?? nil { Console.line("\(value)") }
         try Durability.check(answer)
     }
@@ -149,7 +151,7 @@ struct PatchCommand: AsyncParsableCommand {
 
     func run() async throws {
         let answer = try await connection.client().patch(
-            namespace, key, Input.bytes(patch), durability.options(place))
+            namespace, key, patch: Input.bytes(patch), options: durability.options(place))
         Console.line(answer.etags.first ?? "")
         try Durability.check(answer)
     }

@@ -26,8 +26,8 @@ struct Journal: Sendable {
 
     /// - Returns: whether the journal has it.
     func write(
-        _ message: String, _ level: Logger.Level, _ code: String,
-        _ fields: [(key: String, value: String)]
+        _ message: String, _ level: Logger.Level, code: String,
+        fields: [(key: String, value: String)]
     ) -> Bool {
         var text = "SYSLOG_IDENTIFIER=meshd\nPRIORITY=\(Self.priority(level))\nMESH_CODE=\(code)\n"
         text += "MESSAGE=\(message.visible)\n"

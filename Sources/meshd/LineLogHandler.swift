@@ -49,17 +49,17 @@ struct LineLogHandler: LogHandler {
         guard let leftOut = LogRate.admit(name, event.level) else { return }
         if leftOut > 0 { fields["left_out"] = "\(leftOut)" }
         let sorted = fields.sorted { $0.key < $1.key }
-        let line = text(event, name, sorted)
+        let line = text(event, name, fields: sorted)
         LogTail.add(line)
         // 'journalctl' shows the message alone.
         let words = sorted.reduce("\(event.message)") { $0 + " \($1.key)=\($1.value)" }
-        if journal?.write(words, event.level, name, sorted) != true {
+        if journal?.write(words, event.level, code: name, fields: sorted) != true {
             StandardStream.errors.write((line + "\n").utf8)
         }
     }
 
     private func text(
-        _ event: LogEvent, _ code: String, _ fields: [(key: String, value: String)]
+        _ event: LogEvent, _ code: String, fields: [(key: String, value: String)]
     ) -> String {
         let time = Date().formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true))
         guard isJSON else {

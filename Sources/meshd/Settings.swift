@@ -62,7 +62,7 @@ struct Settings {
         let flagValues = try flags.map { key, text in
             (
                 AbsoluteConfigKey(key.split(separator: ".").map(String.init)),
-                try Self.value(key, text, "--\(key)")
+                try Self.value(key, text, place: "--\(key)")
             )
         }
         providers.append(InMemoryProvider(values: Dictionary(uniqueKeysWithValues: flagValues)))
@@ -247,13 +247,12 @@ struct Settings {
                 throw SettingsError(description: "$\(name): there is no setting '\(key)'")
             }
             values[AbsoluteConfigKey(key.split(separator: ".").map(String.init))] =
-                try value(key, text, "$\(name)")
+                try value(key, text, place: "$\(name)")
         }
         return values
     }
 
-    private static func value(_ key: String, _ text: String, _ place: String) throws -> ConfigValue
-    {
+    private static func value(_ key: String, _ text: String, place: String) throws -> ConfigValue {
         switch keys[key] {
         case .text: return ConfigValue(.string(text), isSecret: false)
         case .number:

@@ -29,11 +29,11 @@ enum SettingsFile {
             let value = trimmed[trimmed.index(after: colon)...].trimmingCharacters(in: .whitespaces)
             let key = (parents.map(\.name) + [name]).joined(separator: ".")
             parents.append((indent, name))
-            try check(key, value, place)
+            try check(key, value, place: place)
         }
     }
 
-    private static func check(_ key: String, _ value: String, _ place: String) throws {
+    private static func check(_ key: String, _ value: String, place: String) throws {
         let isParent = Settings.keys.keys.contains { $0.hasPrefix(key + ".") }
         guard let kind = Settings.keys[key] else {
             guard isParent else {
@@ -45,7 +45,7 @@ enum SettingsFile {
                 }
                 let name = (parts.first ?? "").trimmingCharacters(
                     in: CharacterSet(charactersIn: "\"'"))
-                try check("\(key).\(name)", parts.count > 1 ? parts[1] : "", place)
+                try check("\(key).\(name)", parts.count > 1 ? parts[1] : "", place: place)
             }
             return
         }
@@ -84,15 +84,14 @@ enum SettingsFile {
         do { object = try JSONSerialization.jsonObject(with: Data(text.utf8)) } catch {
             throw SettingsError(description: "\(path): \(error)")
         }
-        try walk(object, [], text, path)
+        try walk(object, [], text: text, file: path)
     }
 
-    private static func walk(_ value: Any, _ path: [String], _ text: String, _ file: String) throws
-    {
+    private static func walk(_ value: Any, _ path: [String], text: String, file: String) throws {
         let key = path.joined(separator: ".")
         if let map = value as? [String: Any], Settings.keys[key] == nil {
             for (name, child) in map.sorted(by: { $0.key < $1.key }) {
-                try walk(child, path + [name], text, file)
+                try walk(child, path + [name], text: text, file: file)
             }
             return
         }

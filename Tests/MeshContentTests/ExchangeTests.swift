@@ -20,7 +20,7 @@ struct MemoryShelf: ContentShelf {
     func holds(_ manifest: Digest, _ place: Int) -> Bool { chunks[manifest]?[place] != nil }
     func read(_ manifest: Digest, _ place: Int) -> [UInt8]? { chunks[manifest]?[place] }
 
-    mutating func write(_ manifest: Digest, _ place: Int, _ bytes: [UInt8]) -> Bool {
+    mutating func write(_ manifest: Digest, _ place: Int, bytes: [UInt8]) -> Bool {
         chunks[manifest, default: [:]][place] = bytes
         return true
     }

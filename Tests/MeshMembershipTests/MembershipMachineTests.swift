@@ -93,7 +93,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         var questions = Questions()
         _ = questions.makeRoom(for: node(1), purpose)
         questions.begin(
-            7, node(1), purpose, timeout: .milliseconds(500), reaches: true, now: at(0))
+            7, node(1), purpose: purpose, timeout: .milliseconds(500), reaches: true, now: at(0))
         return questions
     }
 
@@ -154,7 +154,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
 
     @Test func `on behalf of others are refused once and answered by their target alone`() {
         var requests = Requests(most: 1)
-        requests.begin(7, node(1), for: node(2), under: 40, tuning, now: at(0))
+        requests.begin(7, node(1), for: node(2), under: 40, tuning: tuning, now: at(0))
         #expect(requests.isFull)
         let astray = requests.answer(7, by: node(3))
         #expect(astray == nil)
@@ -186,7 +186,7 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         #expect(retry.isDue(at(0)))
         retry.begin(at(0), tuning)
         #expect(!retry.isDue(at(1.9)) && retry.isDue(at(2)))
-        for _ in 0..<100 { retry.advance(at(0), tuning, &entropy) }
+        for _ in 0..<100 { retry.advance(at(0), tuning, entropy: &entropy) }
         #expect(!retry.isDue(at(40)))
         #expect(retry.isDue(at(80)))
     }

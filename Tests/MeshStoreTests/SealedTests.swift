@@ -108,7 +108,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try store.deposits.wards() == [node])
         // One that has rotted is not there, and is written anew.
         let rotten = node.array + StorageSeal.name(of: keys[0]).array
-        try store.notes.keep(.deposit, rotten, [UInt8](repeating: 0, count: 81))
+        try store.notes.keep(.deposit, rotten, value: [UInt8](repeating: 0, count: 81))
         #expect(try store.deposits.key(StorageSeal.name(of: keys[0]), of: node) == nil)
         try store.deposits.keep(keys[0], of: node)
         #expect(try store.deposits.key(StorageSeal.name(of: keys[0]), of: node) == keys[0])

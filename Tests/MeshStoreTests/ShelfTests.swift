@@ -46,7 +46,7 @@ import Testing
         var written = 0
         for (place, chunk) in layout.chunks.enumerated() where !shelf.holds(release.id, place) {
             guard written < most else { return written }
-            #expect(shelf.write(release.id, place, release.2[chunk.id] ?? []))
+            #expect(shelf.write(release.id, place, bytes: release.2[chunk.id] ?? []))
             written += 1
         }
         return written
@@ -65,7 +65,7 @@ import Testing
         try fill(shelf, one)
         #expect(!shelf.isWhole(one.id) && shelf.active("menu") == nil)
         try shelf.finish(one.id)
-        try shelf.activate("menu", ReleaseNumber(epoch: 1, version: 2), one.id)
+        try shelf.activate("menu", ReleaseNumber(epoch: 1, version: 2), manifest: one.id)
         #expect(contents("a/b") == noise(90_000, 1) && contents("empty") == [])
         #expect(FileManager.default.isExecutableFile(atPath: "\(root)/menu/active/run.sh"))
         let again = try DiskShelf(root: root, reserve: 0)
@@ -94,7 +94,7 @@ import Testing
         }
         #expect(Set(links).count == 1 && links[0] != nil)
         // The old release goes; what the new one shares with it stays.
-        try shelf.activate("menu", ReleaseNumber(epoch: 1, version: 4), second.id)
+        try shelf.activate("menu", ReleaseNumber(epoch: 1, version: 4), manifest: second.id)
         shelf.collect(
             "menu", keeping: [second.id], numbers: [ReleaseNumber(epoch: 1, version: 4)])
         #expect(contents("same") == same && contents("other") == other)
@@ -131,7 +131,7 @@ import Testing
         let count = Layout(try Manifest(decoding: one.bytes)).chunks.count
         #expect(try fill(shelf, one) == count - 6)
         try shelf.finish(one.id)
-        try shelf.activate("menu", ReleaseNumber(epoch: 1, version: 2), one.id)
+        try shelf.activate("menu", ReleaseNumber(epoch: 1, version: 2), manifest: one.id)
         #expect(contents("a") == noise(900_000, 5))
         try FileManager.default.removeItem(atPath: root)
     }
@@ -157,7 +157,7 @@ import Testing
         let place = damaged[0]
         #expect(!shelf.holds(one.id, place) && shelf.read(one.id, place) == nil)
         let layout = try #require(shelf.layout(one.id))
-        #expect(shelf.write(one.id, place, one.2[layout.chunks[place].id] ?? []))
+        #expect(shelf.write(one.id, place, bytes: one.2[layout.chunks[place].id] ?? []))
         #expect(shelf.damagedFiles.isEmpty && shelf.read(one.id, place) != nil)
         #expect(shelf.scrub(one.id, from: 0, budget: .max).damaged.isEmpty)
         try FileManager.default.removeItem(atPath: root)

@@ -153,9 +153,10 @@ private final class DeafPeer: ChannelInboundHandler {
     @Test func `is shown for ten minutes after the last time`() {
         var log = DiscoveryLog()
         let begin = Instant(nanoseconds: 0)
-        log.refuse("10.0.0.1", "wrong_mesh", "another secret", at: begin)
+        log.refuse("10.0.0.1", "wrong_mesh", reason: "another secret", at: begin)
         log.refuse(
-            "10.0.0.1", "wrong_mesh", "another secret", at: begin.advanced(by: .seconds(500)))
+            "10.0.0.1", "wrong_mesh", reason: "another secret",
+            at: begin.advanced(by: .seconds(500)))
         log.forget(at: begin.advanced(by: .seconds(1_100)))
         #expect(log.strangers.map(\.count) == [2])
         log.forget(at: begin.advanced(by: .seconds(1_101)))
@@ -165,8 +166,10 @@ private final class DeafPeer: ChannelInboundHandler {
     @Test func `keeps what happened often when it is full of what happened once`() {
         var log = DiscoveryLog()
         let now = Instant(nanoseconds: 0)
-        for _ in 0..<2 { log.refuse("often", "wrong_mesh", "another secret", at: now) }
-        for host in 0..<100 { log.refuse("h\(host)", "wrong_mesh", "another secret", at: now) }
+        for _ in 0..<2 { log.refuse("often", "wrong_mesh", reason: "another secret", at: now) }
+        for host in 0..<100 {
+            log.refuse("h\(host)", "wrong_mesh", reason: "another secret", at: now)
+        }
         #expect(log.strangers.count == DiscoveryLog.strangersMax)
         #expect(log.strangers.contains { $0.host == "often" && $0.count == 2 })
         #expect(log.overflow == 101 - UInt64(DiscoveryLog.strangersMax))

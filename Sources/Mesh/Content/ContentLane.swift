@@ -178,7 +178,7 @@ package final class ContentLane: Sendable {
                 case .close(let link, let reason):
                     logger.log(.contentLinkClosed, "Link closed", metadata: ["reason": "\(reason)"])
                     around.connection(link)?.close()
-                case .manifest(let manifest, let bytes): begin(manifest, bytes, &state)
+                case .manifest(let manifest, let bytes): begin(manifest, bytes, state: &state)
                 case .complete(let manifest): complete(manifest, &state)
                 case .unwritable(let manifest): giveUp(manifest, &state)
                 }
@@ -200,25 +200,25 @@ package final class ContentLane: Sendable {
 
     private func giveUp(_ manifest: Digest, _ state: inout State) {
         guard let name = channel(of: manifest, state) else { return }
-        fail(name, "its files cannot be written: the disk is full, or fails", &state)
+        fail(name, "its files cannot be written: the disk is full, or fails", state: &state)
         state.exchange.forget(manifest)
     }
 
     /// Notes why a channel goes no further; it is tried again after a while.
-    func fail(_ name: String, _ reason: String, _ state: inout State) {
+    func fail(_ name: String, _ reason: String, state: inout State) {
         state.channels[name]?.failure = reason
         state.channels[name]?.failedAt = around.now()
         tellStatus(&state, isUrgent: true)
     }
 
-    private func begin(_ manifest: Digest, _ bytes: [UInt8], _ state: inout State) {
+    private func begin(_ manifest: Digest, _ bytes: [UInt8], state: inout State) {
         guard let name = channel(of: manifest, state) else { return }
         do throws(StoreError) {
             try state.shelf.begin(manifest, bytes, channel: name)
             state.exchange.began(manifest, state.shelf, now: around.now())
             state.channels[name]?.failure = nil
         } catch {
-            fail(name, "\(error)", &state)
+            fail(name, "\(error)", state: &state)
             state.exchange.forget(manifest)
             count(.contentRefused)
             logger.log(.contentRefused, "A release is refused", metadata: ["error": "\(error)"])
@@ -263,7 +263,7 @@ package final class ContentLane: Sendable {
             // A chunk that was here is not whole any more.
             return state.exchange.began(manifest, state.shelf, now: around.now())
         } catch {
-            fail(name, "\(error)", &state)
+            fail(name, "\(error)", state: &state)
             state.exchange.forget(manifest)
         }
         step(name, &state)

@@ -11,7 +11,7 @@ extension ContentLane {
     /// Asks the site's own command whether the release is well; if it is not, the one before is
     /// served again, here, and the centre hears of it.
     func check(
-        _ probe: String, _ name: String, _ release: Release, _ before: ReleaseNumber?
+        _ probe: String, _ name: String, release: Release, before: ReleaseNumber?
     ) {
         DispatchQueue.global().async {
             var outcomes: [ProbeCommand.Outcome] = []
@@ -23,23 +23,23 @@ extension ContentLane {
                         environment: ["MESH_CHANNEL": name, "MESH_RELEASE": "\(release.number)"]))
             }
             if outcomes.last == .well {
-                self.perform { self.approve(name, release, &$0) }
+                self.perform { self.approve(name, release, state: &$0) }
             } else if !outcomes.contains(.notRun) {
-                self.perform { self.withdraw(name, release, before, &$0) }
+                self.perform { self.withdraw(name, release, before: before, state: &$0) }
             } else {
-                self.perform { self.postponeProbe(name, release, &$0) }
+                self.perform { self.postponeProbe(name, release, state: &$0) }
                 // What could not be run says nothing of the release.
                 DispatchQueue.global().asyncAfter(deadline: .now() + 60) {
                     self.perform { state in
                         guard state.channels[name]?.probed == release.number else { return }
-                        self.check(probe, name, release, before)
+                        self.check(probe, name, release: release, before: before)
                     }
                 }
             }
         }
     }
 
-    private func postponeProbe(_ name: String, _ release: Release, _ state: inout State) {
+    private func postponeProbe(_ name: String, _ release: Release, state: inout State) {
         guard state.channels[name]?.probed == release.number else { return }
         count(.contentProbeNotRun)
         logger.log(
@@ -48,15 +48,15 @@ extension ContentLane {
         tellStatus(&state, isUrgent: true)
     }
 
-    private func approve(_ name: String, _ release: Release, _ state: inout State) {
+    private func approve(_ name: String, _ release: Release, state: inout State) {
         guard state.channels[name]?.probed == release.number else { return }
         state.channels[name]?.probed = nil
         state.channels[name]?.obstacle = nil
-        state.shelf.mark(name, .unproven, nil)
+        state.shelf.mark(name, .unproven, db: nil)
         if state.channels[name]?.refused == release.number {
             state.channels[name]?.refused = nil
             state.channels[name]?.failure = nil
-            state.shelf.mark(name, .refused, nil)
+            state.shelf.mark(name, .refused, db: nil)
         }
         tellStatus(&state, isUrgent: true)
     }
@@ -83,7 +83,7 @@ extension ContentLane {
         }.keys.max()
         state.channels[name]?.probed = active
         state.channels[name]?.fallback = before
-        check(probe, name, release, before)
+        check(probe, name, release: release, before: before)
     }
 
     static func probeFailure(_ number: ReleaseNumber) -> String {
@@ -91,19 +91,19 @@ extension ContentLane {
     }
 
     private func withdraw(
-        _ name: String, _ release: Release, _ before: ReleaseNumber?, _ state: inout State
+        _ name: String, _ release: Release, before: ReleaseNumber?, state: inout State
     ) {
         guard state.channels[name]?.active == release.number else { return }
         state.channels[name]?.refused = release.number
         state.channels[name]?.probed = nil
         state.channels[name]?.failure = Self.probeFailure(release.number)
-        state.shelf.mark(name, .refused, release.number)
+        state.shelf.mark(name, .refused, db: release.number)
         count(.contentProbeFailed)
         guard let before, let manifest = state.channels[name]?.releases[before]?.release.manifest,
             state.shelf.isWhole(manifest),
-            (try? state.shelf.activate(name, before, manifest)) != nil
+            (try? state.shelf.activate(name, before, manifest: manifest)) != nil
         else { return tellStatus(&state, isUrgent: true) }
-        state.shelf.mark(name, .unproven, nil)
+        state.shelf.mark(name, .unproven, db: nil)
         state.channels[name]?.active = before
         show(state)
         tellStatus(&state, isUrgent: true)

@@ -24,7 +24,9 @@ extension ContentLane {
                 while !isClosed {
                     let page = try store.states(scope, after: after, limit: 500)
                     for one in page {
-                        for version in one.versions.reversed() { read(scope, version, &state) }
+                        for version in one.versions.reversed() {
+                            read(scope, version, state: &state)
+                        }
                     }
                     guard let last = page.last else { break }
                     after = last.key
@@ -47,7 +49,7 @@ extension ContentLane {
             guard position > state.position else { return }
             state.position = position
             for change in changes {
-                if let version = change.version { read(change.scope, version, &state) }
+                if let version = change.version { read(change.scope, version, state: &state) }
             }
         }
     }
@@ -57,7 +59,7 @@ extension ContentLane {
         for name in state.channels.keys.sorted() { step(name, &state) }
     }
 
-    private func read(_ scope: Scope, _ version: StoredVersion, _ state: inout State) {
+    private func read(_ scope: Scope, _ version: StoredVersion, state: inout State) {
         switch scope.namespace {
         case ContentSpecification.namespace:
             guard
@@ -100,20 +102,21 @@ extension ContentLane {
         guard let stage = release.stage(of: ticket.site, groups: ticket.groups) else {
             return false
         }
-        return Self.isOpen(release, stage, state.stageRecords)
+        return Self.isOpen(release, stage, stageRecords: state.stageRecords)
     }
 
-    static func isOpen(_ release: Release, _ stage: Int, _ stageRecords: Set<String>) -> Bool {
+    static func isOpen(_ release: Release, _ stage: Int, stageRecords: Set<String>) -> Bool {
         if stage == 0 { return true }
-        return stands(release, stage, stageRecords) && !isHalted(release, stageRecords)
+        return stands(release, stage, stageRecords: stageRecords)
+            && !isHalted(release, stageRecords)
     }
 
     /// Whether the centre has stopped a roll-out, since a server of an early stage was not well.
     static func isHalted(_ release: Release, _ stageRecords: Set<String>) -> Bool {
-        release.stages.count > 1 && stands(release, nil, stageRecords)
+        release.stages.count > 1 && stands(release, nil, stageRecords: stageRecords)
     }
 
-    private static func stands(_ release: Release, _ stage: Int?, _ stageRecords: Set<String>)
+    private static func stands(_ release: Release, _ stage: Int?, stageRecords: Set<String>)
         -> Bool
     {
         (try? StageRecord.key(release.channel, release.number, stage: stage)).map {
@@ -180,7 +183,7 @@ extension ContentLane {
                 release, readyFor: now.since(channel.readySince ?? now), patience: tuning.patience,
                 localTime: Self.localTime(), neighbours: others)
         else { return }
-        activate(name, &channel, signed, &state)
+        activate(name, &channel, signed: signed, state: &state)
     }
 
     /// The site's clock as publishers write it.
@@ -194,16 +197,16 @@ extension ContentLane {
     }
 
     private func activate(
-        _ name: String, _ channel: inout Channel, _ signed: SignedRelease, _ state: inout State
+        _ name: String, _ channel: inout Channel, signed: SignedRelease, state: inout State
     ) {
         let release = signed.release
         // Only what was proved is gone back to.
         if channel.probed == nil { channel.fallback = channel.active }
         let before = channel.fallback
         // Noted before: no cut of the power leaves a release served whose probe is forgotten.
-        if tuning.probe != nil { state.shelf.mark(name, .unproven, release.number) }
+        if tuning.probe != nil { state.shelf.mark(name, .unproven, db: release.number) }
         do throws(StoreError) {
-            try state.shelf.activate(name, release.number, release.manifest)
+            try state.shelf.activate(name, release.number, manifest: release.manifest)
         } catch {
             channel.failure = "\(error)"
             channel.failedAt = around.now()
@@ -219,10 +222,10 @@ extension ContentLane {
             metadata: [
                 "content.channel": "\(name)", "content.release": "\(release.number)",
             ])
-        collect(name, channel, before, &state)
+        collect(name, channel, before: before, state: &state)
         state.channels[name] = channel
         show(state)
-        if let probe = tuning.probe { check(probe, name, release, before) }
+        if let probe = tuning.probe { check(probe, name, release: release, before: before) }
     }
 
     /// After a start: what the last process had no time to let go. Not where the records are not
@@ -231,13 +234,13 @@ extension ContentLane {
         guard let channel = state.channels[name], let active = channel.active,
             channel.releases[active] != nil, channel.probed == nil
         else { return }
-        collect(name, channel, nil, sparesUnfinished: true, &state)
+        collect(name, channel, before: nil, sparesUnfinished: true, state: &state)
     }
 
     /// Keeps the releases that may be served again, and lets the others' files go.
     private func collect(
-        _ name: String, _ channel: Channel, _ before: ReleaseNumber?,
-        sparesUnfinished: Bool = false, _ state: inout State
+        _ name: String, _ channel: Channel, before: ReleaseNumber?,
+        sparesUnfinished: Bool = false, state: inout State
     ) {
         guard let active = channel.active else { return }
         let shelf = state.shelf
@@ -267,7 +270,7 @@ extension ContentLane {
 
     // MARK: Telling
 
-    func line(_ name: String, _ channel: Channel, _ state: State) -> ChannelProgress? {
+    func line(_ name: String, _ channel: Channel, state: State) -> ChannelProgress? {
         guard let highest = channel.releases.keys.max() else { return nil }
         let target = channel.target ?? highest
         let release = channel.releases[max(target, channel.active ?? target)]?.release
@@ -299,7 +302,7 @@ extension ContentLane {
         guard isUrgent || state.statusDue <= now else { return }
         state.statusDue = now.advanced(by: .seconds(5))
         let lines = state.channels.keys.sorted().compactMap { name in
-            state.channels[name].flatMap { line(name, $0, state) }
+            state.channels[name].flatMap { line(name, $0, state: state) }
         }
         let body = ChannelProgress.encode(lines)
         guard !lines.isEmpty, body != state.lastStatus,
@@ -326,7 +329,7 @@ extension ContentLane {
             let last = state.rates[manifest] ?? (now, bytes, 0)
             let passed = now.since(last.at).seconds
             guard passed >= 1 || state.rates[manifest] == nil else { continue }
-            let obstacle = obstacle(channel, manifest, hasMoved: bytes > last.bytes, state)
+            let obstacle = obstacle(channel, manifest, hasMoved: bytes > last.bytes, state: state)
             state.channels[name]?.obstacle = obstacle
             let rate = passed > 0 ? Double(bytes - min(bytes, last.bytes)) / passed : 0
             state.rates[manifest] = (now, bytes, last.perSecond * 0.5 + rate * 0.5)
@@ -335,7 +338,7 @@ extension ContentLane {
 
     /// What nobody has keeps a release from being served, and the one before stays.
     private func obstacle(
-        _ channel: Channel, _ manifest: Digest, hasMoved: Bool, _ state: State
+        _ channel: Channel, _ manifest: Digest, hasMoved: Bool, state: State
     ) -> String? {
         if hasMoved { return nil }
         let lost = state.exchange.unfound(manifest)

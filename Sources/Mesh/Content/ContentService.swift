@@ -43,7 +43,7 @@ extension ContentLane {
         try await ask { state in
             state.channels.keys.sorted().compactMap { name in
                 guard let channel = state.channels[name],
-                    let own = self.line(name, channel, state)
+                    let own = self.line(name, channel, state: state)
                 else { return nil }
                 let releases = channel.releases.sorted { $0.key < $1.key }.map { _, signed in
                     (
@@ -166,7 +166,7 @@ extension ContentLane {
 
     /// A publisher sends chunks, one after the other, for the given places.
     package func insert(
-        _ manifest: Digest, _ places: [Range<Int>], _ bytes: [UInt8]
+        _ manifest: Digest, _ places: [Range<Int>], bytes: [UInt8]
     ) async throws {
         try await ask { state in
             guard let layout = state.shelf.layout(manifest) else {
@@ -183,7 +183,7 @@ extension ContentLane {
                 }
                 var shelf = state.shelf
                 let chunk = Array(bytes[offset..<end])
-                guard state.exchange.insert(manifest, place, chunk, &shelf) else {
+                guard state.exchange.insert(manifest, place, bytes: chunk, shelf: &shelf) else {
                     throw ContentError.refused("chunk \(place) does not have its hash")
                 }
                 offset = end

@@ -16,17 +16,17 @@ extension ContentLane {
             guard let release = channel.releases[channel.releases.keys.max() ?? .zero]?.release,
                 release.stages.count > 1
             else { continue }
-            advance(name, release, &state)
+            advance(name, release, state: &state)
         }
     }
 
-    private func advance(_ name: String, _ release: Release, _ state: inout State) {
+    private func advance(_ name: String, _ release: Release, state: inout State) {
         guard let halt = try? StageRecord.key(name, release.number, stage: nil),
             !state.stageRecords.contains(halt.description)
         else { return }
         let certificates = (try? store.certificates()) ?? []
-        for stage in 1..<release.stages.count where !Self.isOpen(release, stage, state.stageRecords)
-        {
+        for stage in 1..<release.stages.count
+        where !Self.isOpen(release, stage, stageRecords: state.stageRecords) {
             let lines = certificates.filter {
                 !state.gone.contains($0.node)
                     && release.stage(of: $0.ticket.site, groups: $0.ticket.groups) == stage - 1

@@ -47,7 +47,7 @@ package struct Patch: Hashable, Sendable {
             if at >= done, let start = blocks[sum.value],
                 base[start..<(start + Self.block)] == new[at..<(at + Self.block)]
             {
-                let match = Self.stretch(base, start, new, at, from: done)
+                let match = Self.stretch(base, start, new: new, at: at, from: done)
                 steps.append(Step(new: Array(new[done..<match.at]), old: match.old))
                 done = match.at + match.old.count
             }
@@ -78,7 +78,7 @@ package struct Patch: Hashable, Sendable {
     }
 
     private static func stretch(
-        _ base: [UInt8], _ start: Int, _ new: [UInt8], _ at: Int, from done: Int
+        _ base: [UInt8], _ start: Int, new: [UInt8], at: Int, from done: Int
     ) -> (at: Int, old: Range<Int>) {
         var (first, place) = (start, at)
         while first > 0, place > done, base[first - 1] == new[place - 1] {

@@ -61,11 +61,11 @@ extension ContentExchange {
             return near == far ? one < other : near
         }
         for manifest in fetches.keys.sorted() {
-            for link in order { ask(link, manifest, now) }
+            for link in order { ask(link, manifest, now: now) }
         }
     }
 
-    mutating func ask(_ link: UInt64, _ manifest: Digest, _ now: Instant) {
+    mutating func ask(_ link: UInt64, _ manifest: Digest, now: Instant) {
         guard let peer = peers[link], let offer = peer.offers[manifest],
             peer.strikes[manifest, default: 0] < tuning.strikes, var fetch = fetches[manifest]
         else { return }
@@ -75,7 +75,8 @@ extension ContentExchange {
             }
             fetches[manifest]?.isManifestAsked = true
             let wanted = ContentMessage.Wanted.manifest(offset: fetch.manifestBytes.count)
-            return send(link, manifest, wanted, [], [], 0, now)
+            return send(
+                link, manifest, wanted: wanted, places: [], base: [], byteCount: 0, now: now)
         }
         guard peer.isNear || isFarOpen else { return }
         let window = peer.isNear ? tuning.nearWindow : peer.window
@@ -111,15 +112,17 @@ extension ContentExchange {
             let isPlain = base.map { $0 == $0.sorted() && Set($0).count == $0.count } ?? true
             let isSorted = places == places.sorted()
             send(
-                link, manifest, .chunks(places.ranges, base: isPlain && isSorted ? named : nil),
-                places.sorted(), isPlain && isSorted ? base ?? [] : [], count, now)
+                link, manifest,
+                wanted: .chunks(places.ranges, base: isPlain && isSorted ? named : nil),
+                places: places.sorted(), base: isPlain && isSorted ? base ?? [] : [],
+                byteCount: count, now: now)
         }
         fetches[manifest] = fetch
     }
 
     mutating func send(
-        _ link: UInt64, _ manifest: Digest, _ wanted: ContentMessage.Wanted, _ places: [Int],
-        _ base: [Int], _ byteCount: Int, _ now: Instant
+        _ link: UInt64, _ manifest: Digest, wanted: ContentMessage.Wanted, places: [Int],
+        base: [Int], byteCount: Int, now: Instant
     ) {
         let request = nextRequest
         nextRequest &+= 1
@@ -132,23 +135,23 @@ extension ContentExchange {
 
     mutating func take(
         _ given: ContentMessage.Given, _ request: UInt32, from link: UInt64,
-        _ shelf: inout some ContentShelf, _ now: Instant
+        shelf: inout some ContentShelf, now: Instant
     ) {
         guard let asked = peers[link]?.asked.removeValue(forKey: request) else {
             return count(.answerUnasked)
         }
         peers[link]?.inFlight -= asked.byteCount
-        adjust(link, now.since(asked.at), asked.byteCount)
+        adjust(link, now.since(asked.at), byteCount: asked.byteCount)
         guard let fetch = fetches[asked.manifest] else { return count(.answerLate) }
         if case .manifest = asked.wanted {
-            return takeManifest(given, asked, fetch, from: link, now)
+            return takeManifest(given, asked, fetch: fetch, from: link, now: now)
         }
         peers[link]?.isSlow = false
         let bytes: [UInt8]
         switch given {
         case .bytes(let whole): bytes = whole
         case .patch(let patch):
-            guard let old = fetch.old, let base = join(old, asked.base, &shelf),
+            guard let old = fetch.old, let base = join(old, asked.base, shelf: &shelf),
                 let patched = patch.apply(to: base)
             else {
                 // The base is not whole here any more: the chunks are asked for as they are.
@@ -158,12 +161,12 @@ extension ContentExchange {
             }
             bytes = patched
         case .lack:
-            lack(asked.manifest, asked.places, link, now)
+            lack(asked.manifest, asked.places, link: link, now: now)
             return release(asked)
         }
         let came = given.byteCount
         if peers[link]?.isNear == true { nearBytes += came } else { farBytes += came }
-        switch keep(bytes, asked, &shelf) {
+        switch keep(bytes, asked, shelf: &shelf) {
         case .kept: break
         case .wrong:
             count(.chunkWrong)
@@ -179,7 +182,7 @@ extension ContentExchange {
 
     /// A peer had not what it offered: it is asked for other things, and for this later.
     private mutating func lack(
-        _ manifest: Digest, _ places: [Int], _ link: UInt64, _ now: Instant
+        _ manifest: Digest, _ places: [Int], link: UInt64, now: Instant
     ) {
         count(.answerLacking)
         peers[link]?.lacks[manifest, default: []].formUnion(places)
@@ -190,7 +193,7 @@ extension ContentExchange {
 
     /// Asks more at once of a server that answers as fast as ever, and less of one whose answers
     /// begin to queue (as LEDBAT does, RFC 6817).
-    private mutating func adjust(_ link: UInt64, _ latency: Duration, _ byteCount: Int) {
+    private mutating func adjust(_ link: UInt64, _ latency: Duration, byteCount: Int) {
         guard var peer = peers[link], !peer.isNear, byteCount >= tuning.farRequestBytes / 2 else {
             return
         }
@@ -205,7 +208,7 @@ extension ContentExchange {
     }
 
     private mutating func keep(
-        _ bytes: [UInt8], _ asked: Asked, _ shelf: inout some ContentShelf
+        _ bytes: [UInt8], _ asked: Asked, shelf: inout some ContentShelf
     ) -> Kept {
         guard let layout = fetches[asked.manifest]?.layout, bytes.count == asked.byteCount else {
             return .wrong
@@ -216,7 +219,7 @@ extension ContentExchange {
             guard end <= bytes.count else { return .wrong }
             let chunk = Array(bytes[offset..<end])
             guard Manifest.id(of: chunk) == layout.chunks[place].id else { return .wrong }
-            guard shelf.write(asked.manifest, place, chunk) else { return .unwritable }
+            guard shelf.write(asked.manifest, place, bytes: chunk) else { return .unwritable }
             fetches[asked.manifest]?.arrived(place)
             offset = end
         }
@@ -224,14 +227,14 @@ extension ContentExchange {
     }
 
     mutating func takeManifest(
-        _ given: ContentMessage.Given, _ asked: Asked, _ fetch: Fetch, from link: UInt64,
-        _ now: Instant
+        _ given: ContentMessage.Given, _ asked: Asked, fetch: Fetch, from link: UInt64,
+        now: Instant
     ) {
         guard fetch.layout == nil else { return count(.answerLate) }
         fetches[asked.manifest]?.isManifestAsked = false
         guard case .bytes(let part) = given, !part.isEmpty,
             fetch.manifestBytes.count + part.count <= fetch.manifestByteCount
-        else { return lack(asked.manifest, [-1], link, now) }
+        else { return lack(asked.manifest, [-1], link: link, now: now) }
         let came = UInt64(part.count)
         if peers[link]?.isNear == true { nearBytes += came } else { farBytes += came }
         let bytes = fetch.manifestBytes + part

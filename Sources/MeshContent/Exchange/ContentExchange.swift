@@ -211,7 +211,7 @@ package struct ContentExchange: Sendable {
     ///
     /// - Returns: whether it is the chunk of that place.
     package mutating func insert(
-        _ manifest: Digest, _ place: Int, _ bytes: [UInt8], _ shelf: inout some ContentShelf
+        _ manifest: Digest, _ place: Int, bytes: [UInt8], shelf: inout some ContentShelf
     ) -> Bool {
         if held[manifest]?.isWhole == true { return true }
         guard let fetch = fetches[manifest], let layout = fetch.layout,
@@ -219,7 +219,7 @@ package struct ContentExchange: Sendable {
         else { return false }
         if fetch.chunks[place] == .here { return true }
         guard Manifest.id(of: bytes) == layout.chunks[place].id,
-            shelf.write(manifest, place, bytes)
+            shelf.write(manifest, place, bytes: bytes)
         else { return false }
         fetches[manifest]?.arrived(place)
         if fetches[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
@@ -242,8 +242,9 @@ package struct ContentExchange: Sendable {
         switch message {
         case .offer(let manifest, let offer): heard(offer, of: manifest, from: link)
         case .get(let request, let manifest, let wanted):
-            give(link, request, manifest, wanted, &shelf)
-        case .give(let request, let given): take(given, request, from: link, &shelf, now)
+            give(link, request, manifest: manifest, wanted: wanted, shelf: &shelf)
+        case .give(let request, let given):
+            take(given, request, from: link, shelf: &shelf, now: now)
         }
         askAll(now)
     }
@@ -280,8 +281,8 @@ package struct ContentExchange: Sendable {
     }
 
     mutating func give(
-        _ link: UInt64, _ request: UInt32, _ manifest: Digest, _ wanted: ContentMessage.Wanted,
-        _ shelf: inout some ContentShelf
+        _ link: UInt64, _ request: UInt32, manifest: Digest, wanted: ContentMessage.Wanted,
+        shelf: inout some ContentShelf
     ) {
         guard let peer = peers[link], let held = held[manifest], mayRead(peer, held.audience) else {
             count(.requestRefused)
@@ -294,21 +295,21 @@ package struct ContentExchange: Sendable {
             let part = bytes.dropFirst(offset).prefix(ContentMessage.givenBytesMax)
             given = part.isEmpty ? .lack : .bytes(Array(part))
         case .chunks(let ranges, let base):
-            given = chunks(manifest, ranges, base, &shelf)
+            given = chunks(manifest, ranges, base: base, shelf: &shelf)
         }
         effects.append(.send(link, .give(request, given)))
     }
 
     mutating func chunks(
-        _ manifest: Digest, _ ranges: [Range<Int>], _ base: ContentMessage.Base?,
-        _ shelf: inout some ContentShelf
+        _ manifest: Digest, _ ranges: [Range<Int>], base: ContentMessage.Base?,
+        shelf: inout some ContentShelf
     ) -> ContentMessage.Given {
-        guard let bytes = join(manifest, ranges.flatMap(Array.init), &shelf) else {
+        guard let bytes = join(manifest, ranges.flatMap(Array.init), shelf: &shelf) else {
             count(.chunkLacking)
             return .lack
         }
         guard let base, held[base.manifest] != nil,
-            let old = join(base.manifest, base.places.flatMap(Array.init), &shelf)
+            let old = join(base.manifest, base.places.flatMap(Array.init), shelf: &shelf)
         else { return .bytes(bytes) }
         let patch = Patch(from: old, to: bytes)
         return patch.newByteCount + 16 * patch.steps.count < bytes.count
@@ -316,7 +317,7 @@ package struct ContentExchange: Sendable {
     }
 
     func join(
-        _ manifest: Digest, _ places: [Int], _ shelf: inout some ContentShelf
+        _ manifest: Digest, _ places: [Int], shelf: inout some ContentShelf
     ) -> [UInt8]? {
         guard let layout = shelf.layout(manifest) else { return nil }
         var bytes: [UInt8] = []

@@ -19,7 +19,7 @@ package protocol ContentShelf {
     /// Keeps a chunk that was checked.
     ///
     /// - Returns: whether it is kept.
-    mutating func write(_ manifest: Digest, _ place: Int, _ bytes: [UInt8]) -> Bool
+    mutating func write(_ manifest: Digest, _ place: Int, bytes: [UInt8]) -> Bool
 }
 
 /// A manifest with what is worked out from it once.

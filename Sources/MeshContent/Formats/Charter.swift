@@ -43,7 +43,8 @@ package struct Charter: Hashable, Sendable {
         writer.u8(0)
         body = writer.bytes
         signatures = IndexedSignature.sign(
-            writer.bytes, .charter, root.meshID, keys: root.current.rootKeys, signers)
+            writer.bytes, .charter, mesh: root.meshID, keys: root.current.rootKeys, signers: signers
+        )
         stands = true
     }
 
@@ -82,7 +83,7 @@ package struct Charter: Hashable, Sendable {
         let (body, signatures) = (body, signatures)
         func verify(_ version: RootDocument.Version) throws(ContentRefusal) {
             try IndexedSignature.verify(
-                signatures, body, .charter, root.meshID, keys: version.rootKeys,
+                signatures, body, context: .charter, mesh: root.meshID, keys: version.rootKeys,
                 threshold: Int(version.threshold))
         }
         let isListed = root.honours.contains(Honours.name(of: body, for: .charter))
@@ -115,8 +116,8 @@ package struct IndexedSignature: Hashable, Sendable {
     package let signature: Signature
 
     static func sign(
-        _ body: [UInt8], _ context: SigningContext, _ mesh: MeshID, keys: [Bytes32],
-        _ signers: [SigningKey]
+        _ body: [UInt8], _ context: SigningContext, mesh: MeshID, keys: [Bytes32],
+        signers: [SigningKey]
     ) -> [IndexedSignature] {
         keys.enumerated().compactMap { index, key in
             signers.first { $0.publicKey.id == key }.map {
@@ -150,7 +151,7 @@ package struct IndexedSignature: Hashable, Sendable {
 
     /// Every signature must be good: one that is not is evidence of a forger, not of a majority.
     static func verify(
-        _ list: [IndexedSignature], _ body: [UInt8], _ context: SigningContext, _ mesh: MeshID,
+        _ list: [IndexedSignature], _ body: [UInt8], context: SigningContext, mesh: MeshID,
         keys: [Bytes32], threshold: Int
     ) throws(ContentRefusal) {
         for one in list {

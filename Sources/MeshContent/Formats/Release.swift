@@ -255,13 +255,14 @@ package struct SignedRelease: Hashable, Sendable {
         self.charter = charter
         self.release = release
         body = release.encoded
-        signatures = IndexedSignature.sign(body, .release, mesh, keys: charter.keys, signers)
+        signatures = IndexedSignature.sign(
+            body, .release, mesh: mesh, keys: charter.keys, signers: signers)
         self.wayBack = wayBack.map { back in
             let bytes = back.encoded
             return WayBack(
                 body: bytes,
                 signatures: IndexedSignature.sign(
-                    bytes, .release, mesh, keys: charter.keys, signers))
+                    bytes, .release, mesh: mesh, keys: charter.keys, signers: signers))
         }
     }
 
@@ -296,7 +297,7 @@ package struct SignedRelease: Hashable, Sendable {
         } catch {
             throw .malformed("release", error)
         }
-        try Self.verify(release, body, signatures, charter, root.meshID)
+        try Self.verify(release, body, signatures: signatures, charter: charter, mesh: root.meshID)
         if let wayBack {
             let back = try Self.decode(wayBack.body)
             guard
@@ -304,7 +305,9 @@ package struct SignedRelease: Hashable, Sendable {
                     == ReleaseNumber(
                         epoch: release.number.epoch, version: release.number.version + 1)
             else { throw .wrongChannel }
-            try Self.verify(back, wayBack.body, wayBack.signatures, charter, root.meshID)
+            try Self.verify(
+                back, wayBack.body, signatures: wayBack.signatures, charter: charter,
+                mesh: root.meshID)
         }
     }
 
@@ -315,14 +318,14 @@ package struct SignedRelease: Hashable, Sendable {
     }
 
     private static func verify(
-        _ release: Release, _ body: [UInt8], _ signatures: [IndexedSignature], _ charter: Charter,
-        _ mesh: MeshID
+        _ release: Release, _ body: [UInt8], signatures: [IndexedSignature], charter: Charter,
+        mesh: MeshID
     ) throws(ContentRefusal) {
         guard release.channel == charter.channel, release.number.epoch == charter.epoch,
             release.number.version < .max
         else { throw .wrongChannel }
         try IndexedSignature.verify(
-            signatures, body, .release, mesh, keys: charter.keys,
+            signatures, body, context: .release, mesh: mesh, keys: charter.keys,
             threshold: Int(charter.threshold))
     }
 

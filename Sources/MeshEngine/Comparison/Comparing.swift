@@ -64,7 +64,7 @@ extension Engine {
         case .failure(let error): refuse(id, .malformed(.turn, error))
         case .success(let turn):
             if let arrival = links[id]?.answering?.receive(turn, limits: limits) {
-                answer(id, arrival, now)
+                answer(id, arrival, now: now)
             }
         }
     }
@@ -82,7 +82,7 @@ extension Engine {
         }
     }
 
-    private mutating func answer(_ id: LinkID, _ arrival: Answering.Arrival, _ now: Instant) {
+    private mutating func answer(_ id: LinkID, _ arrival: Answering.Arrival, now: Instant) {
         guard let link = links[id] else { return }
         switch arrival {
         case .begins(let turn):
@@ -101,43 +101,43 @@ extension Engine {
 
     /// The store took a comparison one turn further.
     mutating func compared(
-        _ id: LinkID, _ session: SyncSession, _ result: ComparisonResult, _ now: Instant
+        _ id: LinkID, _ session: SyncSession, result: ComparisonResult, now: Instant
     ) {
         guard links[id] != nil else { return }
         switch (result, session.role) {
         case (.refused(let refusal), _): return refuse(id, .sync(refusal))
         case (.outcome(let outcome), .initiator):
             // The first turn only asks.
-            let areAllEqual = session.turns > 0 && note(id, outcome, now)
+            let areAllEqual = session.turns > 0 && note(id, outcome, now: now)
             if let next = links[id]?.asking?.compared(
                 session, outcome, areAllEqual: areAllEqual)
             {
-                follow(id, next, now)
+                follow(id, next, now: now)
             }
         case (.failed, .initiator):
             counters.add(.syncFailed)
             links[id]?.coverage.restart()
-            if let next = links[id]?.asking?.failed() { follow(id, next, now) }
+            if let next = links[id]?.asking?.failed() { follow(id, next, now: now) }
         case (.outcome(let outcome), .responder):
-            _ = note(id, outcome, now)
-            answered(id, outcome.isInStep ? nil : session, outcome.reply, now)
+            _ = note(id, outcome, now: now)
+            answered(id, outcome.isInStep ? nil : session, reply: outcome.reply, now: now)
         case (.failed, .responder):
             counters.add(.syncFailed)
             links[id]?.coverage.restart()
-            answered(id, nil, SyncTurn(), now)
+            answered(id, nil, reply: SyncTurn(), now: now)
         }
         pump(id)
     }
 
     private mutating func answered(
-        _ id: LinkID, _ session: SyncSession?, _ reply: SyncTurn, _ now: Instant
+        _ id: LinkID, _ session: SyncSession?, reply: SyncTurn, now: Instant
     ) {
         send(id, .syncAnswer(reply.encoded))
         guard let waited = links[id]?.answering?.answered(session, limits: limits) else { return }
-        answer(id, waited, now)
+        answer(id, waited, now: now)
     }
 
-    private mutating func follow(_ id: LinkID, _ next: Asking.Next, _ now: Instant) {
+    private mutating func follow(_ id: LinkID, _ next: Asking.Next, now: Instant) {
         switch next {
         case .wait: finishStreams(id)
         case .begin: beginSync(id, now)
@@ -154,7 +154,7 @@ extension Engine {
     ///
     /// - Returns: whether all windows of scopes are equal.
     private mutating func note(
-        _ id: LinkID, _ outcome: SyncSession.Outcome, _ now: Instant
+        _ id: LinkID, _ outcome: SyncSession.Outcome, now: Instant
     ) -> Bool {
         guard let node = links[id]?.node else { return false }
         var areAllEqual = false
@@ -162,7 +162,7 @@ extension Engine {
             links[id]?.coverage.restart()
         } else if outcome.isInStep {
             areAllEqual = links[id]?.coverage.add(of: outcome.windows) == true
-            if areAllEqual { agreed(id, node, now) }
+            if areAllEqual { agreed(id, node, now: now) }
         } else if !outcome.reply.parts.isEmpty {
             links[id]?.coverage.restart()
             if outcome.theyLack > 0 { exchanges[node]?.compared(lacks: outcome.theyLack) }
@@ -198,6 +198,6 @@ extension Engine {
             return
         }
         if next == .rest { counters.add(.syncFruitless) }
-        if next != .wait { follow(id, next, now) }
+        if next != .wait { follow(id, next, now: now) }
     }
 }

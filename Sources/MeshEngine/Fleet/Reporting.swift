@@ -144,7 +144,7 @@ extension Engine {
         }
         guard report.isAuthentic(in: mesh) else {
             counters.add(.reportForged)
-            return strike(id, .reports, now)
+            return strike(id, .reports, now: now)
         }
         reporting.book.hear(report, ofSite: member.site, age: age, now: now)
         pass(report, from: id)

@@ -9,7 +9,7 @@ internal import MeshTrust
 extension Engine {
     /// Closes a connection that is no link of this node, and says why: nothing is left of it that
     /// could say so when it ends.
-    mutating func turnAway(_ id: LinkID, _ card: Certificate, _ reason: CloseReason) {
+    mutating func turnAway(_ id: LinkID, _ card: Certificate, reason: CloseReason) {
         emit(.note(.linkEnded(with: card, "\(reason)"), id))
         emit(.close(id, reason: reason))
     }

@@ -57,13 +57,13 @@ extension Engine {
         counters.add(.ackOverLimit)
         emit(
             .acknowledged(
-                want.number, acknowledgements.reached(want.log, want.through, want.level)))
+                want.number, acknowledgements.reached(want.log, want.through, level: want.level)))
     }
 
     mutating func perform(_ wanted: [Acknowledgements.Effect]) {
         for effect in wanted {
             switch effect {
-            case .ask(let log, let through, let level): ask(log, through, level)
+            case .ask(let log, let through, let level): ask(log, through, level: level)
             case .measure(let log):
                 if testimony.measuringOwn.insert(log).inserted { emit(.measure(nil, log, 0)) }
             case .answer(let number, let reached):
@@ -73,7 +73,7 @@ extension Engine {
         }
     }
 
-    private mutating func ask(_ log: LogName, _ through: UInt64, _ level: AckLevel) {
+    private mutating func ask(_ log: LogName, _ through: UInt64, level: AckLevel) {
         let holders = links.filter { $0.value.peer.certificate.allows(.read, log.scope) }
         let near = holders.filter { $0.value.site == own.ticket.site }.keys.sorted()
         switch level {
@@ -102,12 +102,12 @@ extension Engine {
             counters.add(.messageMalformed)
             return close(id, .malformed(.message, error))
         }
-        guard holding.log.author.node == own.node else { return passOn(id, holding, now) }
+        guard holding.log.author.node == own.node else { return passOn(id, holding, now: now) }
         if acknowledgements.knows(holding) { return }
         guard acknowledgements.isWaiting(holding.log), revoked[holding.holder] == nil else {
             return counters.add(.holdingUnasked)
         }
-        guard let standing = standing(id, holding, now) else { return }
+        guard let standing = standing(id, holding, now: now) else { return }
         let (verdict, effects) = acknowledgements.hear(holding, from: standing)
         if verdict == .otherCommit { counters.add(.holdingOther) }
         perform(effects)
@@ -115,7 +115,7 @@ extension Engine {
 
     /// What a word counts for; nil where it is not its holder's, or he is not known.
     private mutating func standing(
-        _ id: LinkID, _ holding: Holding, _ now: Instant
+        _ id: LinkID, _ holding: Holding, now: Instant
     ) -> Acknowledgements.Standing? {
         guard let link = links[id] else { return nil }
         // The link proves who said it.
@@ -134,17 +134,17 @@ extension Engine {
             counters.add(.holdingUnknown)
             return nil
         }
-        guard isAuthentic(holding, id, now) else { return nil }
+        guard isAuthentic(holding, id, now: now) else { return nil }
         return Acknowledgements.Standing(
             isNear: member.site == own.ticket.site, isCentral: member.isCentral)
     }
 
     private mutating func isAuthentic(
-        _ holding: Holding, _ id: LinkID, _ now: Instant
+        _ holding: Holding, _ id: LinkID, now: Instant
     ) -> Bool {
         if holding.isAuthentic(in: membership.identity.mesh) { return true }
         counters.add(.holdingForged)
-        strike(id, .holdings, now)
+        strike(id, .holdings, now: now)
         return false
     }
 
@@ -189,7 +189,7 @@ extension Engine {
     }
 
     mutating func measured(
-        _ id: LinkID?, _ log: LogName, _ end: HeldRun?
+        _ id: LinkID?, _ log: LogName, end: HeldRun?
     ) {
         guard id != nil else {
             testimony.measuringOwn.remove(log)
@@ -203,7 +203,7 @@ extension Engine {
     /// A run of a log was judged. What it leaves out its sender says that others have replaced, and
     /// nobody but the author is taken at that word: a log that goes on without its records is not
     /// vouched for.
-    mutating func vouch(_ id: LinkID, _ message: CommitsMessage, _ outcome: IngestOutcome) {
+    mutating func vouch(_ id: LinkID, _ message: CommitsMessage, outcome: IngestOutcome) {
         guard outcome.hasAdvanced else { return }
         let isAuthors = links[id]?.node == message.author.node
         var next = outcome.before + 1
@@ -240,11 +240,11 @@ extension Engine {
     // MARK: Passing on
 
     /// A word of the centre about a neighbour's log goes to whoever asked for it.
-    private mutating func passOn(_ id: LinkID, _ holding: Holding, _ now: Instant) {
+    private mutating func passOn(_ id: LinkID, _ holding: Holding, now: Instant) {
         guard let link = links[id], link.node == holding.holder,
             link.peer.certificate.ticket.isCentral, !testimony.relays.isEmpty
         else { return counters.add(.holdingUnasked) }
-        guard isAuthentic(holding, id, now) else { return }
+        guard isAuthentic(holding, id, now: now) else { return }
         let askers = testimony.relays.take(holding.log, through: holding.run.through)
         guard !askers.isEmpty else { return counters.add(.holdingUnasked) }
         for asker in askers { send(asker, .holding(holding.encoded)) }

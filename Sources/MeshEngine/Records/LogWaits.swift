@@ -62,8 +62,8 @@ package struct LogWaits: Sendable {
         let tries = (old?.tries ?? 0) + 1
         let pause: Duration
         switch cause {
-        case .waits: pause = Self.pause(tuning.first, tries, tuning.waitsMax)
-        case .blocked: pause = Self.pause(tuning.blockedFirst, tries, tuning.blockedMax)
+        case .waits: pause = Self.pause(tuning.first, tries, most: tuning.waitsMax)
+        case .blocked: pause = Self.pause(tuning.blockedFirst, tries, most: tuning.blockedMax)
         }
         entries[log] = Entry(
             cause: cause, since: old?.since ?? now, tries: tries,
@@ -71,7 +71,7 @@ package struct LogWaits: Sendable {
         return true
     }
 
-    private static func pause(_ first: Duration, _ tries: Int, _ most: Duration) -> Duration {
+    private static func pause(_ first: Duration, _ tries: Int, most: Duration) -> Duration {
         min(first * (1 << min(tries - 1, 16)), most)
     }
 

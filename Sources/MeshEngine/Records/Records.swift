@@ -29,7 +29,7 @@ extension Engine {
     }
 
     mutating func ingested(
-        _ id: LinkID, _ ticket: IngestTicket, _ outcome: IngestOutcome, _ now: Instant
+        _ id: LinkID, _ ticket: IngestTicket, outcome: IngestOutcome, now: Instant
     ) {
         let message = ticket.message
         let isNews = outcome.stored > 0 || outcome.hasAdvanced
@@ -37,11 +37,11 @@ extension Engine {
         // Part of a message may be taken though the rest has to wait.
         if outcome.hasAdvanced { advanced(message.log, to: outcome.frontier) }
         if isNews, message.scope == NamespacePolicy.scope { policiesCame() }
-        if message.isRun { vouch(id, message, outcome) }
+        if message.isRun { vouch(id, message, outcome: outcome) }
         if isNews { rightsCame(from: message.author.node, in: message.scope) }
         if let through = outcome.provenTo { proven(message.log, to: through) }
         if message.author.life.isSeal, isNews || outcome.isFork { sealCame(message.log) }
-        if park(id, ticket, outcome, now) { return }
+        if park(id, ticket, outcome: outcome, now: now) { return }
         settle(id, ticket)
         defer { finishRound(id, now) }
         if outcome.isFork { emit(.note(.fork, id)) }
@@ -50,9 +50,9 @@ extension Engine {
         }
         if let dependency = outcome.waits {
             counters.add(.logWaits)
-            hold(message.log, .waits(dependency), now)
+            hold(message.log, .waits(dependency), now: now)
         }
-        if let refusal = outcome.refusal { refused(id, message, refusal, now) }
+        if let refusal = outcome.refusal { refused(id, message, refusal: refusal, now: now) }
         guard outcome.refusal == nil, outcome.waits == nil else { return }
         if !outcome.hasGap { know(message) }
         if outcome.isDuplicate {
@@ -114,12 +114,12 @@ extension Engine {
     }
 
     private mutating func refused(
-        _ id: LinkID, _ message: CommitsMessage, _ refusal: Refusal, _ now: Instant
+        _ id: LinkID, _ message: CommitsMessage, refusal: Refusal, now: Instant
     ) {
         counters.add(refused: refusal)
-        if refusal.blocksLog { return hold(message.log, .blocked(refusal), now) }
+        if refusal.blocksLog { return hold(message.log, .blocked(refusal), now: now) }
         switch refusal {
-        case .badSignature, .malformed: strike(id, .records, now)
+        case .badSignature, .malformed: strike(id, .records, now: now)
         case .unavailable: wantSync(id)
         default: break
         }
@@ -129,7 +129,7 @@ extension Engine {
     ///
     /// - Returns: whether it waits.
     private mutating func park(
-        _ id: LinkID, _ ticket: IngestTicket, _ outcome: IngestOutcome, _ now: Instant
+        _ id: LinkID, _ ticket: IngestTicket, outcome: IngestOutcome, now: Instant
     ) -> Bool {
         guard let link = links[id] else { return false }
         let author = ticket.message.author.node
@@ -170,7 +170,7 @@ extension Engine {
         }
     }
 
-    private mutating func hold(_ log: LogName, _ cause: LogWaits.Cause, _ now: Instant) {
+    private mutating func hold(_ log: LogName, _ cause: LogWaits.Cause, now: Instant) {
         if !waits.hold(log, cause, now: now) { counters.add(.logsHeldOverLimit) }
     }
 
@@ -246,7 +246,7 @@ extension Engine {
         emit(.read(id, page))
     }
 
-    mutating func chunk(_ id: LinkID, _ messages: [CommitsMessage], _ rest: StreamRequest?) {
+    mutating func chunk(_ id: LinkID, _ messages: [CommitsMessage], rest: StreamRequest?) {
         guard links[id] != nil else { return }
         if links[id]?.losers.isReading == true {
             links[id]?.losers.read(rest: rest)
@@ -269,11 +269,11 @@ extension Engine {
     }
 
     /// A certificate was judged; what waited for it is judged again.
-    mutating func certificate(_ id: LinkID, _ card: Certificate?, _ now: Instant) {
+    mutating func certificate(_ id: LinkID, _ card: Certificate?, now: Instant) {
         links[id]?.introductions.judged(card?.node)
         guard let card else {
             counters.add(.certificateRefused)
-            return strike(id, .certificates, now)
+            return strike(id, .certificates, now: now)
         }
         admit(card, now)
         guard links[id] != nil else { return }
@@ -301,7 +301,7 @@ extension Engine {
                 links[id]?.introductions.giveUp(node)
             case .other(let dependency):
                 counters.add(.logWaits)
-                hold(parked.log, .waits(dependency), now)
+                hold(parked.log, .waits(dependency), now: now)
             }
             settle(id, parked.ticket)
         }

@@ -73,7 +73,7 @@ extension Engine {
     }
 
     /// A peer announced a commit: it should come by another way, and soon.
-    mutating func hear(_ id: LinkID, _ log: LogName, _ through: UInt64, _ now: Instant) {
+    mutating func hear(_ id: LinkID, _ log: LogName, through: UInt64, now: Instant) {
         guard !heardLogs.has(log, through: through), own.allows(.read, log.scope) else { return }
         let due = now.advanced(by: tuning.promisePatience)
         let hasRoom = links[id]?.branch.promise(

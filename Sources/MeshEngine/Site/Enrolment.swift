@@ -34,7 +34,7 @@ struct WaitingRoom {
     private(set) var boxes: [NodeID: WaitingBox] = [:]
 
     /// A box has called.
-    mutating func enter(_ card: Certificate, _ remote: String, _ now: Instant) -> Entrance {
+    mutating func enter(_ card: Certificate, _ remote: String, now: Instant) -> Entrance {
         if boxes[card.node] != nil {
             boxes[card.node]?.lastHeard = now
             boxes[card.node]?.remote = remote
@@ -66,10 +66,10 @@ extension Engine {
 
     /// A box that waits has called: it is handed its approval if one is here.
     mutating func letWait(
-        _ id: LinkID, _ card: Certificate, _ origin: LinkOrigin, _ now: Instant
+        _ id: LinkID, _ card: Certificate, origin: LinkOrigin, now: Instant
     ) {
         counters.add(.linkNotApproved)
-        switch waitingRoom.enter(card, origin.remote, now) {
+        switch waitingRoom.enter(card, origin.remote, now: now) {
         case .isNew: emit(.note(.waitsForApproval(card), nil))
         case .isKnown: break
         case .isFull: counters.add(.waitingOverLimit)

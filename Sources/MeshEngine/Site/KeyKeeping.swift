@@ -54,18 +54,18 @@ package struct KeyKeeping {
     }
 
     /// An operator has a server's key handed out once, to one host.
-    mutating func allow(_ node: NodeID, _ host: String, _ now: Instant) {
+    mutating func allow(_ node: NodeID, _ host: String, now: Instant) {
         allowed = allowed.filter { now < $0.value }
         allowed[Caller(node: node, host: host)] = now.advanced(by: Self.patience)
     }
 
     /// Whether an operator has allowed it.
-    func isAllowed(_ node: NodeID, _ host: String, _ now: Instant) -> Bool {
+    func isAllowed(_ node: NodeID, _ host: String, now: Instant) -> Bool {
         allowed[Caller(node: node, host: host)].map { now < $0 } ?? false
     }
 
     /// A server whose key is here is locked, and may not have it yet.
-    mutating func refused(_ card: Certificate, _ host: String, _ now: Instant) {
+    mutating func refused(_ card: Certificate, _ host: String, now: Instant) {
         locked = locked.filter { now.since($0.value.lastHeard) < Self.patience }
         let caller = Caller(node: card.node, host: host)
         guard locked.count < Self.lockedMax || locked[caller] != nil else { return }
@@ -144,13 +144,13 @@ extension Engine {
 
     /// A key was looked up. A neighbour in the same place gets it; for any other an operator
     /// decides, since a thief may have carried it off.
-    mutating func found(_ id: LinkID, _ key: Bytes32?, _ now: Instant) {
+    mutating func found(_ id: LinkID, _ key: Bytes32?, now: Instant) {
         guard let link = links[id] else { return }
         guard let key else { return send(id, .noKey(.notKept)) }
         let host = link.origin.host ?? link.origin.remote
         let isHere = link.site == own.ticket.site && link.origin.isHere
-        guard isHere || keeping.isAllowed(link.node, host, now) else {
-            keeping.refused(link.peer.certificate, host, now)
+        guard isHere || keeping.isAllowed(link.node, host, now: now) else {
+            keeping.refused(link.peer.certificate, host, now: now)
             counters.add(.keyWantedFromAfar)
             return send(id, .noKey(.operatorsWord))
         }

@@ -65,7 +65,7 @@ struct Leaving {
 extension Engine {
     /// Looks for a peer that holds all that this node holds. What was compared so far shows
     /// nothing: something may have been written since.
-    mutating func handOver(_ scopes: [Scope], _ isForced: Bool, _ now: Instant) {
+    mutating func handOver(_ scopes: [Scope], _ isForced: Bool, now: Instant) {
         leaving.begin(
             scopes, isForced: isForced, until: now.advanced(by: tuning.handOverMax))
         for id in links.keys.sorted() {
@@ -81,7 +81,7 @@ extension Engine {
     }
 
     /// All that both may read was proven to be equal.
-    mutating func agreed(_ id: LinkID, _ node: NodeID, _ now: Instant) {
+    mutating func agreed(_ id: LinkID, _ node: NodeID, now: Instant) {
         exchanges[node]?.agreed(now: now)
         guard let link = links[id], !link.isToLeave else { return }
         if leaving.agreed(own, link.peer.certificate) { emit(.handedOver(.to(node))) }

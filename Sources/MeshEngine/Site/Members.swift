@@ -57,7 +57,7 @@ extension Engine {
     }
 
     mutating func join(
-        _ id: LinkID, _ card: Certificate, _ origin: LinkOrigin, _ now: Instant
+        _ id: LinkID, _ card: Certificate, origin: LinkOrigin, now: Instant
     ) {
         admit(card, now)
         membership.keyed(card.node, sends: nil, receives: origin.datagramKey)

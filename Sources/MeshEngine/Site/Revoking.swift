@@ -66,17 +66,17 @@ extension Engine {
 
     /// - Returns: whether a new link may stand.
     mutating func mayLink(
-        _ id: LinkID, _ card: Certificate, _ origin: LinkOrigin, _ now: Instant
+        _ id: LinkID, _ card: Certificate, origin: LinkOrigin, now: Instant
     ) -> Bool {
         if let document = ownRevocation {
             // A peer that has not heard of it would dial again and again.
             send(id, .revocation(document))
-            turnAway(id, card, .selfRevoked)
+            turnAway(id, card, reason: .selfRevoked)
             return false
         }
         if let document = revoked[card.node] ?? tickets.revocation(of: card.ticket)?.encoded {
             show(id, document)
-            turnAway(id, card, .peerRevoked)
+            turnAway(id, card, reason: .peerRevoked)
             return false
         }
         guard own.isApproved else {
@@ -84,7 +84,7 @@ extension Engine {
             return false
         }
         guard card.isApproved else {
-            letWait(id, card, origin, now)
+            letWait(id, card, origin: origin, now: now)
             return false
         }
         let isKnown = tickets.doubles[card.node] != nil
@@ -94,7 +94,7 @@ extension Engine {
         if !isKnown, tickets.doubles[card.node] != nil { emit(.keep(id, card.encoded)) }
         // The certificate of the other is the proof.
         send(id, .certificate(holder.encoded))
-        turnAway(id, card, .ticketUsed)
+        turnAway(id, card, reason: .ticketUsed)
         return false
     }
 

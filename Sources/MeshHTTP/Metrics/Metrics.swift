@@ -20,17 +20,19 @@ extension Routes {
     func metrics() async throws -> String {
         let snapshot = await node.snapshot()
         var text = MetricsText()
-        text.begin("build_info", .gauge, "The program's version.")
+        text.begin("build_info", .gauge, help: "The program's version.")
         text.add(1, ["version": meshVersion])
-        text.add("uptime_seconds", .gauge, "Seconds since the start.", node.uptime.seconds)
+        text.add(
+            "uptime_seconds", .gauge, help: "Seconds since the start.", value: node.uptime.seconds)
         let isReady = await node.obstacle() == nil
-        text.add("ready", .gauge, "1 where apps are served well here.", isReady ? 1 : 0)
+        text.add(
+            "ready", .gauge, help: "1 where apps are served well here.", value: isReady ? 1 : 0)
         addTrouble(snapshot, to: &text)
         try addStore(to: &text)
         addRequests(to: &text)
         try await addContent(to: &text)
         addSites(try await sites().sites, to: &text)
-        text.begin("events_total", .counter, "What was dropped, refused or late.")
+        text.begin("events_total", .counter, help: "What was dropped, refused or late.")
         let all = NodeSnapshot.zeros.merging(snapshot.counters) { $1 }
         for (name, count) in all.sorted(by: { $0.key < $1.key }) {
             text.add(count, ["event": name])
@@ -41,16 +43,17 @@ extension Routes {
     /// What is wrong with this server, by the words of the article `ServerReports`.
     private func addTrouble(_ snapshot: NodeSnapshot, to text: inout MetricsText) {
         let troubles = snapshot.reports.own?.report.content.troubles ?? []
-        text.begin("trouble", .gauge, "1 for what is wrong with this server.")
+        text.begin("trouble", .gauge, help: "1 for what is wrong with this server.")
         for trouble in ServerReport.Trouble.all {
             text.add(troubles.contains(trouble) ? 1 : 0, ["code": trouble.name])
         }
         text.add(store.isRevoked(node.certificate) ? 1 : 0, ["code": "revoked"])
-        text.add("links", .gauge, "Links that stand.", snapshot.peers.count)
+        text.add("links", .gauge, help: "Links that stand.", value: snapshot.peers.count)
         if let offset = Diagnosis.medianOffset(snapshot) {
             text.add(
-                "clock_offset_seconds", .gauge, "How far the peers' clocks are before this host's.",
-                offset.seconds)
+                "clock_offset_seconds", .gauge,
+                help: "How far the peers' clocks are before this host's.",
+                value: offset.seconds)
         }
         let proofs = snapshot.peers.map { peer in
             let inStep = snapshot.exchanges[peer.certificate.node]?.inStep
@@ -58,41 +61,44 @@ extension Routes {
         }
         text.add(
             "sync_age_seconds", .gauge,
-            "Seconds since each linked server was proven to hold what this one holds: the most.",
-            proofs.max() ?? 0)
+            help:
+                "Seconds since each linked server was proven to hold what this one holds: the most.",
+            value: proofs.max() ?? 0)
     }
 
     private func addStore(to text: inout MetricsText) throws {
         let statistics = store.statistics
-        text.add("store_bytes", .gauge, "Bytes of the database.", try store.diskBytes())
+        text.add(
+            "store_bytes", .gauge, help: "Bytes of the database.", value: try store.diskBytes())
         if let disk = node.disk {
-            text.add("disk_free_bytes", .gauge, "Bytes that are free there.", disk.free)
-            text.add("disk_bytes", .gauge, "Bytes of its disk.", disk.total)
+            text.add(
+                "disk_free_bytes", .gauge, help: "Bytes that are free there.", value: disk.free)
+            text.add("disk_bytes", .gauge, help: "Bytes of its disk.", value: disk.total)
         }
         text.add(
-            "store_transactions_total", .counter, "Transactions on disk.",
-            statistics.transactions.load(ordering: .relaxed))
+            "store_transactions_total", .counter, help: "Transactions on disk.",
+            value: statistics.transactions.load(ordering: .relaxed))
         text.add(
-            "store_refused_jobs_total", .counter, "Writes refused because too many waited.",
-            statistics.refusedJobs.load(ordering: .relaxed))
+            "store_refused_jobs_total", .counter, help: "Writes refused because too many waited.",
+            value: statistics.refusedJobs.load(ordering: .relaxed))
         text.add(
             "store_rotten_pages_total", .counter,
-            "Pages of the database that were read and are not what was written there.",
-            node.store.rottenPageCount)
+            help: "Pages of the database that were read and are not what was written there.",
+            value: node.store.rottenPageCount)
         for (name, help, count) in Self.counted(statistics.counts) {
-            text.add(name, .counter, help, count)
+            text.add(name, .counter, help: help, value: count)
         }
     }
 
     private func addRequests(to text: inout MetricsText) {
         let counts = meter.all
-        text.begin("http_requests_total", .counter, "Answers of the API by their status.")
+        text.begin("http_requests_total", .counter, help: "Answers of the API by their status.")
         for (index, count) in counts.classes.enumerated() {
             text.add(count, ["class": "\(index + 1)xx"])
         }
         text.begin(
             "http_request_seconds", .histogram,
-            "Seconds from a request's head to the beginning of its answer.")
+            help: "Seconds from a request's head to the beginning of its answer.")
         var sum: UInt64 = 0
         for (index, count) in counts.times.enumerated() {
             sum &+= count
@@ -105,29 +111,31 @@ extension Routes {
 
     private func addContent(to text: inout MetricsText) async throws {
         let content = try await node.content.report().map(\.own)
-        text.add("content_channels", .gauge, "Channels known here.", content.count)
+        text.add("content_channels", .gauge, help: "Channels known here.", value: content.count)
         text.add(
-            "content_channels_behind", .gauge, "Channels whose latest open release is not served.",
-            content.count { $0.phase != .active && $0.phase != .held })
+            "content_channels_behind", .gauge,
+            help: "Channels whose latest open release is not served.",
+            value: content.count { $0.phase != .active && $0.phase != .held })
         text.add(
-            "content_channels_failed", .gauge, "Channels whose release failed here.",
-            content.count(where: \.phase.isFailure))
+            "content_channels_failed", .gauge, help: "Channels whose release failed here.",
+            value: content.count(where: \.phase.isFailure))
     }
 
     /// A site behind a router that translates addresses cannot be scraped; what its servers say of
     /// themselves reaches the centre over the mesh.
     private func addSites(_ sites: [SiteView], to text: inout MetricsText) {
-        text.begin("site_servers", .gauge, "Servers of a site.")
+        text.begin("site_servers", .gauge, help: "Servers of a site.")
         for site in sites { text.add(site.servers, ["site": site.site]) }
-        text.begin("site_servers_alive", .gauge, "Servers of a site that are there.")
+        text.begin("site_servers_alive", .gauge, help: "Servers of a site that are there.")
         for site in sites { text.add(site.alive, ["site": site.site]) }
-        text.begin("site_trouble", .gauge, "What is wrong at a site; 'meshctl sites' names it.")
+        text.begin(
+            "site_trouble", .gauge, help: "What is wrong at a site; 'meshctl sites' names it.")
         for site in sites { text.add(site.trouble.count, ["site": site.site]) }
-        text.begin("site_versions", .gauge, "Versions of the program that run at a site.")
+        text.begin("site_versions", .gauge, help: "Versions of the program that run at a site.")
         for site in sites { text.add(site.versions.count, ["site": site.site]) }
         text.begin(
             "site_behind_records", .gauge,
-            "Records that a server of a site lacks; nothing where that is not known.")
+            help: "Records that a server of a site lacks; nothing where that is not known.")
         for site in sites {
             if let behind = site.behind { text.add(behind, ["site": site.site]) }
         }

@@ -10,7 +10,7 @@ struct MetricsText {
     private var name = ""
 
     /// Begins a metric; its samples follow.
-    mutating func begin(_ name: String, _ kind: Kind, _ help: String) {
+    mutating func begin(_ name: String, _ kind: Kind, help: String) {
         self.name = "mesh_" + name
         text += "# HELP \(self.name) \(help)\n# TYPE \(self.name) \(kind.rawValue)\n"
     }
@@ -26,8 +26,8 @@ struct MetricsText {
     }
 
     /// A metric of one sample.
-    mutating func add(_ name: String, _ kind: Kind, _ help: String, _ value: some Numeric) {
-        begin(name, kind, help)
+    mutating func add(_ name: String, _ kind: Kind, help: String, value: some Numeric) {
+        begin(name, kind, help: help)
         add(value)
     }
 

@@ -99,7 +99,7 @@ final class LiveAnswers: Sendable {
         var state = LiveState()
         for (hit, joined) in answer.hits {
             var record: [UInt8] = []
-            QueryWriter.record(hit, joined, query, &record)
+            QueryWriter.record(hit, joined, query: query, bytes: &record)
             state.lines.append(
                 .init(name: Array("\(hit.scope.audience) \(hit.state.key)".utf8), record: record))
         }

@@ -15,7 +15,9 @@ internal import MeshStore
 enum QueryWriter {
     static func json(_ answer: QueryAnswer, _ query: Query) -> [UInt8] {
         var bytes = Array("{\"records\":".utf8)
-        array(answer.hits, &bytes) { one, bytes in record(one.hit, one.joined, query, &bytes) }
+        array(answer.hits, &bytes) { one, bytes in
+            record(one.hit, one.joined, query: query, bytes: &bytes)
+        }
         if let next = answer.next {
             bytes += Array(",\"page\":\"\(QueryReader.page(at: next))\"".utf8)
         }
@@ -42,21 +44,20 @@ enum QueryWriter {
 
     /// One record, for a line of a live answer too.
     static func record(
-        _ hit: QueryAnswer.Hit, _ joined: [QueryAnswer.Hit], _ query: Query, _ bytes: inout [UInt8]
+        _ hit: QueryAnswer.Hit, _ joined: [QueryAnswer.Hit], query: Query, bytes: inout [UInt8]
     ) {
-        begin(hit, query.fields, &bytes)
+        begin(hit, query.fields, bytes: &bytes)
         if query.join != nil {
             bytes += Array(",\"joined\":".utf8)
             array(joined, &bytes) { one, bytes in
-                begin(one, [], &bytes)
+                begin(one, [], bytes: &bytes)
                 bytes.append(UInt8(ascii: "}"))
             }
         }
         bytes.append(UInt8(ascii: "}"))
     }
 
-    private static func begin(_ hit: QueryAnswer.Hit, _ fields: [FieldPath], _ bytes: inout [UInt8])
-    {
+    private static func begin(_ hit: QueryAnswer.Hit, _ fields: [FieldPath], bytes: inout [UInt8]) {
         bytes += Array("{\"key\":".utf8)
         JSONText.append(hit.state.key.utf8, to: &bytes)
         if case .site(let site) = hit.scope.audience {
@@ -89,7 +90,7 @@ enum QueryWriter {
     }
 
     private static func array<T>(
-        _ all: [T], _ bytes: inout [UInt8], _ write: (T, inout [UInt8]) -> Void
+        _ all: [T], _ bytes: inout [UInt8], write: (T, inout [UInt8]) -> Void
     ) {
         bytes.append(UInt8(ascii: "["))
         for (index, one) in all.enumerated() {

@@ -122,7 +122,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             : Problem(.badRequest, "the request is not HTTP/1.1: \(parserError)")
         ends = true
         phase = .discarding(left: 0)
-        send(Routes.answer(problem), .broken, context)
+        send(Routes.answer(problem), .broken, context: context)
     }
 
     // MARK: The request
@@ -198,7 +198,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             let (connection, context) = bound.value
             switch connection.phase {
             case .reading(let reading):
-                connection.refuse(Problem.tooSlow(seconds), reading.request, context)
+                connection.refuse(Problem.tooSlow(seconds), reading.request, context: context)
             case .discarding: context.close(promise: nil)
             case .idle, .answering: break
             }
@@ -217,7 +217,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             // Of a head that is refused nothing can be relied on.
             framing.isKeptAlive = false
             phase = .discarding(left: Self.discardedBytesMax)
-            return send(Routes.answer(error), framing, context)
+            return send(Routes.answer(error), framing, context: context)
         }
         let expects = request.headers[.expect]?.lowercased() == "100-continue"
         do {
@@ -225,7 +225,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             case .answered(let response):
                 if expects { framing.isKeptAlive = false }
                 phase = .discarding(left: Self.discardedBytesMax)
-                send(service.complete(response, request), framing, context)
+                send(service.complete(response, request), framing, context: context)
             case .admitted(let admission):
                 if try admission.bodyLength(of: request) != 0, expects {
                     let head = HTTPResponseHead(version: .http1_1, status: .continue)
@@ -237,7 +237,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             // Whoever waits to be asked for a body may send it, or another request.
             if expects { framing.isKeptAlive = false }
             phase = .discarding(left: Self.discardedBytesMax)
-            send(service.complete(Routes.answer(error), request), framing, context)
+            send(service.complete(Routes.answer(error), request), framing, context: context)
         }
     }
 
@@ -250,10 +250,10 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             let held = reading.request.body.count
             guard count <= reading.admission.bodyBytesMax - held else {
                 let problem = Problem.tooLarge("the body has more", reading.admission.bodyBytesMax)
-                return refuse(problem, reading.request, context)
+                return refuse(problem, reading.request, context: context)
             }
             guard reading.admission.bodies.take(count) else {
-                return refuse(.tooManyBodies, reading.request, context)
+                return refuse(.tooManyBodies, reading.request, context: context)
             }
             reading.request.body += buffer.readableBytesView
             phase = .reading(reading)
@@ -266,7 +266,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Answers before the whole request is here.
     private func refuse(
-        _ problem: Problem, _ request: Request, _ context: ChannelHandlerContext
+        _ problem: Problem, _ request: Request, context: ChannelHandlerContext
     ) {
         phase = .discarding(left: Self.discardedBytesMax)
         bodyTimer?.cancel()
@@ -274,7 +274,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         // Whoever was too slow, or sends what has no end, is not waited for.
         var framing = Framing(request)
         framing.isKeptAlive = false
-        send(service.complete(Routes.answer(problem), request), framing, context)
+        send(service.complete(Routes.answer(problem), request), framing, context: context)
     }
 
     private func finish(_ context: ChannelHandlerContext) {
@@ -313,11 +313,11 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private func reply(_ response: Response, _ context: ChannelHandlerContext) {
         // The client may have gone meanwhile.
         guard case .answering(let request) = phase else { return response.body.close() }
-        send(service.complete(response, request), Framing(request), context)
+        send(service.complete(response, request), Framing(request), context: context)
     }
 
     private func send(
-        _ response: Response, _ framing: Framing, _ context: ChannelHandlerContext
+        _ response: Response, _ framing: Framing, context: ChannelHandlerContext
     ) {
         isSending = true
         let isLast = ends || (isInputClosed && waiting.isEmpty)
@@ -337,7 +337,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             end(keepsAlive, context)
         // What is encrypted has to come through this process.
         case .file(let file, let range) where service.tls != nil:
-            start(service.pieces(of: file, range), keepsAlive, context)
+            start(service.pieces(of: file, range), keepsAlive, context: context)
         case .file(let handle, let range):
             let region = FileRegion(
                 fileHandle: handle, readerIndex: range.lowerBound, endIndex: range.upperBound)
@@ -346,13 +346,13 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             context.writeAndFlush(wrapOutboundOut(.body(.fileRegion(region))), promise: sent)
             let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
             sent.futureResult.whenComplete { _ in bound.value.0.end(keepsAlive, bound.value.1) }
-        case .stream(let produce): start(produce, keepsAlive, context)
+        case .stream(let produce): start(produce, keepsAlive, context: context)
         }
     }
 
     private func start(
         _ produce: @escaping @Sendable (ResponseWriter) async throws -> Void, _ keepsAlive: Bool,
-        _ context: ChannelHandlerContext
+        context: ChannelHandlerContext
     ) {
         context.flush()
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)

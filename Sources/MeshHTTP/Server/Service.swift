@@ -141,7 +141,7 @@ struct Service: Sendable {
     /// Finds the answer to a request that is here as a whole.
     private func answer(_ request: Request, _ admission: Admission) throws -> Answer {
         try routes.respond(
-            request, admission.match, admission.access)
+            request, admission.match, access: admission.access)
     }
 
     /// Carries a request out.

@@ -221,7 +221,7 @@ package struct LinkMachine: ~Copyable {
         case .first:
             try send(&events) { handshake throws(NoiseError) in try handshake.writeSecond(card) }
             phase = .third
-        default: try conclude(try LinkHello(decoding: payload), current.peerKey, &events)
+        default: try conclude(try LinkHello(decoding: payload), current.peerKey, events: &events)
         }
         return true
     }
@@ -230,7 +230,7 @@ package struct LinkMachine: ~Copyable {
     /// judged is settled before it is judged: a certificate may be by a key that only the newer
     /// one names, or may have ceased to stand with it.
     private mutating func conclude(
-        _ hello: LinkHello, _ provenKey: Bytes32?, _ events: inout [Event]
+        _ hello: LinkHello, _ provenKey: Bytes32?, events: inout [Event]
     ) throws(LinkError) {
         let certificate: Certificate?
         let root = identity.root

@@ -164,7 +164,7 @@ package enum LinkMessage: Hashable, Sendable {
     }
 
     private static func put(
-        _ writer: inout WireWriter, _ tag: Tag, _ fields: (inout WireWriter) -> Void
+        _ writer: inout WireWriter, _ tag: Tag, fields: (inout WireWriter) -> Void
     ) {
         writer.u8(tag.rawValue)
         fields(&writer)

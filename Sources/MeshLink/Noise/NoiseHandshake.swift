@@ -141,7 +141,7 @@ package struct NoiseHandshake: Sendable {
 
     /// The keys of the two directions, after the third message.
     package func split() -> (sending: CipherState, receiving: CipherState) {
-        let keys = NoiseHash.derive(chainingKey, [], 2)
+        let keys = NoiseHash.derive(chainingKey, [], count: 2)
         let first = CipherState(key: Bytes32(keys[0].prefix(32)) ?? .zero)
         let second = CipherState(key: Bytes32(keys[1].prefix(32)) ?? .zero)
         return isInitiator ? (first, second) : (second, first)
@@ -184,13 +184,13 @@ extension NoiseHandshake {
     private mutating func mixHash(_ bytes: [UInt8]) { hash = NoiseHash.hash(hash + bytes) }
 
     private mutating func mixKey(_ input: [UInt8]) {
-        let keys = NoiseHash.derive(chainingKey, input, 2)
+        let keys = NoiseHash.derive(chainingKey, input, count: 2)
         chainingKey = keys[0]
         cipher = Bytes32(keys[1].prefix(32)).map(CipherState.init(key:))
     }
 
     private mutating func mixKeyAndHash(_ input: [UInt8]) {
-        let keys = NoiseHash.derive(chainingKey, input, 3)
+        let keys = NoiseHash.derive(chainingKey, input, count: 3)
         chainingKey = keys[0]
         mixHash(keys[1])
         cipher = Bytes32(keys[2].prefix(32)).map(CipherState.init(key:))

@@ -20,7 +20,7 @@ struct AwayRetry: Sendable {
 
     /// It is tried; the pause after it is twice that before.
     mutating func advance(
-        _ now: Instant, _ tuning: MembershipTuning, _ entropy: inout SeededGenerator
+        _ now: Instant, _ tuning: MembershipTuning, entropy: inout SeededGenerator
     ) {
         let pause = min(tuning.awayPause * (1 << tries), tuning.awayPauseMax)
         tries = min(tries + 1, 10)

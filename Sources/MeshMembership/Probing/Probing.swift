@@ -15,8 +15,8 @@ extension Membership {
         for node in unsettled { retry(node, now) }
         if nextPeriod <= now {
             nextPeriod = now.advanced(by: entropy.jittered(health.patient(tuning.period), by: 0.1))
-            if let target = nextTarget(now) { begin(.routine, target, now) }
-            for stranger in strangers(now) { begin(.urgent, stranger, now) }
+            if let target = nextTarget(now) { begin(.routine, target, now: now) }
+            for stranger in strangers(now) { begin(.urgent, stranger, now: now) }
         }
     }
 
@@ -64,13 +64,14 @@ extension Membership {
         return nil
     }
 
-    mutating func begin(_ purpose: Questions.Purpose, _ target: NodeID, _ now: Instant) {
+    mutating func begin(_ purpose: Questions.Purpose, _ target: NodeID, now: Instant) {
         guard let member = table[target], questions.makeRoom(for: target, purpose) else { return }
         let timeout = purpose == .urgent ? tuning.urgentTimeout : tuning.timeout
         let reaches = canProbe(member)
         let number = freshNumber()
         questions.begin(
-            number, target, purpose, timeout: health.patient(timeout), reaches: reaches, now: now)
+            number, target, purpose: purpose, timeout: health.patient(timeout), reaches: reaches,
+            now: now)
         if reaches {
             send(ProbeMessage(.ping, number, target.short), to: target)
         } else {
@@ -117,13 +118,13 @@ extension Membership {
         if question.purpose == .routine { health.adjust(by: question.silentRelays) }
         // To have heard it since is better evidence than lost datagrams; in doubt, ask again.
         if member.evidence.isLater(than: question.began) {
-            if question.purpose != .routine { begin(question.purpose, target, now) }
+            if question.purpose != .routine { begin(question.purpose, target, now: now) }
             return
         }
         guard member.state == .alive || member.state == .suspect else { return }
         table[target]?.suspicion.fail()
         accuse(target, by: own.short, now)
-        if hasRunOut(member, now) { set(target, .away, now) }
+        if hasRunOut(member, now) { set(target, .away, now: now) }
     }
 
     private mutating func succeeded(_ number: UInt32, by sender: NodeID, _ now: Instant) {
@@ -164,8 +165,8 @@ extension Membership {
         guard let member = table[node], member.state == .away, isNear(member),
             member.retry.isDue(now), canProbe(member)
         else { return }
-        table[node]?.retry.advance(now, tuning, &entropy)
-        begin(.awaiting, node, now)
+        table[node]?.retry.advance(now, tuning, entropy: &entropy)
+        begin(.awaiting, node, now: now)
     }
 
     private mutating func refuse(_ request: Requests.Request) {
@@ -220,7 +221,8 @@ extension Membership {
             return send(ProbeMessage(.nack, message.sequence, message.target), to: asker)
         }
         let number = freshNumber()
-        requests.begin(number, target, for: asker, under: message.sequence, tuning, now: now)
+        requests.begin(
+            number, target, for: asker, under: message.sequence, tuning: tuning, now: now)
         send(ProbeMessage(.ping, number, target.short), to: target)
     }
 

@@ -59,7 +59,7 @@ struct Questions: Sendable {
     ///   - timeout: how long its own answer may take; that of others may take as long again.
     ///   - reaches: whether it can be asked by a datagram; otherwise others are asked at once.
     mutating func begin(
-        _ number: UInt32, _ target: NodeID, _ purpose: Purpose, timeout: Duration, reaches: Bool,
+        _ number: UInt32, _ target: NodeID, purpose: Purpose, timeout: Duration, reaches: Bool,
         now: Instant
     ) {
         precondition(!open.values.contains { $0.target == target }, "one question a member")

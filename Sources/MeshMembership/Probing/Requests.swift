@@ -24,7 +24,7 @@ struct Requests: Sendable {
 
     mutating func begin(
         _ number: UInt32, _ target: NodeID, for asker: NodeID, under theirs: UInt32,
-        _ tuning: MembershipTuning, now: Instant
+        tuning: MembershipTuning, now: Instant
     ) {
         open[number] = Request(
             asker: asker, number: theirs, target: target,

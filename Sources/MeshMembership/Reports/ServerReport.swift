@@ -87,11 +87,11 @@ package struct ServerReport: Hashable, Sendable {
         node = key.publicKey.node
         self.version = version
         self.content = content
-        signature = key.sign(Self.body(node, version, content), for: .report, in: mesh)
+        signature = key.sign(Self.body(node, version, content: content), for: .report, in: mesh)
     }
 
     private static func body(
-        _ node: NodeID, _ version: Presence.Version, _ content: Content
+        _ node: NodeID, _ version: Presence.Version, content: Content
     ) -> [UInt8] {
         var writer = WireWriter()
         writer.u8(formatVersion)
@@ -113,7 +113,7 @@ package struct ServerReport: Hashable, Sendable {
     }
 
     /// The signed fields, then the signature.
-    package var encoded: [UInt8] { Self.body(node, version, content) + signature.bytes }
+    package var encoded: [UInt8] { Self.body(node, version, content: content) + signature.bytes }
 
     /// Decodes a report; `isAuthentic` says whether the node said it.
     package init(decoding bytes: [UInt8]) throws(WireError) {
@@ -149,6 +149,6 @@ package struct ServerReport: Hashable, Sendable {
     /// Whether the node itself signed this, for this mesh.
     package func isAuthentic(in mesh: MeshID) -> Bool {
         VerifyingKey(node).verify(
-            signature, of: Self.body(node, version, content), for: .report, in: mesh)
+            signature, of: Self.body(node, version, content: content), for: .report, in: mesh)
     }
 }

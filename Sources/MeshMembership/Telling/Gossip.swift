@@ -7,9 +7,10 @@ extension Membership {
     package mutating func hear(_ rumour: Rumour, from teller: NodeID, _ now: Instant) {
         switch rumour {
         case .presence(let presence, let address):
-            hear(presence, address, from: teller, now)
+            hear(presence, address, from: teller, now: now)
         case .suspect(let subject, let version, let accuser):
-            hearAccusation(rumour, subject, version, accuser, from: teller, now)
+            hearAccusation(
+                rumour, subject, version: version, accuser: accuser, from: teller, now: now)
         case .away(let subject, let version, let accuser):
             if named[subject] == nil { early.forget(subject, from: teller) }
             if let node = named[subject], let member = table[node], !isNear(member) {
@@ -17,14 +18,15 @@ extension Membership {
                 note(teller, tellsOf: node, false)
                 settle(node, now)
             } else {
-                hearAccusation(rumour, subject, version, accuser, from: teller, now)
+                hearAccusation(
+                    rumour, subject, version: version, accuser: accuser, from: teller, now: now)
             }
         case .vouch(let vouch): hear(vouch, from: teller, now)
         }
     }
 
     mutating func hear(
-        _ said: Presence, _ address: Address?, from teller: NodeID, _ now: Instant
+        _ said: Presence, _ address: Address?, from teller: NodeID, now: Instant
     ) {
         if said.node == own { return hearOwn(said, now) }
         guard let member = table[said.node] else {
@@ -72,9 +74,10 @@ extension Membership {
             effects.append(.told(said.node, address: address))
         }
         switch said.status {
-        case .left: set(said.node, .left, now)
-        case .stopped: if !member.isLinked || isNew { set(said.node, .away, now) }
-        case .alive: if isNew, isNearby || member.state == .left { set(said.node, .alive, now) }
+        case .left: set(said.node, .left, now: now)
+        case .stopped: if !member.isLinked || isNew { set(said.node, .away, now: now) }
+        case .alive:
+            if isNew, isNearby || member.state == .left { set(said.node, .alive, now: now) }
         }
         // Words that are not new go no further, or they would go round for ever.
         if isNew, let current = table[said.node], isNearTeller || knows(current) {
@@ -106,13 +109,13 @@ extension Membership {
         else { return }
         guard said.isAuthentic(in: identity.mesh) else { return count(.presenceForged) }
         let next = max(said.version, presence.version).next
-        speak(next, presence.status, presence.wan)
+        speak(next, presence.status, wan: presence.wan)
         vouchAnew(now)
     }
 
     private mutating func hearAccusation(
-        _ rumour: Rumour, _ subject: ShortID, _ version: Presence.Version, _ accuser: ShortID,
-        from teller: NodeID, _ now: Instant
+        _ rumour: Rumour, _ subject: ShortID, version: Presence.Version, accuser: ShortID,
+        from teller: NodeID, now: Instant
     ) {
         if subject == own.short { return refute(version, now) }
         guard let node = named[subject], let member = table[node], isNear(member),
@@ -129,7 +132,7 @@ extension Membership {
         if canProbe(member), !member.suspicion.hasFailedHere {
             // Where one can ask, hearsay is a reason to ask and no more.
             _ = table[node]?.suspicion.accuse(by: accuser, tuning)
-            begin(.urgent, node, now)
+            begin(.urgent, node, now: now)
         } else {
             accuse(node, by: accuser, now)
         }
@@ -154,13 +157,13 @@ extension Membership {
         lastRefute = now
         count(.refuted)
         health.adjust(by: 1)
-        speak(presence.version.next, .alive, presence.wan)
+        speak(presence.version.next, .alive, wan: presence.wan)
     }
 
     mutating func accuse(_ node: NodeID, by accuser: ShortID, _ now: Instant) {
         guard let member = table[node] else { return }
         if member.state == .alive {
-            set(node, .suspect, now)
+            set(node, .suspect, now: now)
             table[node]?.suspicion.begin(now)
         }
         guard table[node]?.suspicion.accuse(by: accuser, tuning) == true else { return }
@@ -178,9 +181,9 @@ extension Membership {
         if hasRunOut(member, now), member.suspicion.hasFailedHere,
             !member.isLinked || !canProbe(member)
         {
-            set(node, .away, now)
+            set(node, .away, now: now)
         } else if canProbe(member) {
-            begin(.urgent, node, now)
+            begin(.urgent, node, now: now)
         } else if hasRunOut(member, now) {
             reach(member, now)
         }
@@ -230,7 +233,7 @@ extension Membership {
         for peer in linkedNodes.sorted() where peer != teller {
             guard let member = table[peer], mayKnow(member, subject),
                 peer != subject?.node || rumour.isAccusation,
-                concerns(rumour, subject, member)
+                concerns(rumour, subject, peer: member)
             else { continue }
             effects.append(.tell(peer, [rumour]))
         }
@@ -240,7 +243,7 @@ extension Membership {
     }
 
     /// Accusations are an affair of the accused's own site; others hear what this node concluded.
-    private func concerns(_ rumour: Rumour, _ subject: Member?, _ peer: Member) -> Bool {
+    private func concerns(_ rumour: Rumour, _ subject: Member?, peer: Member) -> Bool {
         guard rumour.isAccusation else { return true }
         if isNear(peer) { return subject.map(isNear) != false }
         if case .away(_, _, let accuser) = rumour { return accuser == own.short }

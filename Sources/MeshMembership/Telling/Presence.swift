@@ -80,13 +80,14 @@ package struct Presence: Hashable, Sendable {
         self.wan = wan
         self.priority = priority
         self.port = port
-        let body = Self.body(node, version, status, wan, priority, port)
+        let body = Self.body(
+            node, version, status: status, wan: wan, priority: priority, port: port)
         signature = key.sign(body, for: .presence, in: mesh)
     }
 
     private static func body(
-        _ node: NodeID, _ version: Version, _ status: Status, _ wan: WAN, _ priority: UInt8,
-        _ port: UInt16
+        _ node: NodeID, _ version: Version, status: Status, wan: WAN, priority: UInt8,
+        port: UInt16
     ) -> [UInt8] {
         var writer = WireWriter(reserving: bodyByteCount)
         writer.append(node)
@@ -101,7 +102,8 @@ package struct Presence: Hashable, Sendable {
 
     /// The signed fields, then the signature.
     package var encoded: [UInt8] {
-        Self.body(node, version, status, wan, priority, port) + signature.bytes
+        Self.body(node, version, status: status, wan: wan, priority: priority, port: port)
+            + signature.bytes
     }
 
     /// Reads the fields; `isAuthentic` says whether the node said them.
@@ -120,7 +122,8 @@ package struct Presence: Hashable, Sendable {
 
     /// Whether the node itself signed this, for this mesh.
     package func isAuthentic(in mesh: MeshID) -> Bool {
-        let body = Self.body(node, version, status, wan, priority, port)
+        let body = Self.body(
+            node, version, status: status, wan: wan, priority: priority, port: port)
         return VerifyingKey(node).verify(signature, of: body, for: .presence, in: mesh)
     }
 }

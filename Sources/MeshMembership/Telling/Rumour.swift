@@ -52,10 +52,10 @@ package enum Rumour: Hashable, Sendable {
             fields.short(text.count <= MembershipSpecification.addressBytesMax ? text : [])
         case .suspect(let node, let version, let accuser):
             tag = .suspect
-            Self.accusation(&fields, node, version, accuser)
+            Self.accusation(&fields, node, version: version, accuser: accuser)
         case .away(let node, let version, let accuser):
             tag = .away
-            Self.accusation(&fields, node, version, accuser)
+            Self.accusation(&fields, node, version: version, accuser: accuser)
         case .vouch(let vouch):
             tag = vouch.word == .silent ? .silence : .vouch
             fields.append(vouch.encoded)
@@ -65,8 +65,8 @@ package enum Rumour: Hashable, Sendable {
     }
 
     private static func accusation(
-        _ writer: inout WireWriter, _ node: ShortID, _ version: Presence.Version,
-        _ accuser: ShortID
+        _ writer: inout WireWriter, _ node: ShortID, version: Presence.Version,
+        accuser: ShortID
     ) {
         writer.u64(node)
         writer.u64(version.incarnation)

@@ -37,12 +37,12 @@ package struct Vouch: Hashable, Sendable {
         self.version = version
         self.subject = subject
         self.word = word
-        let body = Self.body(node, version, subject, word)
+        let body = Self.body(node, version, subject: subject, word: word)
         signature = key.sign(body, for: .vouch, in: mesh)
     }
 
     private static func body(
-        _ node: NodeID, _ version: Presence.Version, _ subject: NodeID, _ word: Word
+        _ node: NodeID, _ version: Presence.Version, subject: NodeID, word: Word
     ) -> [UInt8] {
         var writer = WireWriter(reserving: bodyByteCount)
         writer.append(node)
@@ -55,7 +55,7 @@ package struct Vouch: Hashable, Sendable {
 
     /// The signed fields, then the signature.
     package var encoded: [UInt8] {
-        Self.body(node, version, subject, word) + signature.bytes
+        Self.body(node, version, subject: subject, word: word) + signature.bytes
     }
 
     /// Reads the fields; `isAuthentic` says whether the node said them.
@@ -70,7 +70,7 @@ package struct Vouch: Hashable, Sendable {
 
     /// Whether the node itself signed this, for this mesh.
     package func isAuthentic(in mesh: MeshID) -> Bool {
-        let body = Self.body(node, version, subject, word)
+        let body = Self.body(node, version, subject: subject, word: word)
         return VerifyingKey(node).verify(signature, of: body, for: .vouch, in: mesh)
     }
 }
@@ -124,8 +124,8 @@ extension Membership {
             pass(vouch, except: nil)
         }
         guard member.presence?.status ?? .alive == .alive else { return }
-        if isThere, member.state != .left { set(node, .alive, now) }
-        if !isThere, member.state == .alive { set(node, .away, now) }
+        if isThere, member.state != .left { set(node, .alive, now: now) }
+        if !isThere, member.state == .alive { set(node, .away, now: now) }
     }
 
     /// Sites beyond may have heard a member's words before, but not that it is there again.
@@ -194,7 +194,7 @@ extension Membership {
         if vouch.version.incarnation > incarnation {
             let version = Presence.Version(
                 incarnation: vouch.version.incarnation, counter: presence.version.counter)
-            speak(version.next, presence.status, presence.wan)
+            speak(version.next, presence.status, wan: presence.wan)
             vouchAnew(now)
         }
         lastVouch = max(lastVouch, vouch.version.counter)

@@ -132,7 +132,7 @@ package struct Acknowledgements: Sendable {
     ///
     /// - Returns: nil where too many wait: what is known is all that can be said.
     package mutating func want(_ want: Want, now: Instant) -> [Effect]? {
-        let reached = reached(want.log, want.through, want.level)
+        let reached = reached(want.log, want.through, level: want.level)
         if reached.isMet || want.until <= now { return [.answer(want.number, reached)] }
         guard waitingCount < Self.waitingMax else { return nil }
         waitingCount += 1
@@ -149,7 +149,7 @@ package struct Acknowledgements: Sendable {
     }
 
     /// Who is known to hold a log so far; this server does.
-    package func reached(_ log: LogName, _ through: UInt64, _ level: AckLevel) -> Reached {
+    package func reached(_ log: LogName, _ through: UInt64, level: AckLevel) -> Reached {
         let others = (holders[log] ?? [:]).filter { $0.value.run.holds(through) }
         let isMet =
             switch level {
@@ -195,7 +195,9 @@ package struct Acknowledgements: Sendable {
         let all = HeldRun(
             after: min(before ?? run.after, run.after), through: run.through, commit: run.commit)
         holders[log, default: [:]][holding.holder] = (all, standing)
-        let met = waiting[log, default: []].filter { reached(log, $0.through, $0.level).isMet }
+        let met = waiting[log, default: []].filter {
+            reached(log, $0.through, level: $0.level).isMet
+        }
         return (.counts, answer(met, in: log))
     }
 
@@ -220,7 +222,7 @@ package struct Acknowledgements: Sendable {
         waiting[log]?.removeAll { numbers.contains($0.number) }
         waitingCount -= wants.count
         if waiting[log]?.isEmpty == true { (waiting[log], asked[log]) = (nil, nil) }
-        return wants.map { .answer($0.number, reached(log, $0.through, $0.level)) }
+        return wants.map { .answer($0.number, reached(log, $0.through, level: $0.level)) }
     }
 
     /// Time goes by: patience ends, and what has not come is asked for again.

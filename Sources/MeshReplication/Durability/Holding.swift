@@ -24,12 +24,12 @@ package struct Holding: Hashable, Sendable {
         holder = key.publicKey.node
         self.log = log
         self.run = run
-        let body = Self.body(holder, log, run)
+        let body = Self.body(holder, log, run: run)
         signature = key.sign(body, for: .holding, in: mesh)
     }
 
     private static func body(
-        _ holder: NodeID, _ log: LogName, _ run: HeldRun
+        _ holder: NodeID, _ log: LogName, run: HeldRun
     ) -> [UInt8] {
         var writer = WireWriter(reserving: 256)
         writer.append(holder)
@@ -43,7 +43,7 @@ package struct Holding: Hashable, Sendable {
 
     /// The signed fields, then the signature.
     package var encoded: [UInt8] {
-        Self.body(holder, log, run) + signature.bytes
+        Self.body(holder, log, run: run) + signature.bytes
     }
 
     /// Decodes exactly one; `isAuthentic` says whether the holder said it.
@@ -62,6 +62,6 @@ package struct Holding: Hashable, Sendable {
     /// Whether the holder signed it, for this mesh; its key was looked at with its certificate.
     package func isAuthentic(in mesh: MeshID) -> Bool {
         VerifyingKey(holder).verify(
-            signature, of: Self.body(holder, log, run), for: .holding, in: mesh)
+            signature, of: Self.body(holder, log, run: run), for: .holding, in: mesh)
     }
 }

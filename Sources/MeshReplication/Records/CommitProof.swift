@@ -58,19 +58,20 @@ package struct CommitProof: Hashable, Sendable {
         var ids = ids[...]
         var hashes = absent[...]
         let hasPresent = presentBefore()
-        guard let root = root(0, present.count, &ids, &hashes, hasPresent) else { return nil }
+        guard let root = root(0, present.count, ids: &ids, hashes: &hashes, before: hasPresent)
+        else { return nil }
         return ids.isEmpty && hashes.isEmpty ? root : nil
     }
 
     private func root(
-        _ low: Int, _ count: Int, _ ids: inout ArraySlice<Digest>,
-        _ hashes: inout ArraySlice<Digest>, _ before: [Int]
+        _ low: Int, _ count: Int, ids: inout ArraySlice<Digest>,
+        hashes: inout ArraySlice<Digest>, before: [Int]
     ) -> Digest? {
         if before[low + count] == before[low] { return hashes.popFirst() }
         if count == 1 { return ids.popFirst() }
         let left = Self.leftCount(of: count)
-        guard let first = root(low, left, &ids, &hashes, before),
-            let second = root(low + left, count - left, &ids, &hashes, before)
+        guard let first = root(low, left, ids: &ids, hashes: &hashes, before: before),
+            let second = root(low + left, count - left, ids: &ids, hashes: &hashes, before: before)
         else { return nil }
         return Self.join(first, second)
     }
@@ -94,7 +95,9 @@ package struct CommitProof: Hashable, Sendable {
         var result = CommitProof(present: present, absent: [])
         for offset in dropped.keys { result.present[offset] = false }
         var hashes = absent[...]
-        if let all = result.collect(0, present.count, presentBefore(), dropped, &hashes) {
+        if let all = result.collect(
+            0, present.count, before: presentBefore(), dropped: dropped, hashes: &hashes)
+        {
             result.absent.append(all)
         }
         return result
@@ -102,15 +105,16 @@ package struct CommitProof: Hashable, Sendable {
 
     /// Returns the hash of a subtree that is now absent as a whole, or keeps the hashes below it.
     private mutating func collect(
-        _ low: Int, _ count: Int, _ before: [Int], _ dropped: [Int: Digest],
-        _ hashes: inout ArraySlice<Digest>
+        _ low: Int, _ count: Int, before: [Int], dropped: [Int: Digest],
+        hashes: inout ArraySlice<Digest>
     ) -> Digest? {
         if before[low + count] == before[low] { return hashes.popFirst() }
         if count == 1 { return dropped[low] }
         let left = Self.leftCount(of: count)
-        let first = collect(low, left, before, dropped, &hashes)
+        let first = collect(low, left, before: before, dropped: dropped, hashes: &hashes)
         let mark = absent.count
-        let second = collect(low + left, count - left, before, dropped, &hashes)
+        let second = collect(
+            low + left, count - left, before: before, dropped: dropped, hashes: &hashes)
         switch (first, second) {
         case (let first?, let second?): return Self.join(first, second)
         case (let first?, nil): absent.insert(first, at: mark)
@@ -129,12 +133,11 @@ package struct CommitProof: Hashable, Sendable {
         let union = zip(present, other.present).map { $0 || $1 }
         var result = CommitProof(present: union, absent: [])
         let before = result.presentBefore()
-        guard result.fill(0, union.count, before, known) else { return nil }
+        guard result.fill(0, union.count, before: before, known: known) else { return nil }
         return result
     }
 
-    private mutating func fill(_ low: Int, _ count: Int, _ before: [Int], _ known: Subtrees) -> Bool
-    {
+    private mutating func fill(_ low: Int, _ count: Int, before: [Int], known: Subtrees) -> Bool {
         if before[low + count] == before[low] {
             guard let hash = known.hashes[Subtrees.Place(low: low, count: count)] else {
                 return false
@@ -144,7 +147,8 @@ package struct CommitProof: Hashable, Sendable {
         }
         if count == 1 { return true }
         let left = Self.leftCount(of: count)
-        return fill(low, left, before, known) && fill(low + left, count - left, before, known)
+        return fill(low, left, before: before, known: known)
+            && fill(low + left, count - left, before: before, known: known)
     }
 
     /// The absent subtrees of some proofs, by place.
@@ -158,11 +162,11 @@ package struct CommitProof: Hashable, Sendable {
         mutating func note(_ proof: CommitProof) -> Bool {
             var rest = proof.absent[...]
             let before = proof.presentBefore()
-            return note(0, proof.present.count, before, &rest) && rest.isEmpty
+            return note(0, proof.present.count, before: before, rest: &rest) && rest.isEmpty
         }
 
         private mutating func note(
-            _ low: Int, _ count: Int, _ before: [Int], _ rest: inout ArraySlice<Digest>
+            _ low: Int, _ count: Int, before: [Int], rest: inout ArraySlice<Digest>
         ) -> Bool {
             if before[low + count] == before[low] {
                 guard let hash = rest.popFirst() else { return false }
@@ -171,7 +175,8 @@ package struct CommitProof: Hashable, Sendable {
             }
             if count == 1 { return true }
             let left = CommitProof.leftCount(of: count)
-            return note(low, left, before, &rest) && note(low + left, count - left, before, &rest)
+            return note(low, left, before: before, rest: &rest)
+                && note(low + left, count - left, before: before, rest: &rest)
         }
     }
 

@@ -6,7 +6,7 @@ internal import MeshCrypto
 extension SyncSession {
     mutating func compare(
         nodes theirs: [SyncPart.NodeEntry], _ level: Int, of tag: UInt64, at place: Int,
-        _ records: some RecordIndex, _ outcome: inout Outcome
+        _ records: some RecordIndex, outcome: inout Outcome
     ) throws {
         let scope = try scope(place)
         guard let state = try state(of: tag, in: scope, records) else { return }

@@ -94,7 +94,7 @@ package struct SyncSession: Sendable {
         for part in turn.parts {
             // What is left over is found in the next round.
             guard outcome.streams.count < SyncTuning.streamsMax else { break }
-            try answer(part, index, &outcome)
+            try answer(part, index, outcome: &outcome)
         }
         outcome.windows = window.count
         return outcome
@@ -152,7 +152,7 @@ package struct SyncSession: Sendable {
     private func proof(_ list: [UInt8]) -> [UInt8] { salt.tag([1] + list.dropFirst()) }
 
     private mutating func answer(
-        _ part: SyncPart, _ index: some RecordIndex, _ outcome: inout Outcome
+        _ part: SyncPart, _ index: some RecordIndex, outcome: inout Outcome
     ) throws {
         switch part {
         case .summary(let hash, let window):
@@ -173,11 +173,12 @@ package struct SyncSession: Sendable {
             outcome.isInStep = true
         case .scopes(let entries): try compare(scopes: entries, index, &outcome)
         case .authors(let scope, let path, let isAnswer, let entries):
-            try compare(authors: entries, path, isAnswer, at: scope, index, &outcome)
+            try compare(
+                authors: entries, path, isAnswer, at: scope, index: index, outcome: &outcome)
         case .branches(let scope, let path, let hashes):
-            try compare(branches: hashes, path, at: scope, index, &outcome)
+            try compare(branches: hashes, path, at: scope, index, outcome: &outcome)
         case .nodes(let scope, let author, let level, let entries):
-            try compare(nodes: entries, level, of: author, at: scope, index, &outcome)
+            try compare(nodes: entries, level, of: author, at: scope, index, outcome: &outcome)
         case .leaves(let scope, let author, let entries):
             try compare(leaves: entries, of: author, at: scope, index, &outcome)
         case .wants(let place, let author, let entries):
@@ -287,7 +288,7 @@ extension SyncSession {
 
     private mutating func compare(
         branches theirs: [UInt64], _ path: AuthorTrie.Path, at place: Int,
-        _ index: some RecordIndex, _ outcome: inout Outcome
+        _ index: some RecordIndex, outcome: inout Outcome
     ) throws {
         let scope = try scope(place)
         guard path.depth < AuthorTrie.depthMax else { throw SyncRefusal.unexpected }
@@ -310,7 +311,7 @@ extension SyncSession {
     /// nothing.
     private mutating func compare(
         authors theirs: [SyncPart.AuthorEntry], _ path: AuthorTrie.Path, _ isAnswer: Bool,
-        at place: Int, _ index: some RecordIndex, _ outcome: inout Outcome
+        at place: Int, index: some RecordIndex, outcome: inout Outcome
     ) throws {
         let scope = try scope(place)
         let mine = try trie(of: scope, index).states(under: path)
@@ -353,12 +354,12 @@ extension SyncSession {
         guard behind.isEmpty, !outcome.streams.contains(where: { $0.scope == scope }) else {
             return
         }
-        for state in damaged { try open(state, in: scope, at: place, index, &outcome) }
+        for state in damaged { try open(state, in: scope, at: place, index, outcome: &outcome) }
     }
 
     private mutating func open(
         _ state: LogState, in scope: Scope, at place: Int, _ index: some RecordIndex,
-        _ outcome: inout Outcome
+        outcome: inout Outcome
     ) throws {
         let level = DigestTree.height(of: state.frontier)
         let tag = tag(state.author, in: scope)

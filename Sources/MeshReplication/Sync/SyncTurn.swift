@@ -150,9 +150,9 @@ extension SyncPart {
             writer.u8(UInt8(level))
             encodeNodes(entries, to: &writer)
         case .leaves(let scope, let author, let entries):
-            Self.encodeLeaves(.leaves, scope, author, entries, to: &writer)
+            Self.encodeLeaves(.leaves, scope, author: author, entries: entries, to: &writer)
         case .wants(let scope, let author, let entries):
-            Self.encodeLeaves(.wants, scope, author, entries, to: &writer)
+            Self.encodeLeaves(.wants, scope, author: author, entries: entries, to: &writer)
         }
     }
 
@@ -172,7 +172,7 @@ extension SyncPart {
     }
 
     private static func encodeLeaves(
-        _ tag: Tag, _ scope: Int, _ author: UInt64, _ entries: [LeafEntry],
+        _ tag: Tag, _ scope: Int, author: UInt64, entries: [LeafEntry],
         to writer: inout WireWriter
     ) {
         writer.u8(tag.rawValue)

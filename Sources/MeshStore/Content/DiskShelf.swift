@@ -137,7 +137,7 @@ package final class DiskShelf: ContentShelf {
     package func read(_ manifest: Digest, _ place: Int) -> [UInt8]? {
         guard let tree = trees[manifest], holds(manifest, place) else { return nil }
         for position in tree.layout.positions[place] {
-            switch look(tree, position, tree.layout.chunks[place]) {
+            switch look(tree, position, chunk: tree.layout.chunks[place]) {
             case .sound(let bytes): return bytes
             case .changed: continue
             case .notNow: return nil
@@ -159,17 +159,17 @@ package final class DiskShelf: ContentShelf {
         case notNow
     }
 
-    func look(_ tree: Tree, _ position: Layout.Position, _ chunk: Manifest.Chunk) -> Look {
+    func look(_ tree: Tree, _ position: Layout.Position, chunk: Manifest.Chunk) -> Look {
         let path = "\(tree.path)/\(tree.layout.manifest.files[position.file].path)"
         errno = 0
-        guard let bytes = Self.bytes(path, position.offset, Int(chunk.byteCount)) else {
+        guard let bytes = Self.bytes(path, position.offset, count: Int(chunk.byteCount)) else {
             return [EMFILE, ENFILE, ENOMEM, EINTR].contains(errno) ? .notNow : .changed
         }
         return Manifest.id(of: bytes) == chunk.id ? .sound(bytes) : .changed
     }
 
     /// Keeps a chunk at all its positions.
-    package func write(_ manifest: Digest, _ place: Int, _ bytes: [UInt8]) -> Bool {
+    package func write(_ manifest: Digest, _ place: Int, bytes: [UInt8]) -> Bool {
         guard let tree = trees[manifest] else { return false }
         for position in tree.layout.positions[place] {
             let path = "\(tree.path)/\(tree.layout.manifest.files[position.file].path)"
@@ -177,13 +177,13 @@ package final class DiskShelf: ContentShelf {
                 let size = tree.layout.manifest.files[position.file].byteCount
                 guard Self.makeFile(path, size) else { return false }
             }
-            guard Self.put(bytes, path, position.offset) else { return false }
+            guard Self.put(bytes, path, offset: position.offset) else { return false }
         }
         if tree.isWhole { tree.damaged.remove(place) } else { tree.here[place] = true }
         return true
     }
 
-    static func bytes(_ path: String, _ offset: UInt64, _ count: Int) -> [UInt8]? {
+    static func bytes(_ path: String, _ offset: UInt64, count: Int) -> [UInt8]? {
         let file = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         guard file >= 0 else { return nil }
         defer { close(file) }
@@ -211,7 +211,7 @@ package final class DiskShelf: ContentShelf {
         return ftruncate(file, off_t(size)) == 0
     }
 
-    static func put(_ bytes: [UInt8], _ path: String, _ offset: UInt64) -> Bool {
+    static func put(_ bytes: [UInt8], _ path: String, offset: UInt64) -> Bool {
         // A repaired file is read-only to others; its owner may write again.
         var file = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC)
         if file < 0, errno == EACCES, chmod(path, 0o644) == 0 {

@@ -32,7 +32,7 @@ extension DiskShelf {
         } catch { throw StoreError(error) }
         // A place is here if all its positions are.
         tree.here = Array(repeating: true, count: layout.chunks.count)
-        for (number, file) in decoded.files.enumerated() { try lay(file, number, tree) }
+        for (number, file) in decoded.files.enumerated() { try lay(file, number, tree: tree) }
         trees[manifest] = tree
     }
 
@@ -70,7 +70,7 @@ extension DiskShelf {
         return total
     }
 
-    private func lay(_ file: Manifest.File, _ number: Int, _ tree: Tree) throws(StoreError) {
+    private func lay(_ file: Manifest.File, _ number: Int, tree: Tree) throws(StoreError) {
         let path = "\(tree.path)/\(file.path)"
         try Self.makeFolder(DataDirectory.folder(of: path))
         if let same = files[Self.content(of: file)], isSound(file, at: same) {
@@ -86,13 +86,13 @@ extension DiskShelf {
         for (chunk, place) in zip(file.chunks, tree.layout.places[number]) {
             defer { offset += UInt64(chunk.byteCount) }
             // What an earlier run wrote is there if it has its name.
-            if !isNew, let bytes = Self.bytes(path, offset, Int(chunk.byteCount)),
+            if !isNew, let bytes = Self.bytes(path, offset, count: Int(chunk.byteCount)),
                 Manifest.id(of: bytes) == chunk.id
             {
                 continue
             }
             if let known = index[chunk.id], let bytes = read(known.tree, Int(known.place)) {
-                guard Self.put(bytes, path, offset) else {
+                guard Self.put(bytes, path, offset: offset) else {
                     throw .unusable("\(path) cannot be written")
                 }
             } else {
@@ -105,7 +105,7 @@ extension DiskShelf {
         var offset: UInt64 = 0
         return file.chunks.allSatisfy { chunk in
             defer { offset += UInt64(chunk.byteCount) }
-            return Self.bytes(path, offset, Int(chunk.byteCount))
+            return Self.bytes(path, offset, count: Int(chunk.byteCount))
                 .map { Manifest.id(of: $0) == chunk.id } ?? false
         }
     }
@@ -177,7 +177,7 @@ extension DiskShelf {
 
     /// Makes a release the one that is served: by one rename, so old or new and never between.
     package func activate(
-        _ channel: String, _ number: ReleaseNumber, _ manifest: Digest
+        _ channel: String, _ number: ReleaseNumber, manifest: Digest
     ) throws(StoreError) {
         let folder = "\(root)/\(channel)"
         try point(to: "../trees/\(manifest)", at: "\(folder)/releases/\(number)")
@@ -205,7 +205,7 @@ extension DiskShelf {
     /// Notes something of a channel's release for the next start; nil forgets it.
     ///
     /// Where it can't be kept, the next start knows less, and tries or trusts once more.
-    package func mark(_ channel: String, _ mark: Mark, _ number: ReleaseNumber?) {
+    package func mark(_ channel: String, _ mark: Mark, number: ReleaseNumber?) {
         let path = "\(root)/\(channel)/\(mark.rawValue)"
         guard let number else {
             unlink(path)
@@ -315,7 +315,7 @@ extension DiskShelf {
     /// - Returns: nil where that cannot be told now.
     private func isSound(_ tree: Tree, _ place: Int) -> Bool? {
         for position in tree.layout.positions[place] {
-            switch look(tree, position, tree.layout.chunks[place]) {
+            switch look(tree, position, chunk: tree.layout.chunks[place]) {
             case .sound: continue
             case .changed: return false
             case .notNow: return nil

@@ -43,7 +43,7 @@ final class PageFile {
         let code = rawRead(target, offset)
         guard code == SQLITE_OK, target.count == PageSum.pageByteCount else { return code }
         switch kind {
-        case .pages(let watch): check(UnsafeRawBufferPointer(target), offset, watch)
+        case .pages(let watch): check(UnsafeRawBufferPointer(target), offset, watch: watch)
         case .log(let frames): frames.check(UnsafeRawBufferPointer(target), at: offset, in: self)
         case .other: break
         }
@@ -82,7 +82,7 @@ final class PageFile {
         offset / Int64(PageSum.pageByteCount) + 1
     }
 
-    private func check(_ page: UnsafeRawBufferPointer, _ offset: Int64, _ watch: PageWatch) {
+    private func check(_ page: UnsafeRawBufferPointer, _ offset: Int64, watch: PageWatch) {
         let number = Self.number(offset)
         let sum = PageSum.of(page, number: number)
         guard PageSum.carried(by: page) != sum else { return }

@@ -106,7 +106,7 @@ private func handle(_ file: UnsafeMutablePointer<sqlite3_file>?) -> PageFile? {
 
 private func open(
     _ layer: UnsafeMutablePointer<sqlite3_vfs>?, _ name: UnsafePointer<CChar>?,
-    _ file: UnsafeMutablePointer<sqlite3_file>?, _ flags: Int32, _ out: UnsafeMutablePointer<Int32>?
+    file: UnsafeMutablePointer<sqlite3_file>?, flags: Int32, out: UnsafeMutablePointer<Int32>?
 ) -> Int32 {
     guard let file, let below else { return SQLITE_CANTOPEN }
     file.pointee.pMethods = nil

@@ -28,8 +28,10 @@ package struct Deposits: Sendable {
         var writer = WireWriter()
         writer.u64((held.last.map { Self.order($0.value) } ?? 0) &+ 1)
         writer.append(seal?.seal(key.array) ?? key.array)
-        try notes.keep(.deposit, node.array + name.array, writer.bytes)
-        for one in held.dropFirst(Self.perNodeMax - 1) { try notes.keep(.deposit, one.name, nil) }
+        try notes.keep(.deposit, node.array + name.array, value: writer.bytes)
+        for one in held.dropFirst(Self.perNodeMax - 1) {
+            try notes.keep(.deposit, one.name, value: nil)
+        }
     }
 
     /// Whether any key is kept for a server.

@@ -77,7 +77,7 @@ package final class Notes: Sendable {
     }
 
     /// Keeps a note; nil takes it away.
-    package func keep(_ kind: Kind, _ name: [UInt8], _ value: [UInt8]?) throws {
+    package func keep(_ kind: Kind, _ name: [UInt8], value: [UInt8]?) throws {
         try opened { queue in
             try queue.write { db in
                 guard let value else {
@@ -106,7 +106,7 @@ package final class Notes: Sendable {
     }
 
     /// Keeps a note where there is none of that name.
-    package func keepFirst(_ kind: Kind, _ name: [UInt8], _ value: [UInt8]) throws {
+    package func keepFirst(_ kind: Kind, _ name: [UInt8], value: [UInt8]) throws {
         try opened { queue in
             try queue.write { db in
                 try db.run(
@@ -167,7 +167,7 @@ package final class Notes: Sendable {
 extension Store {
     /// Keeps where a node was last met.
     package func remember(_ node: NodeID, at address: Address) throws {
-        try notes.keep(.address, node.array, Array(address.description.utf8))
+        try notes.keep(.address, node.array, value: Array(address.description.utf8))
     }
 
     /// Where nodes were last met.
@@ -177,7 +177,7 @@ extension Store {
 
     /// Keeps the words with which a node left; nil if it is back.
     package func depart(_ node: NodeID, words: [UInt8]?) throws {
-        try notes.keep(.departure, node.array, words)
+        try notes.keep(.departure, node.array, value: words)
     }
 
     /// The words of nodes that left.
@@ -185,7 +185,7 @@ extension Store {
 
     /// Keeps that a node was seen with a ticket, unless another was before.
     package func noteUse(_ card: Certificate) throws {
-        try notes.keepFirst(.ticket, card.ticket.serial, card.node.array)
+        try notes.keepFirst(.ticket, card.ticket.serial, value: card.node.array)
     }
 
     /// The node that was the first to be seen with each ticket, by serial.

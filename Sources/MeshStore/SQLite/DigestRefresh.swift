@@ -18,7 +18,7 @@ struct DigestRefresh {
             (lhs.log, lhs.level, lhs.index) < (rhs.log, rhs.level, rhs.index)
         }
 
-        func sum(_ hash: Digest) -> UInt64 { Sums.node(log, level, index, hash) }
+        func sum(_ hash: Digest) -> UInt64 { Sums.node(log, level, place: index, hash: hash) }
     }
 
     /// What a changed log is now; nil for one that is gone.
@@ -41,7 +41,7 @@ struct DigestRefresh {
             leaves[log, default: []].append(row.sequence(2))
             return true
         }
-        for (log, indices) in leaves { try refresh(db, log, indices) }
+        for (log, indices) in leaves { try refresh(db, log, leaves: indices) }
     }
 
     /// Stores the computed nodes and forgets what was marked.
@@ -77,10 +77,10 @@ struct DigestRefresh {
     }
 
     private mutating func refresh(
-        _ db: Database, _ log: LogKey, _ leaves: [UInt64]
+        _ db: Database, _ log: LogKey, leaves: [UInt64]
     ) throws {
         for leaf in leaves {
-            hashes[Place(log: log, level: 0, index: leaf)] = try Self.leafHash(db, log, leaf)
+            hashes[Place(log: log, level: 0, index: leaf)] = try Self.leafHash(db, log, leaf: leaf)
         }
         let frontier = try db.first(
             "SELECT frontier FROM log WHERE scope = ? AND author = ?", .int(log.scope),
@@ -112,23 +112,23 @@ struct DigestRefresh {
     }
 
     /// The root alone, for a log whose root was lost.
-    mutating func recompute(_ log: LogKey, _ frontier: UInt64, _ db: Database) throws {
+    mutating func recompute(_ log: LogKey, _ frontier: UInt64, db: Database) throws {
         let height = DigestTree.height(of: frontier)
         let root =
             height == 0
-            ? try Self.leafHash(db, log, 0)
+            ? try Self.leafHash(db, log, leaf: 0)
             : DigestTree.hash(
                 index: 0, children: try children(db, log, level: height, index: 0))
         logs[log] = Log(frontier: frontier, root: root)
     }
 
-    static func leafHash(_ db: Database, _ log: LogKey, _ leaf: UInt64) throws -> Digest {
-        DigestTree.hash(leaf: leaf, records: try live(db, log, leaf))
+    static func leafHash(_ db: Database, _ log: LogKey, leaf: UInt64) throws -> Digest {
+        DigestTree.hash(leaf: leaf, records: try live(db, log, leaf: leaf))
     }
 
     /// The live records of a leaf that nothing speaks against.
     static func live(
-        _ db: Database, _ log: LogKey, _ leaf: UInt64
+        _ db: Database, _ log: LogKey, leaf: UInt64
     ) throws -> [(offset: UInt8, id: Digest)] {
         let first = leaf * DigestTree.leafSpan + 1
         let range: [SQLValue] = [
@@ -211,7 +211,7 @@ struct DigestRefresh {
     /// What a node is by the level below it, where the stored one has rotted.
     private func computed(_ db: Database, _ place: Place) throws -> Digest {
         place.level == 0
-            ? try Self.leafHash(db, place.log, place.index)
+            ? try Self.leafHash(db, place.log, leaf: place.index)
             : DigestTree.hash(
                 index: place.index,
                 children: try children(db, place.log, level: place.level, index: place.index))
@@ -227,6 +227,6 @@ extension DigestRefresh {
             .int(log.author)
         ) { $0.sequence(0) }
         guard let frontier else { return }
-        try recompute(log, frontier, db)
+        try recompute(log, frontier, db: db)
     }
 }

@@ -31,15 +31,15 @@ struct DirtyLeaves {
         if marked.count > 16 * StoreLimits.cached { self = DirtyLeaves(count: count) }
     }
 
-    mutating func mark(_ log: LogKey, _ range: ClosedRange<UInt64>, _ db: Database) throws {
+    mutating func mark(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         // The numbers of a rotten row may be any.
         let first = DigestTree.leaf(of: max(range.lowerBound, 1))
         for leaf in first...DigestTree.leaf(of: max(range.upperBound, 1)) {
-            try mark(log, leaf * DigestTree.leafSpan + 1, db)
+            try mark(log, leaf * DigestTree.leafSpan + 1, db: db)
         }
     }
 
-    mutating func mark(_ log: LogKey, _ sequence: UInt64, _ db: Database) throws {
+    mutating func mark(_ log: LogKey, _ sequence: UInt64, db: Database) throws {
         let leaf = Leaf(log: log, leaf: DigestTree.leaf(of: max(sequence, 1)))
         // Most writes follow each other, and fall in the leaf of the one before.
         if leaf == last { return }

@@ -25,7 +25,7 @@ struct RowSeal: Sendable {
         }
         guard known == nil, let seal, some.isEmpty || some.contains(where: { seal.open($0) != nil })
         else { throw StoreError.unusable("the records in \(path) are sealed under another key") }
-        try pool.write { try Meta.set($0, "seal", seal.name.array) }
+        try pool.write { try Meta.set($0, "seal", value: seal.name.array) }
     }
 
     /// What is written for bytes of a record.

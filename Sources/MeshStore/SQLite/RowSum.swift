@@ -95,7 +95,7 @@ enum Sums {
     }
 
     static func log(
-        _ log: LogKey, _ frontier: UInt64, _ header: [UInt8], _ signature: [UInt8], _ head: Digest
+        _ log: LogKey, _ frontier: UInt64, header: [UInt8], signature: [UInt8], head: Digest
     ) -> UInt64 {
         var sum = RowSum()
         sum.add(log)
@@ -110,8 +110,9 @@ enum Sums {
     /// sum` from one on.
     static func isLog(_ key: LogKey, _ row: SQLRow, from column: Int32) -> Bool {
         log(
-            key, row.sequence(column), row.bytes(column + 1), row.bytes(column + 2),
-            row.fixed(column + 3) ?? .zero) == row.bits(column + 4)
+            key, row.sequence(column), header: row.bytes(column + 1),
+            signature: row.bytes(column + 2),
+            head: row.fixed(column + 3) ?? .zero) == row.bits(column + 4)
     }
 
     static func root(_ log: LogKey, _ root: Digest) -> UInt64 {
@@ -121,7 +122,7 @@ enum Sums {
         return sum.value
     }
 
-    static func node(_ log: LogKey, _ level: Int, _ place: UInt64, _ hash: Digest) -> UInt64 {
+    static func node(_ log: LogKey, _ level: Int, place: UInt64, hash: Digest) -> UInt64 {
         var sum = RowSum()
         sum.add(log)
         sum.add(UInt64(level))
@@ -131,8 +132,8 @@ enum Sums {
     }
 
     static func batch(
-        _ log: LogKey, _ first: UInt64, _ last: UInt64, _ header: [UInt8], _ signature: [UInt8],
-        _ proof: [UInt8], _ parity: [UInt8]
+        _ log: LogKey, _ first: UInt64, last: UInt64, header: [UInt8], signature: [UInt8],
+        proof: [UInt8], parity: [UInt8]
     ) -> UInt64 {
         var sum = RowSum()
         sum.add(log)

@@ -110,18 +110,20 @@ extension Database {
 
     /// Visits rows until the closure says false.
     func each(_ sql: String, list values: [SQLValue] = [], visit: (SQLRow) throws -> Bool) throws {
-        try execute(sql, values, visit)
+        try execute(sql, values, visit: visit)
     }
 
     private func execute(
-        _ sql: String, _ values: [SQLValue], _ visit: (SQLRow) throws -> Bool
+        _ sql: String, _ values: [SQLValue], visit: (SQLRow) throws -> Bool
     ) throws {
         let statement = try cachedStatement(sql: sql).sqliteStatement
         defer {
             sqlite3_reset(statement)
             sqlite3_clear_bindings(statement)
         }
-        for (index, value) in values.enumerated() { bind(value, Int32(index + 1), statement) }
+        for (index, value) in values.enumerated() {
+            bind(value, Int32(index + 1), statement: statement)
+        }
         while true {
             let code = sqlite3_step(statement)
             if code == SQLITE_DONE { return }
@@ -130,7 +132,7 @@ extension Database {
         }
     }
 
-    private func bind(_ value: SQLValue, _ index: Int32, _ statement: OpaquePointer) {
+    private func bind(_ value: SQLValue, _ index: Int32, statement: OpaquePointer) {
         let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
         switch value {
         case .int(let number): sqlite3_bind_int64(statement, index, number)

@@ -73,14 +73,15 @@ final class SQLiteChanges {
         case .insert(let record): try insert(record, db)
         case .supersede(let log, let sequence, let by, let undo),
             .rekey(let log, let sequence, let by, let undo):
-            try supersede(log, sequence, by, undo, db)
-        case .revive(let log, let sequence): try revive(log, sequence, db)
+            try supersede(log, sequence, by: by, undo: undo, db: db)
+        case .revive(let log, let sequence): try revive(log, sequence, db: db)
         case .remove(let log, let sequence):
-            try remove(log, "sequence = ?", .sequence(sequence), db)
-        case .removePast(let log, let first): try removePast(log, first, db)
+            try remove(log, "sequence = ?", value: .sequence(sequence), db: db)
+        case .removePast(let log, let first): try removePast(log, first, db: db)
         case .commit(let header, let signature, let proof, let parity):
             let key = try caches.makeKey(db, header.log)
-            try SQLiteMending.write(header, signature, proof, parity, of: key, db)
+            try SQLiteMending.write(
+                header, signature, proof: proof, parity: parity, of: key, db: db)
             if header.first == 1, !header.inherits.isEmpty { forgetFamily(header.log) }
         case .removeCommit(let log, let first):
             let key = try caches.makeKey(db, log)
@@ -89,7 +90,7 @@ final class SQLiteChanges {
                 .int(key.author), .sequence(first))
             if first == 1 { forgetFamily(log) }
         case .head(let log, let head, let header, let signature):
-            try set(log, head, header, signature, db)
+            try set(log, head, header: header, signature: signature, db: db)
         case .removeLog(let log):
             let key = try caches.makeKey(db, log)
             for table in ["log", "beginning", "evidence"] {
@@ -97,33 +98,33 @@ final class SQLiteChanges {
                     "DELETE FROM \(table) WHERE scope = ? AND author = ?", .int(key.scope),
                     .int(key.author))
             }
-            try dirty.mark(key, 1, db)
+            try dirty.mark(key, 1, db: db)
             forgetFamily(log)
-        case .mend(let log, let sequence, let id): try mend(log, sequence, id, db)
+        case .mend(let log, let sequence, let id): try mend(log, sequence, id: id, db: db)
         case .hole(let log, _), .doubt(let log, _), .filled(let log, _):
             try note(change, db)
             forgetFamily(log)
         case .discard(let number): try discard(number, db)
         case .notice(let name):
-            try tell(try caches.makeScope(db, name.scope), name.key.utf8, db)
-        case .evidence(let log, let headers): try keepEvidence(log, headers, db)
+            try tell(try caches.makeScope(db, name.scope), name.key.utf8, db: db)
+        case .evidence(let log, let headers): try keepEvidence(log, headers, db: db)
         case .forgetEvidence(let log): try forgetEvidence(log, db)
-        case .loser(let name, let node, let message): try keepLoser(name, of: node, message, db)
+        case .loser(let name, let node, let message): try keepLoser(name, of: node, message, db: db)
         case .revocation(let revocation):
             try db.run(
                 "INSERT OR REPLACE INTO revocation VALUES(?, ?)",
                 .fixed(Blake2b.hash(revocation.encoded)), .bytes(revocation.encoded))
             trust.forgetRevocations()
-        case .answer(let name, let answer): try remember(name, answer, db)
+        case .answer(let name, let answer): try remember(name, answer, db: db)
         case .life(let life):
             var writer = WireWriter()
             writer.u64(life.value)
-            try Meta.set(db, "life", writer.bytes)
+            try Meta.set(db, "life", value: writer.bytes)
         case .epoch(let name):
             try db.run("DELETE FROM epoch")
             try db.run(
                 "INSERT INTO epoch VALUES(?, ?)", .bytes(name), .sequence(counters.arrival))
-            try Meta.set(db, "epoch", name)
+            try Meta.set(db, "epoch", value: name)
         }
     }
 
@@ -162,7 +163,7 @@ final class SQLiteChanges {
         }
         if try !write() {
             // A row that has rotted claims the place, or the number.
-            try remove(record.log, "sequence = ?", .sequence(record.sequence), db)
+            try remove(record.log, "sequence = ?", value: .sequence(record.sequence), db: db)
             try discard(arrival, db)
             guard try write() else {
                 throw StoreError.database(
@@ -171,7 +172,7 @@ final class SQLiteChanges {
         }
         if place.gone == nil {
             tally.add(log.scope)
-            try dirty.mark(log, record.sequence, db)
+            try dirty.mark(log, record.sequence, db: db)
         }
     }
 
@@ -197,7 +198,7 @@ final class SQLiteChanges {
         let author: Int64
     }
 
-    private func rows(_ condition: String, _ values: [SQLValue], _ db: Database) throws -> [Row] {
+    private func rows(_ condition: String, _ values: [SQLValue], db: Database) throws -> [Row] {
         var all: [Row] = []
         try db.each(
             """
@@ -218,18 +219,18 @@ final class SQLiteChanges {
         return all
     }
 
-    private func one(_ log: LogKey, _ sequence: UInt64, _ db: Database) throws -> Row? {
+    private func one(_ log: LogKey, _ sequence: UInt64, db: Database) throws -> Row? {
         try rows(
             "scope = ? AND author = ? AND sequence = ?",
-            [.int(log.scope), .int(log.author), .sequence(sequence)], db
+            [.int(log.scope), .int(log.author), .sequence(sequence)], db: db
         ).first
     }
 
     private func supersede(
-        _ log: LogName, _ sequence: UInt64, _ by: Dot, _ undo: UndoShare, _ db: Database
+        _ log: LogName, _ sequence: UInt64, by: Dot, undo: UndoShare, db: Database
     ) throws {
         let key = try caches.makeKey(db, log)
-        guard let row = try one(key, sequence, db) else { return }
+        guard let row = try one(key, sequence, db: db) else { return }
         let successor = try self.key(of: by, in: log.scope, db)
         counters.advance(to: floor)
         if let old = row.undo { count(old, rows: -1, bytes: -row.byteCount) }
@@ -245,13 +246,13 @@ final class SQLiteChanges {
             .sequence(by.sequence), .bits(place.sum), .sequence(row.arrival))
         if row.undo == nil {
             tally.remove(row.scope)
-            try dirty.mark(key, sequence, db)
+            try dirty.mark(key, sequence, db: db)
         }
     }
 
-    private func revive(_ log: LogName, _ sequence: UInt64, _ db: Database) throws {
+    private func revive(_ log: LogName, _ sequence: UInt64, db: Database) throws {
         let key = try caches.makeKey(db, log)
-        guard let row = try one(key, sequence, db), let undo = row.undo else { return }
+        guard let row = try one(key, sequence, db: db), let undo = row.undo else { return }
         count(undo, rows: -1, bytes: -row.byteCount)
         counters.advance(to: floor)
         let place = RecordPlace(
@@ -262,7 +263,7 @@ final class SQLiteChanges {
             by_sequence = NULL, sum = ? WHERE arrival = ?
             """, .sequence(counters.arrival), .bits(place.sum), .sequence(row.arrival))
         tally.add(row.scope)
-        try dirty.mark(key, sequence, db)
+        try dirty.mark(key, sequence, db: db)
     }
 
     func takeCutCount() -> Int {
@@ -278,12 +279,12 @@ final class SQLiteChanges {
     /// - Returns: how many rows went.
     @discardableResult
     private func remove(
-        _ log: LogName, _ condition: String, _ value: SQLValue, _ db: Database
+        _ log: LogName, _ condition: String, value: SQLValue, db: Database
     ) throws -> Int {
         let key = try caches.makeKey(db, log)
         let condition = "scope = ? AND author = ? AND \(condition)"
         let values: [SQLValue] = [.int(key.scope), .int(key.author), value]
-        let gone = try rows(condition, values, db)
+        let gone = try rows(condition, values, db: db)
         for row in gone { try noteGone(row, db) }
         try db.each("DELETE FROM record WHERE \(condition)", list: values) { _ in false }
         return gone.count
@@ -293,19 +294,19 @@ final class SQLiteChanges {
     private func noteGone(_ row: Row, _ db: Database) throws {
         if let undo = row.undo { return count(undo, rows: -1, bytes: -row.byteCount) }
         tally.remove(row.scope)
-        try tell(row.scope, row.key, db)
-        try dirty.mark(LogKey(scope: row.scope, author: row.author), row.sequence, db)
+        try tell(row.scope, row.key, db: db)
+        try dirty.mark(LogKey(scope: row.scope, author: row.author), row.sequence, db: db)
     }
 
-    private func tell(_ scope: Int64, _ key: [UInt8], _ db: Database) throws {
+    private func tell(_ scope: Int64, _ key: [UInt8], db: Database) throws {
         counters.advance(to: floor)
         try db.run(
             "INSERT OR REPLACE INTO notice VALUES(?, ?, ?)", .int(scope), .text(key),
             .sequence(counters.arrival))
     }
 
-    private func removePast(_ log: LogName, _ first: UInt64, _ db: Database) throws {
-        cutCount += try remove(log, "sequence >= ?", .sequence(first), db)
+    private func removePast(_ log: LogName, _ first: UInt64, db: Database) throws {
+        cutCount += try remove(log, "sequence >= ?", value: .sequence(first), db: db)
         let key = try caches.makeKey(db, log)
         for (table, column) in [("damage", "sequence"), ("batch", "first")] {
             try db.run(
@@ -315,7 +316,7 @@ final class SQLiteChanges {
         forgetFamily(log)
     }
 
-    private func mend(_ log: LogName, _ sequence: UInt64, _ id: Digest, _ db: Database) throws {
+    private func mend(_ log: LogName, _ sequence: UInt64, id: Digest, db: Database) throws {
         let key = try caches.makeKey(db, log)
         let found = try db.first(
             """
@@ -338,23 +339,24 @@ final class SQLiteChanges {
             WHERE scope = ? AND author = ? AND sequence = ?
             """, .fixed(id), .text(name.utf8), .int(Int64(place.merge)), .bits(place.sum),
             .sequence(counters.arrival), .int(key.scope), .int(key.author), .sequence(sequence))
-        try dirty.mark(key, sequence, db)
+        try dirty.mark(key, sequence, db: db)
     }
 
     private func discard(_ number: UInt64, _ db: Database) throws {
-        for row in try rows("arrival = ?", [.sequence(number)], db) { try noteGone(row, db) }
+        for row in try rows("arrival = ?", [.sequence(number)], db: db) { try noteGone(row, db) }
         try db.run("DELETE FROM record WHERE arrival = ?", .sequence(number))
     }
 
     // MARK: Commits and logs
 
     private func set(
-        _ log: LogName, _ head: LogHead, _ header: CommitHeader, _ signature: Signature,
-        _ db: Database
+        _ log: LogName, _ head: LogHead, header: CommitHeader, signature: Signature,
+        db: Database
     ) throws {
         let key = try caches.makeKey(db, log)
         let bytes = header.encoded
-        let sum = Sums.log(key, head.frontier, bytes, signature.bytes, head.id)
+        let sum = Sums.log(
+            key, head.frontier, header: bytes, signature: signature.bytes, head: head.id)
         try db.run(
             "INSERT OR REPLACE INTO log VALUES(?, ?, ?, ?, ?, ?, ?)", .int(key.scope),
             .int(key.author), .sequence(head.frontier), .bytes(bytes), .bytes(signature.bytes),
@@ -367,7 +369,7 @@ final class SQLiteChanges {
             caches.families[name] = nil
         }
         // The root at a new height must be computed even where no leaf changed.
-        try dirty.mark(key, head.frontier, db)
+        try dirty.mark(key, head.frontier, db: db)
     }
 
     private func note(_ change: Change, _ db: Database) throws {
@@ -377,15 +379,15 @@ final class SQLiteChanges {
             try db.run(
                 "INSERT OR IGNORE INTO damage VALUES(?, ?, ?)", .int(key.scope), .int(key.author),
                 .sequence(sequence))
-            try dirty.mark(key, sequence, db)
+            try dirty.mark(key, sequence, db: db)
         case .doubt(let log, let range):
             let key = try caches.makeKey(db, log)
-            try SQLiteMending.doubt(key, range, db)
-            try dirty.mark(key, range, db)
+            try SQLiteMending.doubt(key, range, db: db)
+            try dirty.mark(key, range, db: db)
         case .filled(let log, let range):
             let key = try caches.makeKey(db, log)
-            try SQLiteMending.fill(key, range, db)
-            try dirty.mark(key, range, db)
+            try SQLiteMending.fill(key, range, db: db)
+            try dirty.mark(key, range, db: db)
         default: preconditionFailure("only what concerns holes comes here")
         }
     }

@@ -63,3 +63,40 @@ struct SQLiteDigests {
         }
     }
 }
+
+/// What a comparison reads.
+extension SQLiteSnapshot {
+    func scopes() throws -> [Scope] {
+        try db.rows(
+            """
+            SELECT name FROM scope WHERE EXISTS (SELECT 1 FROM log WHERE log.scope = scope.id)
+            OR EXISTS (SELECT 1 FROM record WHERE record.scope = scope.id AND gone IS NULL)
+            """
+        ) { Scope($0.text(0)) }.compactMap { $0 }.sorted()
+    }
+
+    func trie(of scope: Scope) throws -> AuthorTrie {
+        guard let id = try caches.scopeID(db, scope) else { return AuthorTrie() }
+        return digests.scopes[id]?.trie ?? AuthorTrie()
+    }
+
+    func children(
+        of author: Author, in scope: Scope, level: Int, index: UInt64
+    ) throws -> [Digest] {
+        guard let log = try caches.key(db, LogName(scope: scope, author: author)) else {
+            return [Digest](repeating: .zero, count: Int(DigestTree.fanOut))
+        }
+        return try digests.unsaved.children(db, log, level: level, index: index)
+    }
+
+    func liveBits(of author: Author, in scope: Scope, leaf: UInt64) throws -> LeafBits {
+        guard let log = try caches.key(db, LogName(scope: scope, author: author)) else {
+            return LeafBits()
+        }
+        var bits: UInt64 = 0
+        for (offset, _) in try DigestRefresh.live(db, log, leaf: leaf) {
+            bits |= 1 << UInt64(offset)
+        }
+        return LeafBits(bits)
+    }
+}

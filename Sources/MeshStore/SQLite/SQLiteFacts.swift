@@ -39,7 +39,7 @@ struct SQLiteFacts {
         if needs.unproven > 0 { facts.unproven = try unproven(needs.unproven) }
         for name in needs.idempotency { facts.idempotency[name] = try answer(name) }
         for name in needs.losers {
-            let loser = try SQLiteChanges.loser(name, snapshot.seal, db)
+            let loser = try SQLiteChanges.loser(name, snapshot.seal, db: db)
             if loser.isKnown { facts.losers[name] = loser.message?.presentOffsets ?? [] }
         }
         try snapshot.addInventories(needs, &facts)
@@ -53,15 +53,15 @@ struct SQLiteFacts {
             let versions = try snapshot.versions(of: name).map(\.held)
             facts.keys[name] = versions
             for version in versions {
-                try addFamily(name.scope, version.dot.author.node, &facts)
+                try addFamily(name.scope, version.dot.author.node, facts: &facts)
                 for dot in version.record.context.dots {
-                    try addFamily(name.scope, dot.author.node, &facts)
+                    try addFamily(name.scope, dot.author.node, facts: &facts)
                 }
             }
         }
     }
 
-    private func addFamily(_ scope: Scope, _ node: NodeID, _ facts: inout Facts) throws {
+    private func addFamily(_ scope: Scope, _ node: NodeID, facts: inout Facts) throws {
         let name = FamilyName(scope: scope, node: node)
         if facts.families[name] == nil { facts.families[name] = try snapshot.family(name) }
     }

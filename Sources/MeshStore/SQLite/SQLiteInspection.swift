@@ -191,7 +191,7 @@ struct SQLiteInspection {
             damage.insert(.head(LogName(scope: scope, author: author)))
         }
         for (key, header, signature) in ends {
-            let lost = try lost(key, header, signature, snapshot)
+            let lost = try lost(key, header, signature: signature, snapshot: snapshot)
             // What was superseded and dropped went with its commit.
             if let lost, !lost.proof.isEmpty { lostCommits.append(lost) }
         }
@@ -213,13 +213,15 @@ struct SQLiteInspection {
         }
         for (key, header, signature) in rows {
             guard let header, let signature, header.first == 1 else { continue }
-            if let lost = try lost(key, header, signature, snapshot) { lostCommits.append(lost) }
+            if let lost = try lost(key, header, signature: signature, snapshot: snapshot) {
+                lostCommits.append(lost)
+            }
         }
     }
 
     /// - Returns: nil where a commit is held there, or its author has not signed this one.
     private func lost(
-        _ key: LogKey, _ header: CommitHeader, _ signature: Signature, _ snapshot: SQLiteSnapshot
+        _ key: LogKey, _ header: CommitHeader, signature: Signature, snapshot: SQLiteSnapshot
     ) throws -> LostCommit? {
         guard try snapshot.caches.key(snapshot.db, header.log) == key,
             try snapshot.commits(of: header.log, key, overlapping: header.range).isEmpty,
@@ -265,7 +267,7 @@ struct SQLiteInspection {
         let leaves =
             DigestTree.leaf(of: part.range.lowerBound)...DigestTree.leaf(of: part.range.upperBound)
         for leaf in leaves
-        where try node(log, 0, leaf, db) != DigestRefresh.leafHash(db, log, leaf) {
+        where try node(log, 0, index: leaf, db: db) != DigestRefresh.leafHash(db, log, leaf: leaf) {
             return false
         }
         let frontier = try db.first(
@@ -281,7 +283,7 @@ struct SQLiteInspection {
             for index in indices {
                 let children = try DigestRefresh().children(db, log, level: level, index: index)
                 let hash = DigestTree.hash(index: index, children: children)
-                if try node(log, level, index, db) != hash { return false }
+                if try node(log, level, index: index, db: db) != hash { return false }
             }
         }
         return true
@@ -289,13 +291,13 @@ struct SQLiteInspection {
 
     /// A stored node; nil if it has rotted.
     private static func node(
-        _ log: LogKey, _ level: Int, _ index: UInt64, _ db: Database
+        _ log: LogKey, _ level: Int, index: UInt64, db: Database
     ) throws -> Digest? {
         let row = try db.first(
             "SELECT hash, sum FROM node WHERE scope = ? AND author = ? AND level = ? AND place = ?",
             .int(log.scope), .int(log.author), .int(Int64(level)), .sequence(index)
         ) { (hash: $0.fixed(0) ?? Digest.zero, sum: $0.bits(1)) }
         guard let row else { return .zero }
-        return Sums.node(log, level, index, row.hash) == row.sum ? row.hash : nil
+        return Sums.node(log, level, place: index, hash: row.hash) == row.sum ? row.hash : nil
     }
 }

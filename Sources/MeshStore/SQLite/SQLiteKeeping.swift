@@ -10,7 +10,7 @@ internal import MeshTrust
 /// What is kept beside records: evidence of forks, answers to requests with a name.
 extension SQLiteChanges {
     /// Keeps headers as evidence; the rules say which go for them.
-    func keepEvidence(_ log: LogName, _ headers: [SignedHeader], _ db: Database) throws {
+    func keepEvidence(_ log: LogName, _ headers: [SignedHeader], db: Database) throws {
         let key = try caches.makeKey(db, log)
         for one in headers {
             try db.run(
@@ -52,9 +52,9 @@ extension SQLiteChanges {
 
     /// Keeps a commit that lost its place for its author, or what the author has done about it.
     func keepLoser(
-        _ name: Digest, of node: NodeID, _ message: CommitsMessage?, _ db: Database
+        _ name: Digest, of node: NodeID, _ message: CommitsMessage?, db: Database
     ) throws {
-        let kept = try Self.loser(name, seal, db)
+        let kept = try Self.loser(name, seal, db: db)
         // What has rotted, or is the author's own note, is as it was.
         if kept.isKnown, message == nil { return }
         let united = message.map { kept.message?.uniting($0) ?? $0 }
@@ -72,7 +72,7 @@ extension SQLiteChanges {
 
     /// Whether something that lost its place is known, and what is kept of it.
     static func loser(
-        _ name: Digest, _ seal: RowSeal, _ db: Database
+        _ name: Digest, _ seal: RowSeal, db: Database
     ) throws -> (isKnown: Bool, message: CommitsMessage?) {
         let row = try db.first("SELECT bytes FROM loser WHERE name = ?", .fixed(name)) { row in
             row.isNull(0) ? nil : row.bytes(0)
@@ -81,7 +81,7 @@ extension SQLiteChanges {
         return (true, row.flatMap { try? CommitsMessage(decoding: seal.opened($0)) })
     }
 
-    func remember(_ name: String, _ answer: StoredAnswer, _ db: Database) throws {
+    func remember(_ name: String, _ answer: StoredAnswer, db: Database) throws {
         // Neighbours' names count down from zero, so that many of them push out none of this
         // server's own. The oldest goes for each new one: no number is given again.
         let isNeighbours = name.hasPrefix(StoredAnswer.neighboursMark)

@@ -22,13 +22,13 @@ enum SQLiteMending {
     /// Looks at the small tables, and at all where the last process met with something broken.
     static func start(_ db: Database, _ seal: RowSeal) throws {
         for table in smallTables {
-            if try !isInOrder(table, db) { try rebuild(table, seal, db) }
+            if try !isInOrder(table, db) { try rebuild(table, seal, db: db) }
             try rightTypes(of: table, db)
         }
         try mendNames(db)
         if try !Tally.isKept(db) { try Tally.recount(db) }
         guard try Meta.get(db, "suspect") != nil else { return }
-        for table in largeTables { try rebuild(table, seal, db) }
+        for table in largeTables { try rebuild(table, seal, db: db) }
         try forgetDigests(db)
         // A key may show what was hidden from those who follow.
         try db.run("DELETE FROM epoch")
@@ -41,10 +41,12 @@ enum SQLiteMending {
     ///
     /// - Returns: whether records may show now that were hidden.
     static func lookAtAll(_ db: Database, _ seal: RowSeal) throws -> Bool {
-        for table in smallTables where try !isInOrder(table, db) { try rebuild(table, seal, db) }
+        for table in smallTables where try !isInOrder(table, db) {
+            try rebuild(table, seal, db: db)
+        }
         try mendNames(db)
         let broken = try largeTables.filter { try !isInOrder($0, db) }
-        for table in broken { try rebuild(table, seal, db) }
+        for table in broken { try rebuild(table, seal, db: db) }
         if try !broken.isEmpty || !isInOrder("node", db) { try forgetDigests(db) }
         return !broken.isEmpty
     }
@@ -67,7 +69,7 @@ enum SQLiteMending {
     }
 
     /// Writes a table and its indexes anew, from all rows that can be read.
-    static func rebuild(_ table: String, _ seal: RowSeal, _ db: Database) throws {
+    static func rebuild(_ table: String, _ seal: RowSeal, db: Database) throws {
         let made = try db.rows(
             "SELECT sql FROM sqlite_master WHERE tbl_name = ? AND sql IS NOT NULL ORDER BY type DESC",
             .text(Array(table.utf8))
@@ -152,12 +154,13 @@ enum SQLiteMending {
 
     /// Writes the row of a commit, with its sum.
     static func write(
-        _ header: CommitHeader, _ signature: Signature, _ proof: CommitProof,
-        _ parity: LeafParity, of key: LogKey, _ db: Database
+        _ header: CommitHeader, _ signature: Signature, proof: CommitProof,
+        parity: LeafParity, of key: LogKey, db: Database
     ) throws {
         let (bytes, proof, parity) = (header.encoded, proof.encoded, parity.stored)
         let sum = Sums.batch(
-            key, header.first, header.last, bytes, signature.bytes, proof, parity)
+            key, header.first, last: header.last, header: bytes, signature: signature.bytes,
+            proof: proof, parity: parity)
         try db.run(
             "INSERT OR REPLACE INTO batch VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?)", .int(key.scope),
             .int(key.author), .sequence(header.first), .sequence(header.last), .bytes(bytes),
@@ -172,11 +175,11 @@ enum SQLiteMending {
     /// it are whole again; others wait for a peer.
     static func restore(_ lost: SQLiteInspection.LostCommit, _ db: Database) throws {
         let (key, header) = (lost.key, lost.header)
-        try write(header, lost.signature, lost.proof, lost.parity, of: key, db)
+        try write(header, lost.signature, proof: lost.proof, parity: lost.parity, of: key, db: db)
         if lost.proof.isEmpty {
-            try doubt(key, header.range, db)
+            try doubt(key, header.range, db: db)
         } else {
-            try fill(key, header.range, db)
+            try fill(key, header.range, db: db)
         }
         for leaf in DigestTree.leaf(of: header.first)...DigestTree.leaf(of: header.last) {
             try db.run(
@@ -186,7 +189,7 @@ enum SQLiteMending {
     }
 
     /// Has what lives in a range proven again.
-    static func doubt(_ log: LogKey, _ range: ClosedRange<UInt64>, _ db: Database) throws {
+    static func doubt(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             """
             INSERT OR IGNORE INTO damage SELECT scope, author, sequence FROM record
@@ -196,7 +199,7 @@ enum SQLiteMending {
     }
 
     /// Places are there again.
-    static func fill(_ log: LogKey, _ range: ClosedRange<UInt64>, _ db: Database) throws {
+    static func fill(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             "DELETE FROM damage WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ?",
             .int(log.scope), .int(log.author), .sequence(range.lowerBound),
@@ -240,11 +243,11 @@ enum SQLiteMending {
             authors[key.author] = header.author
             return true
         }
-        try write(authors, scopes, db)
+        try write(authors, scopes, db: db)
     }
 
     private static func write(
-        _ authors: [Int64: Author], _ scopes: [Int64: Scope], _ db: Database
+        _ authors: [Int64: Author], _ scopes: [Int64: Scope], db: Database
     ) throws {
         try db.run("DELETE FROM author")
         for (id, author) in authors.sorted(by: { $0.key < $1.key }) {

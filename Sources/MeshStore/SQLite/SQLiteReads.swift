@@ -351,7 +351,7 @@ struct StoredCounters {
             writer.u64(UInt64(clamping: self.undo[undo]?.rows ?? 0))
             writer.u64(UInt64(clamping: self.undo[undo]?.bytes ?? 0))
         }
-        try Meta.set(db, "counters", writer.bytes)
+        try Meta.set(db, "counters", value: writer.bytes)
     }
 }
 
@@ -367,7 +367,7 @@ enum Meta {
         return Array(stored.suffix(8)) == sum(name, value) ? value : nil
     }
 
-    static func set(_ db: Database, _ name: String, _ value: [UInt8]) throws {
+    static func set(_ db: Database, _ name: String, value: [UInt8]) throws {
         try db.run(
             "INSERT OR REPLACE INTO meta VALUES(?, ?)", .text(name),
             .bytes(value + sum(name, value)))

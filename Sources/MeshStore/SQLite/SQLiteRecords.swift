@@ -122,7 +122,7 @@ package final class SQLiteRecords: RecordStore {
                 let committed = try pool.change { db in
                     if let unsaved = writer.unsaved { try SQLiteStart.save(unsaved, db) }
                     guard try SQLiteStart.holds(lease, db) else { throw StoreError.leaseLost }
-                    let committed = try run(transaction, changes, db, writer.mended)
+                    let committed = try run(transaction, changes, db: db, mended: writer.mended)
                     guard watch.isSettled else { throw PageFault() }
                     return committed
                 }
@@ -138,8 +138,8 @@ package final class SQLiteRecords: RecordStore {
     }
 
     private func run(
-        _ transaction: RecordTransaction, _ changes: SQLiteChanges, _ db: Database,
-        _ mended: Set<Damage>
+        _ transaction: RecordTransaction, _ changes: SQLiteChanges, db: Database,
+        mended: Set<Damage>
     ) throws -> Committed {
         var transaction = transaction
         var needs = transaction.begin()
@@ -189,10 +189,12 @@ package final class SQLiteRecords: RecordStore {
             var found = try look()
             var damage: Set<Damage> = []
             if found.areIndexesWrong {
-                try mend { try SQLiteMending.rebuild("record", seal, $0) }
+                try mend { try SQLiteMending.rebuild("record", seal, db: $0) }
                 damage.insert(.index)
             }
-            if found.areCommitsWrong { try mend { try SQLiteMending.rebuild("batch", seal, $0) } }
+            if found.areCommitsWrong {
+                try mend { try SQLiteMending.rebuild("batch", seal, db: $0) }
+            }
             let isRebuilt = found.areIndexesWrong || found.areCommitsWrong
             // What could not be found may be there.
             if isRebuilt { found = try look() }
@@ -252,7 +254,7 @@ package final class SQLiteRecords: RecordStore {
         do { return try body() } catch let refusal as SyncRefusal { throw refusal } catch {
             let failure = StoreError(error)
             if case .database(let code, _) = failure, code & 0xff == SQLITE_CORRUPT {
-                try? pool.change { db in try Meta.set(db, "suspect", [1]) }
+                try? pool.change { db in try Meta.set(db, "suspect", value: [1]) }
             }
             throw failure
         }

@@ -100,7 +100,7 @@ struct SQLiteRighting {
     }
 
     private func move(_ rotten: Set<Int64>) throws {
-        func entries(of index: String, _ columns: String, _ rest: String, _ sql: String) throws {
+        func entries(of index: String, _ columns: String, _ rest: String, sql: String) throws {
             var found: [[SQLValue]] = []
             try passingOver {
                 try db.each(
@@ -120,15 +120,17 @@ struct SQLiteRighting {
         }
         try entries(
             of: "record_dot", "scope, author, sequence", "",
-            "scope = ?, author = ?, sequence = ?")
+            sql: "scope = ?, author = ?, sequence = ?")
         try entries(
             of: "record_key", "scope, key", "WHERE gone IS NULL",
-            "scope = ?, key = ?, gone = NULL, undo = NULL, by_author = NULL, by_sequence = NULL")
+            sql:
+                "scope = ?, key = ?, gone = NULL, undo = NULL, by_author = NULL, by_sequence = NULL"
+        )
         try entries(
             of: "record_by", "by_author, scope, by_sequence", "WHERE gone IS NOT NULL",
-            "by_author = ?, scope = ?, by_sequence = ?")
+            sql: "by_author = ?, scope = ?, by_sequence = ?")
         try entries(
-            of: "record_gone", "undo, gone", "WHERE gone IS NOT NULL", "undo = ?, gone = ?")
+            of: "record_gone", "undo, gone", "WHERE gone IS NOT NULL", sql: "undo = ?, gone = ?")
     }
 
     /// While the entry of an index was lost its record may have come again: of two rows the one

@@ -18,7 +18,7 @@ final class SQLiteSnapshot: RecordSnapshot {
     private(set) var damage: Set<Damage> = []
     /// A record that a commit counts, that is no hole, and that its place does not lead to.
     private(set) var missed: (log: LogKey, sequence: UInt64)?
-    private let digests: SQLiteDigests
+    let digests: SQLiteDigests
 
     init(
         _ db: Database, caches: SQLiteCaches, trust: TrustDirectory, seal: RowSeal,
@@ -122,7 +122,10 @@ final class SQLiteSnapshot: RecordSnapshot {
         let (header, signature, proof) = (row.bytes(2), row.bytes(3), row.bytes(4))
         let parity = row.bytes(5)
         var reader = WireReader(proof)
-        guard Sums.batch(key, first, last, header, signature, proof, parity) == row.bits(6),
+        guard
+            Sums.batch(
+                key, first, last: last, header: header, signature: signature, proof: proof,
+                parity: parity) == row.bits(6),
             let decoded = try? CommitHeader(decoding: header), decoded.log == log,
             decoded.first == first, decoded.last == last, let signature = Signature(signature),
             let proof = try? CommitProof(from: &reader, count: decoded.count),
@@ -313,7 +316,9 @@ final class SQLiteSnapshot: RecordSnapshot {
         ) { row in
             let (frontier, head) = (row.sequence(0), row.fixed(3) ?? Digest.zero)
             let (header, signature) = (row.bytes(1), row.bytes(2))
-            guard Sums.log(key, frontier, header, signature, head) == row.bits(4),
+            guard
+                Sums.log(key, frontier, header: header, signature: signature, head: head)
+                    == row.bits(4),
                 let decoded = try? CommitHeader(decoding: header),
                 let signature = Signature(signature)
             else { return nil as LogRow? }
@@ -356,40 +361,6 @@ final class SQLiteSnapshot: RecordSnapshot {
         let family = Family(heads)
         caches.families[name] = family
         return family
-    }
-
-    // MARK: Index of digests
-
-    func scopes() throws -> [Scope] {
-        try db.rows(
-            """
-            SELECT name FROM scope WHERE EXISTS (SELECT 1 FROM log WHERE log.scope = scope.id)
-            OR EXISTS (SELECT 1 FROM record WHERE record.scope = scope.id AND gone IS NULL)
-            """
-        ) { Scope($0.text(0)) }.compactMap { $0 }.sorted()
-    }
-
-    func trie(of scope: Scope) throws -> AuthorTrie {
-        guard let id = try caches.scopeID(db, scope) else { return AuthorTrie() }
-        return digests.scopes[id]?.trie ?? AuthorTrie()
-    }
-
-    func children(
-        of author: Author, in scope: Scope, level: Int, index: UInt64
-    ) throws -> [Digest] {
-        guard let log = try caches.key(db, LogName(scope: scope, author: author)) else {
-            return [Digest](repeating: .zero, count: Int(DigestTree.fanOut))
-        }
-        return try digests.unsaved.children(db, log, level: level, index: index)
-    }
-
-    func liveBits(of author: Author, in scope: Scope, leaf: UInt64) throws -> LeafBits {
-        guard let log = try caches.key(db, LogName(scope: scope, author: author)) else {
-            return LeafBits()
-        }
-        var bits: UInt64 = 0
-        for (offset, _) in try DigestRefresh.live(db, log, leaf) { bits |= 1 << UInt64(offset) }
-        return LeafBits(bits)
     }
 
     func facts(_ needs: Needs) throws -> Facts { try SQLiteFacts(self).facts(needs) }

@@ -31,10 +31,10 @@ enum SQLiteStart {
             node: node, life: life ?? Life(0),
             incarnation: Incarnation(try Meta.get(db, "incarnation").map(number) ?? 0),
             epoch: isWhole ? try Meta.get(db, "epoch") ?? [] : [], position: position,
-            written: try life.map { try written(node, $0, db) } ?? 0)
+            written: try life.map { try written(node, $0, db: db) } ?? 0)
     }
 
-    private static func written(_ node: NodeID, _ life: Life, _ db: Database) throws -> UInt64 {
+    private static func written(_ node: NodeID, _ life: Life, db: Database) throws -> UInt64 {
         let frontiers = try db.rows(
             """
             SELECT frontier FROM log JOIN author ON author.id = log.author
@@ -48,16 +48,16 @@ enum SQLiteStart {
         if let owner = try Meta.get(db, "node"), owner != lease.start.node.array {
             throw StoreError.otherNode
         }
-        try Meta.set(db, "node", lease.start.node.array)
+        try Meta.set(db, "node", value: lease.start.node.array)
         for (name, value) in [
             ("lease", lease.number), ("life", lease.start.life.value),
             ("incarnation", lease.start.incarnation.value),
         ] {
             var writer = WireWriter()
             writer.u64(value)
-            try Meta.set(db, name, writer.bytes)
+            try Meta.set(db, name, value: writer.bytes)
         }
-        try Meta.set(db, "epoch", lease.start.epoch)
+        try Meta.set(db, "epoch", value: lease.start.epoch)
         // Whoever follows since so many starts begins anew.
         try db.run(
             """

@@ -23,9 +23,9 @@ enum Tally {
         mutating func save(_ db: Database) throws {
             for (scope, change) in live where change != 0 {
                 if let known = try Tally.stored(scope, db) {
-                    try Tally.write(scope, max(0, known &+ change), db)
+                    try Tally.write(scope, max(0, known &+ change), db: db)
                 } else {
-                    try Tally.write(scope, try Tally.counted(scope, db), db)
+                    try Tally.write(scope, try Tally.counted(scope, db), db: db)
                 }
             }
             live = [:]
@@ -49,7 +49,7 @@ enum Tally {
             "SELECT scope, count(*) FROM record WHERE gone IS NULL GROUP BY scope"
         ) { (scope: $0.int(0), live: $0.int(1)) }
         try db.run("DELETE FROM meta WHERE name LIKE 'live %'")
-        for one in counts { try write(one.scope, one.live, db) }
+        for one in counts { try write(one.scope, one.live, db: db) }
     }
 
     private static func stored(_ scope: Int64, _ db: Database) throws -> Int64? {
@@ -64,10 +64,10 @@ enum Tally {
         ) { $0.int(0) } ?? 0
     }
 
-    private static func write(_ scope: Int64, _ live: Int64, _ db: Database) throws {
+    private static func write(_ scope: Int64, _ live: Int64, db: Database) throws {
         var writer = WireWriter()
         writer.u64(UInt64(clamping: live))
-        try Meta.set(db, name(scope), writer.bytes)
+        try Meta.set(db, name(scope), value: writer.bytes)
     }
 
     private static func name(_ scope: Int64) -> String { "live \(scope)" }
