@@ -62,3 +62,15 @@ extension MeshNode {
         datagramPort.withLock { $0 }?.send(datagram, to: address)
     }
 }
+
+extension MeshNode {
+    /// Tells the engine what the last process left. It is read before the engine runs, and before
+    /// any peer can link.
+    func recall() {
+        post(.mayDial(configuration.networks + BeaconPort.attachedNetworks()))
+        post(.revoked((try? store.revocations()) ?? []))
+        post(.known(knownNodes()))
+        if let seal = store.seal { post(.sealed(under: seal)) }
+        post(.keepsLosers(of: (try? store.nodesWithLosers()) ?? []))
+    }
+}

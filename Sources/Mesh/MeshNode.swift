@@ -157,6 +157,7 @@ public final class MeshNode: Sendable {
         store.judgeAnew()
         store.bringBackRevocations()
         await content.open()
+        recall()
         let port = linkPort()
         let (listeners, datagrams) = try await listen(port)
         let listening = listeners.first?.localAddress?.port ?? configuration.listenPort
@@ -277,11 +278,6 @@ public final class MeshNode: Sendable {
             own: identity.certificate, membership: membership(listening, seed: generator.next()),
             seeds: seeds(of: identity), secrets: identity.secrets.changes,
             seed: generator.next(), now: now)
-        post(.mayDial(configuration.networks + BeaconPort.attachedNetworks()))
-        post(.revoked((try? store.revocations()) ?? []))
-        post(.known(knownNodes()))
-        if let seal = store.seal { post(.sealed(under: seal)) }
-        post(.keepsLosers(of: (try? store.nodesWithLosers()) ?? []))
         for await item in inbox {
             switch item {
             case .input where Task.isCancelled:

@@ -153,7 +153,7 @@ extension PeerView {
             writer.member("role", role)
             writer.member("rtt_seconds", rttSeconds)
             writer.member("site", site)
-            writer.member("state", state)
+            writer.member("state", state.rawValue)
             writer.member("state_seconds", stateSeconds)
             if let trouble { writer.array("trouble", trouble) { $0.string($1) } }
             writer.member("version", version)

@@ -61,8 +61,8 @@ public struct PeerView: Codable, Sendable {
     public var role: String
     /// Its groups.
     public var groups: [String]
-    /// `self`, `alive`, `suspect`, `away`, `left` or `revoked`.
-    public var state: String
+    /// Whether it is there.
+    public var state: PeerState
     /// Seconds since it has been in that state; nil for this node itself.
     public var stateSeconds: Double?
     /// `lan ADDRESS`, `wan ADDRESS`, `via NODE`, or `-`.
@@ -96,7 +96,7 @@ public struct PeerView: Codable, Sendable {
         self.site = site
         self.role = role
         self.groups = groups
-        state = "away"
+        state = .away
         path = "-"
     }
 }

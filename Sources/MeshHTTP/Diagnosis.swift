@@ -41,7 +41,7 @@ enum Diagnosis {
 
     /// Why a node is not linked.
     static func whyUnlinked(_ line: PeerView, _ tried: [AddressView]) -> WhyView {
-        if line.state == "left" {
+        if line.state == .left {
             return WhyView(
                 line.node, "left", "it left the mesh, or another took its name and place")
         }

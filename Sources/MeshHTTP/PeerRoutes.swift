@@ -68,7 +68,7 @@ extension Routes {
 
     private func ownLine(_ certificate: Certificate) -> PeerView {
         var view = Self.line(certificate)
-        view.state = "self"
+        view.state = .own
         view.behind = 0
         view.version = meshVersion
         return view
@@ -100,7 +100,14 @@ extension Routes {
         let (now, exchange) = (snapshot.at, snapshot.exchanges[certificate.node])
         let standing = standing(certificate, member, peer: peer, snapshot: snapshot)
         var view = Self.line(certificate)
-        view.state = standing.state.rawValue
+        view.state =
+            switch standing.state {
+            case .alive: .alive
+            case .suspect: .suspect
+            case .away: .away
+            case .left: .left
+            case .revoked: .revoked
+            }
         view.stateSeconds = standing.inStateFor?.seconds
         if let peer {
             view.path = "\(peer.origin.isLocal ? "lan" : "wan") \(peer.origin.remote)"
@@ -215,8 +222,7 @@ extension Routes {
         if subject.contains("@") { return try whyScope(subject, snapshot, lines: lines) }
         let matches = lines.filter { Self.names($0, subject) }
         // Of several of one name, the one that has it now.
-        let isMember: (PeerView) -> Bool = { $0.state != "left" && $0.state != "revoked" }
-        if let line = matches.first(where: isMember) ?? matches.first {
+        if let line = matches.first(where: \.state.isMember) ?? matches.first {
             return try await whyNode(line, snapshot, addresses: addresses)
         }
         if let address = addresses.first(where: { $0.address == subject }) {
@@ -244,15 +250,15 @@ extension Routes {
         _ line: PeerView, _ snapshot: NodeSnapshot, addresses: [AddressView]
     ) async throws -> WhyView {
         if let cause = try localCause(line.node, snapshot, scope: nil) { return cause }
-        if line.state == "revoked" { return try whyRevoked(line.node, line.id) }
-        if line.state == "self" {
+        if line.state == .revoked { return try whyRevoked(line.node, line.id) }
+        if line.state == .own {
             return WhyView(line.node, "in_step", "this node itself, and nothing is in its way")
         }
         let tried = addresses.filter { $0.node == line.node }
-        guard line.path.hasPrefix("lan") || line.path.hasPrefix("wan"), line.state != "left" else {
+        let peer = snapshot.peers.first { $0.certificate.node.description == line.id }
+        guard peer != nil, line.state != .left else {
             return Diagnosis.whyUnlinked(line, tried)
         }
-        let peer = snapshot.peers.first { $0.certificate.node.description == line.id }
         let shared = try store.scopes().filter {
             $0 != NamespacePolicy.scope && peer?.certificate.allows(.read, $0) == true
         }

@@ -26,8 +26,8 @@ extension Routes {
             trouble.append("no peer is linked (run: meshctl discovery)")
         }
         for line in lines where line.site == node.certificate.ticket.site {
-            if line.state == "suspect" || line.state == "away" {
-                let what = line.state == "suspect" ? "does not answer" : "is away"
+            if line.state == .suspect || line.state == .away {
+                let what = line.state == .suspect ? "does not answer" : "is away"
                 trouble.append(
                     "\(line.node) of this site \(what) (run: meshctl why \(line.node))")
             }

@@ -53,12 +53,12 @@ extension Routes {
         let peers = try await peers().peers
         let (line, certificate) = try server(subject, among: peers)
         let neighbours = peers.filter {
-            $0.site == line.site && $0.id != line.id && $0.state != "left" && $0.state != "revoked"
+            $0.site == line.site && $0.id != line.id && $0.state.isMember
         }
         return RevocationPlanView(
-            node: line.node, id: line.id, site: line.site, isSelf: line.state == "self",
+            node: line.node, id: line.id, site: line.site, isSelf: line.state == .own,
             neighbours: neighbours.map(\.node),
-            absent: neighbours.filter { $0.state == "away" || $0.state == "suspect" }.map(\.node),
+            absent: neighbours.filter { $0.state == .away || $0.state == .suspect }.map(\.node),
             unheld: unheld(certificate),
             logs: try store.logs(of: certificate.node, before: after).map {
                 .init(
@@ -75,7 +75,7 @@ extension Routes {
     ) throws -> (line: PeerView, certificate: Certificate) {
         let known = peers.filter { Self.names($0, subject) }
         // Who has the name now, before those that had it.
-        let members = known.filter { $0.state != "left" && $0.state != "revoked" }
+        let members = known.filter { $0.state.isMember }
         let matches = members.isEmpty ? known : members
         guard matches.count <= 1 else {
             let names = matches.map { "\($0.site)/\($0.node) (\($0.id.prefix(8)))" }

@@ -1,10 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
+package import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
 extension Family {
+    /// Whether contexts of others may need what the first commit of a life says, so that a
+    /// revocation lets its log stand without any record.
+    ///
+    /// - Parameter isByTime: whether the revocation cuts off what was written after some time. A
+    ///   log without records shows no time, and other servers may keep a thief's records of it.
+    /// - Returns: false for a seal that a first commit shows to be a lie.
+    package func isReliedOn(_ life: Life, isByTime: Bool) -> Bool {
+        let lineage = heads[life]?.inherits ?? []
+        guard life.isSeal else { return !isByTime && !lineage.isEmpty }
+        return lineage.enumerated().allSatisfy { index, entry in
+            guard let head = heads[entry.life], head.frontier > 0, head.hasBeginning else {
+                return true
+            }
+            return head.inherits[...] == lineage[..<index]
+        }
+    }
+
     /// The lineages that no life goes on with and no seal lists, the longest first.
     ///
     /// Each ends with the life whose first commit names the rest.
@@ -125,13 +142,13 @@ extension RecordTransaction {
     }
 
     /// Forgets sealed logs without records. Superseded records keep a log, since a revocation may
-    /// bring them back. So does the evidence of a fork.
+    /// bring them back. So does the evidence of a fork, or of a seal that lies.
     mutating func forgetEmptyLogs() -> Step {
         // A copy of this node may have sealed the life in which it still writes.
         for log in work.emptyLogs.sorted() where log.author != author {
-            let head = work.head(log)
-            guard head.isWhole,
-                work.lives(in: log.scope).isSealed(log.author, through: head.provenTo)
+            let (head, lives) = (work.head(log), work.lives(in: log.scope))
+            guard head.isWhole, lives.isSealed(log.author, through: head.provenTo),
+                head.frontier == 0 || lives[node: log.author.node].isRepeated(log.author.life)
             else { continue }
             work.change(.removePast(log, from: 1))
             work.change(.removeLog(log))

@@ -17,6 +17,7 @@ extension RecordTransaction {
             case .commit(let log, let range): needs.commits[log, default: []].append(range)
             case .head(let log):
                 needs.lastCommits.insert(log)
+                needs.commits[log, default: []].append(1...1)
                 needs.families.insert(FamilyName(scope: log.scope, node: log.author.node))
             case .row, .index, .places: break
             }
@@ -43,9 +44,8 @@ extension RecordTransaction {
             }
             // What its last commit proves; a peer tells whether it went further.
             var head = work.head(log).ending(with: last.header, in: context.mesh)
-            if let first = work.commits(of: log, overlapping: 1...1).first?.header {
-                head.inherits = first.inherits
-            }
+            let first = work.commits(of: log, overlapping: 1...1).first?.header
+            (head.inherits, head.hasBeginning) = (first?.inherits ?? [], first != nil)
             work.set(log, head, header: last.header, signature: last.signature)
         }
         // A key may show what was hidden from those who follow: they look at everything anew.

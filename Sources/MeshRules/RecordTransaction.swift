@@ -39,6 +39,8 @@ package struct RuleInput: Sendable {
     package let earlier: [Life]
     /// Whether the clock has skipped, so that the machine may have been put back (`Pulse`).
     package let hasSkipped: Bool
+    /// Whether positions of the feed are ahead of the clock, which was set back.
+    package let isFeedAhead: Bool
     /// A number that no life has had, and a name that no epoch has had, for the case that new ones
     /// begin.
     package let spareLife: Life
@@ -51,12 +53,14 @@ package struct RuleInput: Sendable {
 
     /// Names what is so.
     package init(
-        life: Life, earlier: [Life], hasSkipped: Bool, spareLife: Life, spareEpoch: [UInt8],
+        life: Life, earlier: [Life], hasSkipped: Bool, isFeedAhead: Bool, spareLife: Life,
+        spareEpoch: [UInt8],
         stamp: HybridTime, wall: UInt64
     ) {
         self.life = life
         self.earlier = earlier
         self.hasSkipped = hasSkipped
+        self.isFeedAhead = isFeedAhead
         self.spareLife = spareLife
         self.spareEpoch = spareEpoch
         self.stamp = stamp
@@ -208,9 +212,10 @@ package struct RecordTransaction: Sendable {
     private mutating func judge() -> Step {
         giveUpDamagedLife()
         if input.hasSkipped, life == input.life {
-            // The feed goes on: its positions follow the clock, so none is given twice.
             life = input.spareLife
             work.change(.life(life))
+            // Positions that follow the clock are not given twice, so followers can go on.
+            if input.isFeedAhead { beginEpoch() }
         }
         var trims = false
         for job in jobs {

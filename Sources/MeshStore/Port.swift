@@ -112,6 +112,9 @@ package struct FeedPosition: Hashable, Comparable, Sendable {
     /// Names a position.
     package init(_ number: UInt64) { self.number = number }
 
+    /// The first of the 1,024 positions of a millisecond since 1970.
+    init(at wall: UInt64) { number = min(wall, 1 << 52) << 10 }
+
     /// Before everything.
     package static let beginning = FeedPosition(0)
 

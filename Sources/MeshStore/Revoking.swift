@@ -120,7 +120,7 @@ extension Store {
     /// - Parameter since: nothing of a commit with a record that was stamped at this time or
     ///   later, in milliseconds since 1970, nor of what follows it in its log.
     /// - Returns: what would stand of each; logs of which nothing is held any more are left out,
-    ///   since a cut to nothing takes nothing from them. What was superseded is held for the day
+    ///   unless others rely on their lineage. What was superseded is held for the day
     ///   that what superseded it is gone, and this may be that day.
     package func logs(
         of node: NodeID, before since: UInt64?
@@ -130,13 +130,17 @@ extension Store {
             var needs = Needs()
             needs.logsOf = [node]
             let logs = try snapshot.facts(needs).logsOf[node] ?? [:]
+            needs.families = Set(logs.keys.map { FamilyName(scope: $0.scope, node: node) })
+            let families = try snapshot.facts(needs).families
             return try logs.compactMap {
                 log, frontier -> (cut: Revocation.Cut, frontier: UInt64)? in
                 if DocumentAdmission.appliesTo(log.scope) { return nil }
                 let (first, isHeld) = try Self.first(
                     snapshot, log, frontier: frontier, since: since)
                 let through = first.map { $0 - 1 } ?? frontier
-                guard through < frontier || isHeld else { return nil }
+                let isReliedOn = families[FamilyName(scope: log.scope, node: node)]?
+                    .isReliedOn(log.author.life, isByTime: since != nil)
+                guard through < frontier || isHeld || isReliedOn == true else { return nil }
                 let lists = try snapshot.makeLists(of: log, through: through, frontier)
                 for list in lists { made[Inventory.name(of: list)] = list }
                 let cut = Revocation.Cut(
@@ -153,7 +157,7 @@ extension Store {
     }
 
     /// Where the first commit begins that holds a record stamped at `since` or later, and whether
-    /// the log holds any record, or a lineage on which contexts of others may rely.
+    /// any record of the log is held.
     private static func first(
         _ snapshot: any RecordSnapshot, _ log: LogName, frontier: UInt64, since: UInt64?
     ) throws -> (first: UInt64?, isHeld: Bool) {
@@ -163,7 +167,7 @@ extension Store {
             let page = try snapshot.commits(of: log, after: after, limit: 64)
             for commit in page.commits {
                 let rows = try snapshot.rows(of: log, in: commit.header.range)
-                isHeld = isHeld || !rows.isEmpty || !commit.header.inherits.isEmpty
+                isHeld = isHeld || !rows.isEmpty
                 guard let since else {
                     if isHeld { return (nil, true) }
                     continue

@@ -63,12 +63,14 @@ extension Store {
     /// What chance and the clock say to the next transaction.
     func nextInput() -> RuleInput {
         let now = milliseconds
+        let isFeedAhead = lastPosition >= FeedPosition(at: now)
         return present.withLock { present in
             // A machine that is put back twice may draw the same bits twice.
             let spare = Life(drawn: Self.number(random(8)) ^ now)
             return RuleInput(
                 life: present.life, earlier: present.earlier,
-                hasSkipped: present.pulse.beginTransaction(at: wall()), spareLife: spare,
+                hasSkipped: present.pulse.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,
+                spareLife: spare,
                 spareEpoch: random(8), stamp: present.stamp, wall: now)
         }
     }

@@ -77,7 +77,7 @@ struct StreamReader {
             // What has gone is passed over, but for the end of what was looked at, and for the
             // first: it says what its life inherited, or from which commit the log goes on.
             let isNeeded =
-                [1, after + 1].contains(one.header.first) || (seen == held.count && !isWhole)
+                one.header.first <= after + 1 || (seen == held.count && !isWhole)
             if commit.records.isEmpty, !isNeeded { continue }
             commits.append(commit)
             bytes += size

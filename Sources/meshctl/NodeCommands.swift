@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import ArgumentParser
+public import ArgumentParser
 import MeshClient
 import MeshCore
 import MeshReplication
@@ -22,8 +22,8 @@ struct Peers: AsyncParsableCommand {
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Option(help: "Only nodes of this site.") var site: String?
-    @Option(help: "Only nodes in this state: self, alive, suspect, away, left or revoked.")
-    var state: String?
+    @Option(help: "Only nodes in this state.")
+    var state: PeerState?
     @Flag(help: "Only nodes that are away, lack records or say that something is wrong.")
     var trouble = false
     @Flag(help: "Only nodes that are not there: away, left or revoked.") var gone = false
@@ -48,7 +48,10 @@ struct Peers: AsyncParsableCommand {
         switch sort {
         case .site: break
         case .node: peers.sort { ($0.node, $0.site) < ($1.node, $1.site) }
-        case .state: peers.sort { ($0.state, $0.site, $0.node) < ($1.state, $1.site, $1.node) }
+        case .state:
+            peers.sort {
+                ($0.state.rawValue, $0.site, $0.node) < ($1.state.rawValue, $1.site, $1.node)
+            }
         case .behind:
             peers.sort { one, other in
                 let most = (one.behind ?? 0, other.behind ?? 0)
@@ -77,10 +80,10 @@ struct Peers: AsyncParsableCommand {
         if output.output == .wide { header += ["SINCE", "CLOCK", "DISK-FREE", "SAID", "ID"] }
         let rows = peers.map { peer in
             var row = [
-                peer.state == "self" ? peer.node + "*" : peer.node, peer.site, peer.role,
-                peer.state, peer.path,
+                peer.state == .own ? peer.node + "*" : peer.node, peer.site, peer.role,
+                peer.state.rawValue, peer.path,
                 peer.rttSeconds.map { "\(($0 * 10_000).rounded() / 10)ms" } ?? "-",
-                peer.state == "left" || peer.state == "revoked"
+                !peer.state.isMember
                     ? "-" : Console.behind(peer.behind, peer.behindSeconds),
                 peer.content ?? "-", Console.age(peer.lastSyncSeconds), peer.version ?? "-",
             ]
@@ -98,11 +101,11 @@ struct Peers: AsyncParsableCommand {
 }
 
 extension PeerView {
-    fileprivate var isGone: Bool { ["away", "left", "revoked"].contains(state) }
+    fileprivate var isGone: Bool { state == .away || !state.isMember }
 
     fileprivate var hasTrouble: Bool {
-        state == "away" || state == "suspect" || (trouble ?? []).isEmpty == false
-            || (state == "alive" && behind != 0)
+        state == .away || state == .suspect || (trouble ?? []).isEmpty == false
+            || (state == .alive && behind != 0)
     }
 }
 
@@ -332,3 +335,5 @@ struct NamespaceCommand: AsyncParsableCommand {
         }
     }
 }
+
+extension PeerState: ExpressibleByArgument {}

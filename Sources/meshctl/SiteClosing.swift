@@ -77,12 +77,12 @@ extension SiteCommand {
         /// What would be done, by what the server that is asked knows now.
         private func closings(_ client: NodeClient) async throws -> [Closing] {
             let servers = try await client.peers(site: site).peers.filter {
-                $0.site == site && $0.state != "left" && $0.state != "revoked"
+                $0.site == site && $0.state.isMember
             }
             guard !servers.isEmpty else {
                 throw Failure("no server of a site '\(site)' is a member", code: 4)
             }
-            if let one = servers.first(where: { $0.state != "away" }) {
+            if let one = servers.first(where: { $0.state != .away }) {
                 throw Failure(
                     "\(site)/\(one.node) is still there: run 'meshctl leave' on it first, so that it hands over what it has"
                 )

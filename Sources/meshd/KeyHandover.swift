@@ -16,7 +16,7 @@ enum KeyHandover {
         var ends: [CInt] = [-1, -1]
         guard pipe(&ends) == 0 else { return }
         let bytes = key.bytes
-        _ = write(ends[1], bytes, bytes: bytes.count)
+        _ = write(ends[1], bytes, bytes.count)
         close(ends[1])
         setenv(variable, "\(ends[0])", 1)
     }

@@ -113,6 +113,26 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         return (long, short)
     }
 
+    @Test func `shows again what its loser had replaced, and tells followers`() async throws {
+        let till = PeerWriter(mesh.identity("till"))
+        let store = try await store("a")
+        try store.keep(till.identity.certificate)
+        let old = try #require(try await store.put(prices, "tea", "old").dot)
+        let loser = till.commit(
+            prices, [try till.record("tea", seen: [old]), try till.record("new")])
+        var (winner, draw) = (loser, 0)
+        while winner.header.id(in: mesh.root.meshID) >= loser.header.id(in: mesh.root.meshID) {
+            draw += 1
+            winner = till.commit(prices, [try till.record("other", "\(draw)")])
+        }
+        _ = try await store.take(till.run([loser]))
+        let position = store.lastPosition
+        _ = try await store.take(till.fill([winner]))
+        #expect(try store.values(prices, "tea") == ["old"] && store.values(prices, "new") == [])
+        let told = try store.changes(after: position, limit: 10).changes.map(\.key.description)
+        #expect(Set(told) == ["tea", "new", "other"])
+    }
+
     /// A machine was copied with its memory, and both went on for a day before they met.
     @Test func `keeps every entry of both, however long they went on`() async throws {
         let till = PeerWriter(mesh.identity("till"))

@@ -61,6 +61,21 @@ extension Store {
         }
     }
 
+    private var sealer: PeerWriter { PeerWriter(identity, life: Life(sealing: 1).value) }
+
+    /// A seal of one life, always under the same name.
+    private func seal(_ life: Life) -> Commit {
+        let header = CommitHeader(
+            scope: prices, author: sealer.author, first: 1, count: 1, previous: .zero,
+            root: .zero, policy: sealer.policy(of: "prices"),
+            inherits: [Inheritance(life: life, through: 1)])
+        let signature = identity.nodeKey.sign(
+            header.encoded, for: .commit, in: mesh.root.meshID)
+        return Commit(
+            header: header, signature: signature, proof: CommitProof(noneOf: header),
+            records: [])
+    }
+
     @Test(arguments: StoreKind.allCases)
     func `leaves a newcomer only its last lineage and the logs that live`(kind: StoreKind)
         async throws
@@ -136,21 +151,24 @@ extension Store {
         try await boot { till throws in #expect(try till.values(prices, "soup") == ["first day"]) }
     }
 
+    @Test func `has a seal cut off with it that its first commits contradict`() async throws {
+        var lives: [Life] = []
+        for price in ["1", "2"] {
+            try await boot { till in
+                try await till.put(prices, "tea", price)
+                lives.append(till.author.life)
+            }
+        }
+        try await centre.delete(prices, "tea")
+        let late = try await join("late")
+        _ = try await late.take(sealer.run([seal(lives[1])]))
+        let standing = try late.logs(of: identity.certificate.node, before: nil)
+        #expect(standing.map(\.cut.life) == [lives[1]])
+    }
+
     /// Which of the two stands is decided by their hashes, so the liar draws until the second does.
     @Test func `holds up nobody by signing a seal twice`() async throws {
         let liar = PeerWriter(identity)
-        let sealer = PeerWriter(identity, life: Life(sealing: 1).value)
-        func seal(_ life: Life) -> Commit {
-            let header = CommitHeader(
-                scope: prices, author: sealer.author, first: 1, count: 1, previous: .zero,
-                root: .zero, policy: liar.policy(of: "prices"),
-                inherits: [Inheritance(life: life, through: 1)])
-            let signature = identity.nodeKey.sign(
-                header.encoded, for: .commit, in: mesh.root.meshID)
-            return Commit(
-                header: header, signature: signature, proof: CommitProof(noneOf: header),
-                records: [])
-        }
         func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
         let first = seal(liar.author.life)
         let second = try #require((1...).lazy.map { seal(Life($0)) }.first { id($0) < id(first) })

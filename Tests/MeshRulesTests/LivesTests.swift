@@ -188,6 +188,18 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         for store in [till, centre] { #expect(try store.values(prices, "soup") == []) }
     }
 
+    @Test(arguments: [false, true])
+    func `sends followers away after a skip only where positions are ahead of the clock`(
+        isSetBack: Bool
+    ) async throws {
+        let till = try await open()
+        let epoch = till.epoch
+        till.correctClock(by: isSetBack ? 60_000 : -60_000)
+        till.beat(at: 0)
+        try await till.put(prices, "tea", "1")
+        #expect((till.epoch != epoch) == isSetBack)
+    }
+
     @Test func `of which a copy runs too loses nothing of either`() async throws {
         var till = try await open()
         try await till.put(prices, "stand", "1")

@@ -328,9 +328,28 @@ private let prices = Scope("prices@site/s1")!
         #expect(try opened.root(of: menu) == root)
         #expect(try opened.liveCount(in: menu) == 20)
     }
-}
 
-extension Damage {
+    @Test(arguments: [
+        "root SET root = zeroblob(32)", "log SET head = zeroblob(32)",
+        "record SET id = zeroblob(32) WHERE gone IS NOT NULL",
+    ])
+    func `of a log's root, its end or a superseded name keeps nothing from a newcomer`(what: String)
+        async throws
+    {
+        let store = try await filled()
+        let batch = try ["a", "b"].map { Write(.put, try RecordKey($0), body: Array("1".utf8)) }
+        _ = try await store.write(WriteRequest(scope: prices, writes: batch))
+        try await store.put(prices, "a", "2")
+        let root = try store.root(of: prices)
+        store.close()
+        try mesh.rot(identity, "UPDATE \(what)")
+        let opened = try mesh.store(identity)
+        try opened.scrubAll()
+        let late = try mesh.store(mesh.identity("late"))
+        #expect(try await late.reconcile(with: opened) != nil)
+        #expect(try late.root(of: prices) == root && late.text(prices, "b") == "1")
+    }
+
     @Test(arguments: ["merge = 2", "merge = 9", "merge = 2, sum = 0"])
     func `of a merge kind is mended from the policy that the commit names`(what: String)
         async throws

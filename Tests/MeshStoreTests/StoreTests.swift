@@ -167,6 +167,46 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         }
     }
 
+    @Test func `forgets the name of a request after 100,000 later ones, and no sooner`()
+        async throws
+    {
+        let mesh = try TestMesh()
+        var store = try await mesh.centre(all)
+        func write(_ name: String) async throws -> Dot? {
+            let request = WriteRequest(
+                scope: menu, writes: [Write(.put, try RecordKey("a"), body: [1])],
+                idempotency: (name, .zero))
+            return try await store.write(request).first?.dot
+        }
+        let (first, second) = (try await write("first"), try await write("second"))
+        store.close()
+        try mesh.rot(store.identity, "INSERT INTO idempotency VALUES(100000, 'later', x'', x'')")
+        store = try mesh.store(store.identity)
+        _ = try await write("one more")
+        #expect(try await write("second") == second)
+        #expect(try await write("first") != first)
+    }
+
+    @Test func `refuses what waited while the disk failed, though the disk works again`()
+        async throws
+    {
+        let mesh = try TestMesh()
+        let centre = try await mesh.centre(all)
+        let records = DictionaryRecords(root: mesh.root)
+        let store = try mesh.dictionaryStore(mesh.identity("till"), records)
+        #expect(try await store.reconcile(with: centre) != nil)
+        let scope = try #require(Scope("prices@site/s1"))
+        let request = WriteRequest(scope: scope, writes: [Write(.put, try RecordKey("a"))])
+        let answer = await withCheckedContinuation { waiting in
+            records.failOnce {
+                store.write(request) { waiting.resume(returning: $0) }
+                return .database(code: 10, message: "disk I/O error")
+            }
+            store.write(request) { _ in }
+        }
+        #expect(answer == .failure(.closed))
+    }
+
     @Test func `writes conditionally on the state that the writer saw`() async throws {
         let mesh = try TestMesh()
         let store = try await mesh.centre(all)

@@ -64,6 +64,13 @@ package final class DictionaryRecords: RecordStore {
         }
     }
 
+    private let nextError = Mutex<(@Sendable () -> StoreError)?>(nil)
+
+    /// Has the next transaction fail, and none after it; `error` is called while it runs.
+    package func failOnce(_ error: @escaping @Sendable () -> StoreError) {
+        nextError.withLock { $0 = error }
+    }
+
     /// How often the row of a commit, with its proof, was written.
     package var commitsWritten: Int { state.withLock(\.commitsWritten) }
 
@@ -94,6 +101,7 @@ package final class DictionaryRecords: RecordStore {
         _ transaction: RecordTransaction, under lease: WriterLease,
         done: @escaping @Sendable (Result<Committed, StoreError>) -> Void
     ) {
+        if let error = nextError.withLock({ $0.take() }) { return done(.failure(error())) }
         let result: Result<Committed, StoreError> = state.withLock { state in
             guard state.lease == lease.number else { return .failure(.leaseLost) }
             var transaction = transaction

@@ -126,6 +126,8 @@ import Testing
     {
         let disk = try #require(try Scratch(mebibytes: 8))
         let node = try Node(in: disk)
+        let neighbour = try Node("b", site: "s1", joining: node, in: Scratch())
+        _ = neighbour.stop()
         _ = try Programs.ctl(
             node, "namespace", "create", "--keys", "\(node.scratch.path)/keys", "menu",
             "--audience", "all", "--writers", "central",
@@ -163,6 +165,12 @@ import Testing
         }
         try node.start()
         #expect(try node.curl("/v1/records/menu/first").body == "kept")
+        // What is there leaves the full disk.
+        try neighbour.start()
+        for _ in 0..<300 where try neighbour.curl("/v1/records/menu/first").body != "kept" {
+            usleep(100_000)
+        }
+        #expect(try neighbour.curl("/v1/records/menu/first").body == "kept")
         for filler in fillers { try FileManager.default.removeItem(atPath: filler) }
         try FileManager.default.removeItem(atPath: ballast)
         #expect(try node.curl("/v1/records/menu/after", "-X", "PUT", "-d", "again").status == 201)
@@ -289,5 +297,23 @@ import Testing
         }
         #expect(try count(first) == 21 && count(second) == 21)
         #expect(first.isRunning && second.isRunning)
+    }
+}
+
+@Suite struct `Two apps that choose one idempotency key` {
+    @Test func `have their own requests done`() throws {
+        let node = try Node()
+        _ = try Programs.ctl(
+            node, "namespace", "create", "--keys", "\(node.scratch.path)/keys", "menu",
+            "--audience", "all", "--writers", "any", "--merge", "register")
+        for app in ["till", "kiosk"] {
+            let file = "\(node.scratch.path)/\(app)"
+            _ = try Programs.ctl(node, "token", "create", "--allow", "menu:w", "--out", file)
+            let token = try String(contentsOfFile: file, encoding: .utf8).filter { !$0.isNewline }
+            let answer = try node.curl(
+                "/v1/records/menu/\(app)", "-X", "PUT", "-d", app, "-H", "Idempotency-Key: 1", "-H",
+                "Authorization: Bearer \(token)")
+            #expect(answer.status == 201)
+        }
     }
 }

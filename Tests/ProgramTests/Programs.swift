@@ -158,7 +158,7 @@ final class Node {
         (port, link) = (Ports.next(), Ports.next())
         self.seeds =
             seeds + (multicast == nil ? other.map { ["127.0.0.1:\($0.link)"] } ?? [] : [])
-        let keys = "\(scratch.path)/keys"
+        let keys = "\((other?.scratch ?? scratch).path)/keys"
         if other == nil {
             try Programs.run(
                 "meshctl", ["mesh", "create", keys, "--name", "test", "--no-passphrase"])

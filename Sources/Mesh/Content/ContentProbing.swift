@@ -52,11 +52,11 @@ extension ContentLane {
         guard state.channels[name]?.probed == release.number else { return }
         state.channels[name]?.probed = nil
         state.channels[name]?.obstacle = nil
-        state.shelf.mark(name, .unproven, db: nil)
+        state.shelf.mark(name, .unproven, number: nil)
         if state.channels[name]?.refused == release.number {
             state.channels[name]?.refused = nil
             state.channels[name]?.failure = nil
-            state.shelf.mark(name, .refused, db: nil)
+            state.shelf.mark(name, .refused, number: nil)
         }
         tellStatus(&state, isUrgent: true)
     }
@@ -97,13 +97,13 @@ extension ContentLane {
         state.channels[name]?.refused = release.number
         state.channels[name]?.probed = nil
         state.channels[name]?.failure = Self.probeFailure(release.number)
-        state.shelf.mark(name, .refused, db: release.number)
+        state.shelf.mark(name, .refused, number: release.number)
         count(.contentProbeFailed)
         guard let before, let manifest = state.channels[name]?.releases[before]?.release.manifest,
             state.shelf.isWhole(manifest),
             (try? state.shelf.activate(name, before, manifest: manifest)) != nil
         else { return tellStatus(&state, isUrgent: true) }
-        state.shelf.mark(name, .unproven, db: nil)
+        state.shelf.mark(name, .unproven, number: nil)
         state.channels[name]?.active = before
         show(state)
         tellStatus(&state, isUrgent: true)

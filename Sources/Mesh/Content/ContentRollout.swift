@@ -204,7 +204,7 @@ extension ContentLane {
         if channel.probed == nil { channel.fallback = channel.active }
         let before = channel.fallback
         // Noted before: no cut of the power leaves a release served whose probe is forgotten.
-        if tuning.probe != nil { state.shelf.mark(name, .unproven, db: release.number) }
+        if tuning.probe != nil { state.shelf.mark(name, .unproven, number: release.number) }
         do throws(StoreError) {
             try state.shelf.activate(name, release.number, manifest: release.manifest)
         } catch {

@@ -28,6 +28,8 @@ package struct Lives: Hashable, Sendable {
     private var known: [Life: [Inheritance]] = [:]
     /// Which seals list a life, and at which index.
     private var seals: [Life: [Life: Int]] = [:]
+    /// How far they say that it went. A liar may sign very many seals of one life.
+    private var sealedEnds: [Life: UInt64] = [:]
     private var forks: [Life: UInt64] = [:]
 
     /// No life inherits anything.
@@ -44,12 +46,20 @@ package struct Lives: Hashable, Sendable {
     /// Notes what the first commit of a life says, in the place of what was known of it.
     package mutating func add(_ life: Life, inherits list: [Inheritance]) {
         if life.isSeal {
-            for entry in inherited(by: life) { seals[entry.life]?[life] = nil }
+            for entry in inherited(by: life) { unlist(entry.life, from: life) }
             for (index, entry) in list.enumerated() {
                 seals[entry.life, default: [:]][life] = index
+                sealedEnds[entry.life] = max(sealedEnd(of: entry.life), entry.through)
             }
         }
         known[life] = list.isEmpty ? nil : list
+    }
+
+    private mutating func unlist(_ life: Life, from seal: Life) {
+        seals[life]?[seal] = nil
+        let (known, end) = (known, sealedEnd(of: life))
+        let ends = (seals[life] ?? [:]).lazy.map { seal, index in known[seal]?[index].through ?? 0 }
+        if !ends.contains(end) { sealedEnds[life] = ends.max() }
     }
 
     /// Notes anew what is known of a life.
@@ -65,8 +75,13 @@ package struct Lives: Hashable, Sendable {
     func inherited(by life: Life) -> [Inheritance] { known[life] ?? [] }
 
     /// How far seals say that a life went; 0 if none lists it.
-    package func sealedEnd(of life: Life) -> UInt64 {
-        seals[life]?.lazy.map { seal, index in inherited(by: seal)[index].through }.max() ?? 0
+    package func sealedEnd(of life: Life) -> UInt64 { sealedEnds[life] ?? 0 }
+
+    /// Whether a seal says of a life what its own first commit says.
+    package func isRepeated(_ life: Life) -> Bool {
+        seals[life]?.contains { seal, index in
+            inherited(by: seal)[..<index] == inherited(by: life)[...]
+        } ?? false
     }
 
     /// Whether the node has signed two seals under one name. Only one of them stands.

@@ -64,7 +64,7 @@ final class SQLiteChanges {
     /// Positions follow the clock, 1,024 a millisecond: a machine that was put back does not give
     /// those again that a follower has gone past.
     func begin(wall: UInt64) {
-        floor = min(wall, 1 << 52) << 10
+        floor = FeedPosition(at: wall).number
         tally = Tally.Delta()
     }
 
