@@ -13,6 +13,7 @@ internal import Synchronization
 /// Records in SQLite: one writer, readers beside it, one process.
 package final class SQLiteRecords: RecordStore {
     private let pool: DatabasePool
+    private let ballast: Ballast
     private let watch: PageWatch
     private let trust: TrustDirectory
     private let seal: RowSeal
@@ -43,7 +44,7 @@ package final class SQLiteRecords: RecordStore {
         queue = hasThread ? DispatchQueue(label: "mesh.store.writer") : nil
         do {
             try Schema.refuseNewer(path)
-            let ballast = Ballast(path: path + "-ballast")
+            ballast = Ballast(path: path + "-ballast")
             watch = try PageLayer.watch(path)
             pool = try ballast.opening {
                 try SchemaText.opening(path) {
@@ -302,6 +303,8 @@ package final class SQLiteRecords: RecordStore {
         queue?.sync {}
         try? pool.writeWithoutTransaction { db in _ = try db.checkpoint(.truncate) }
         try? pool.close()
+        // The log and its index are gone, and the next start needs their room.
+        ballast.keep()
     }
 
     // MARK: Reading

@@ -76,7 +76,10 @@ enum Schema {
             try db.execute(sql: "PRAGMA cache_size = -\(kibibytes)")
             try db.execute(sql: "PRAGMA mmap_size = 0")
             if !db.configuration.readonly {
-                try db.execute(sql: "PRAGMA auto_vacuum = incremental")
+                // To set it again would be a write, which a full disk refuses.
+                if try Int.fetchOne(db, sql: "PRAGMA auto_vacuum") != 2 {
+                    try db.execute(sql: "PRAGMA auto_vacuum = incremental")
+                }
                 try SchemaText.right(db)
             }
         }
