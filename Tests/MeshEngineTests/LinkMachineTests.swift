@@ -101,30 +101,42 @@ private func outcome(
     @Test
     mutating func `rests ever longer while comparisons lead to nothing, and a limit ends that`() {
         var pauses: [Duration] = []
+        var now = start
         for _ in 0..<12 {
             sendAll()
             #expect(value(asking.heardEnd()))
             #expect(asking.judged(tuning) == .rest)
-            asking.rest(tuning, &entropy, now: start)
-            var now = start
+            asking.rest(tuning, &entropy, now: now)
+            let begin = now
             while !asking.isDue(now: now) { now = now.advanced(by: .seconds(1)) }
-            pauses.append(now.since(start))
+            pauses.append(now.since(begin))
         }
         #expect(pauses[0] <= tuning.syncInterval * 3)
         #expect(pauses[4] > pauses[0] * 4)
         #expect(pauses.allSatisfy { $0 <= tuning.syncIntervalMax * 2 })
     }
 
+    @Test mutating func `does not rest for minutes after seconds of comparisons in vain`() {
+        for second in 0..<12 {
+            sendAll()
+            #expect(value(asking.heardEnd()))
+            #expect(asking.judged(tuning) == .rest)
+            asking.rest(tuning, &entropy, now: start.advanced(by: .seconds(second)))
+        }
+        #expect(asking.isDue(now: start.advanced(by: .seconds(60))))
+    }
+
     @Test mutating func `does not rest longer for logs that are held`() {
+        let later = start.advanced(by: .seconds(3600))
         for _ in 0..<6 {
             asking.begin(now: start)
             _ = asking.compared(session(.initiator), outcome(held: 1), areAllEqual: false)
             asking.sentAll()
             #expect(value(asking.heardEnd()))
             #expect(asking.judged(tuning) == .rest)
-            asking.rest(tuning, &entropy, now: start)
+            asking.rest(tuning, &entropy, now: later)
         }
-        #expect(asking.isDue(now: start.advanced(by: tuning.syncInterval * 2)))
+        #expect(asking.isDue(now: later.advanced(by: tuning.syncInterval * 2)))
     }
 
     @Test mutating func `gives up what stays unanswered, and knows what comes late`() {

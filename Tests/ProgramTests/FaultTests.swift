@@ -167,7 +167,8 @@ import Testing
         #expect(try node.curl("/v1/records/menu/first").body == "kept")
         // What is there leaves the full disk.
         try neighbour.start()
-        for _ in 0..<300 where try neighbour.curl("/v1/records/menu/first").body != "kept" {
+        for _ in 0..<300 {
+            if try neighbour.curl("/v1/records/menu/first").body == "kept" { break }
             usleep(100_000)
         }
         #expect(try neighbour.curl("/v1/records/menu/first").body == "kept")

@@ -48,8 +48,8 @@ struct Asking {
 
     private var phase: Phase
     private var rounds = 0
-    /// Comparisons in a row that led to nothing.
-    private var fruitless = 0
+    /// Since when comparisons lead to nothing; nil while they succeed.
+    private var fruitlessSince: Instant?
     private var hasMoved = false
     private var hasHeldLogs = false
     /// Answers and ends that are still to come for what was given up: each turn is answered once
@@ -114,7 +114,7 @@ struct Asking {
         if outcome.held > 0 { hasHeldLogs = true }
         if outcome.isInStep {
             rounds = 0
-            fruitless = 0
+            fruitlessSince = nil
             // The other windows follow at once.
             return areAllEqual ? .rest : over(.begin)
         }
@@ -158,7 +158,7 @@ struct Asking {
         if hasMoved, rounds < tuning.roundsMax { return over(.begin) }
         rounds = 0
         // Logs that are held have a back-off of their own: the others do not wait with them.
-        fruitless = hasHeldLogs ? 0 : fruitless + 1
+        fruitlessSince = hasHeldLogs ? nil : fruitlessSince ?? lastProgress
         return .rest
     }
 
@@ -173,15 +173,18 @@ struct Asking {
         case .resting, .reading, .sending, .judging: return false
         }
         rounds = 0
-        fruitless += 1
+        fruitlessSince = fruitlessSince ?? lastProgress
         return true
     }
 
-    /// Rests: longer the more comparisons led to nothing.
+    /// Rests: longer by the time for which comparisons have led to nothing.
+    ///
+    /// Their number would be the wrong measure: a disk that is full for seconds causes dozens.
     mutating func rest(
         _ tuning: EngineTuning, _ entropy: inout SeededGenerator, now: Instant
     ) {
-        let pause = min(tuning.syncInterval * (1 << min(fruitless, 10)), tuning.syncIntervalMax)
+        let fruitless = now.since(fruitlessSince ?? now)
+        let pause = min(tuning.syncInterval + fruitless, tuning.syncIntervalMax)
         phase = .resting(until: now.advanced(by: entropy.jittered(pause, by: 0.3)))
     }
 
