@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshCore
+internal import MeshReplication
 internal import MeshStore
 internal import Synchronization
 
@@ -21,7 +23,7 @@ extension Simulation {
     func performOnDisk(_ action: Scenario.Action) {
         switch action {
         case .disk(let name, let fault): named(name)?.disk.set(fault)
-        case .rot(let name): if let node = named(name) { rot(node) }
+        case .rot(let name, let key): if let node = named(name) { rot(node, key: key) }
         case .scrub(let name): if let node = named(name) { scrub(node) }
         default: break
         }
@@ -29,10 +31,13 @@ extension Simulation {
 
     /// A bit flips in the database of a machine that is off for a moment: what lies in the log of a
     /// running one hides the file.
-    private func rot(_ node: SimulatedNode) {
-        let wasUp = node.isUp
+    private func rot(_ node: SimulatedNode, key: String?) {
+        let (wasUp, file) = (node.isUp, "mesh.sqlite")
+        let notes = Scope(namespace: "notes", audience: .all)
+        let value = key.flatMap { try? node.store?.get(RecordKey($0), in: notes)?.value }
         stop(node)
-        if let place = node.disk.rot("mesh.sqlite", &random) {
+        let aimed = value.flatMap { node.disk.rot(file, in: $0.record.encoded) }
+        if let place = key == nil ? node.disk.rot(file, &random) : aimed {
             say("a bit flips in \(node.name) at \(place)")
             node.isRotten = true
             apps.hasRotten = true

@@ -45,8 +45,8 @@ package struct Scenario: Sendable {
         case leave(String)
         /// Something is wrong with a disk that still works, or not any more.
         case disk(String, DiskFault?)
-        /// A bit of the database flips.
-        case rot(String)
+        /// A bit of the database flips: anywhere, or in the value of a key of `notes`.
+        case rot(String, key: String? = nil)
         /// The store looks through all that it holds.
         case scrub(String)
         /// A server with a valid key signs what is not so.
@@ -198,6 +198,7 @@ package struct Scenario: Sendable {
         case ("disk", 2):
             if rest[1] == "well" { return .disk(rest[0], nil) }
             return DiskFault(rawValue: rest[1]).map { .disk(rest[0], $0) }
+        case ("rot", 2): return .rot(rest[0], key: rest[1])
         case ("rot", 1): return .rot(rest[0])
         case ("scrub", 1): return .scrub(rest[0])
         case ("lie", 2): return Lie(rawValue: rest[1]).map { .lie(rest[0], $0) }

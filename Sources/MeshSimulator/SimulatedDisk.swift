@@ -114,6 +114,17 @@ final class SimulatedDisk: Sendable {
         }
     }
 
+    /// Flips the last bit of some bytes wherever they stand in a file.
+    ///
+    /// - Returns: the first such place; nil where there is none.
+    func rot(_ name: String, in part: [UInt8]) -> Int? {
+        state.withLock { state in
+            let places = (state.files[name]?.bytes ?? []).ranges(of: part).map { $0.upperBound - 1 }
+            for place in places { state.files[name]?.bytes[place] ^= 1 }
+            return places.first
+        }
+    }
+
     /// Every file as it is now, by its name.
     var contents: [String: [UInt8]] { state.withLock { $0.files.mapValues(\.bytes) } }
 
