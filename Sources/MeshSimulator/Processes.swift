@@ -272,7 +272,7 @@ extension Simulation {
     }
 
     /// What the store counted since it was looked at last.
-    private func count(_ node: SimulatedNode, _ store: Store) {
+    func count(_ node: SimulatedNode, _ store: Store) {
         let (now, before) = (store.statistics.counts, node.counted)
         node.counted = now
         for (counter, what) in Self.counted where now[keyPath: counter] > before[keyPath: counter] {

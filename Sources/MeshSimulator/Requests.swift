@@ -89,6 +89,7 @@ extension Simulation {
         store.settle()
         if endsWithDisk(node) { return }
         if calls.count > 2, store.writtenCount == before + 2 { mark(.groupCommit) }
+        count(node, store)
         follow(node)
         let commits = node.outbox.take()
         schedule(after: .microseconds(Int(100 + random.next() % 3000))) {
