@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The code's own rules, which the compiler does not hold: imports, banned calls, lengths.
+"""The code's own rules, which the compiler does not hold: imports, banned calls, lengths, labels.
 
 Every finding is a line 'FILE:LINE: what'; any finding is exit 1.
 """
