@@ -41,10 +41,8 @@ package struct Context: Hashable, Sendable {
         let needed = dots.filter(keeping.contains).prefix(Self.entriesMax)
         // The node with most lives makes way, so that one who mints them pushes out nobody else.
         let nodes = Dictionary(grouping: dots.filter { !keeping.contains($0) }, by: \.author.node)
-        let others = nodes.sorted { ($0.value.count, $0.key) < ($1.value.count, $1.key) }.flatMap(
-            \.value
-        ).prefix(
-            Self.entriesMax - needed.count)
+        let fewestFirst = nodes.sorted { ($0.value.count, $0.key) < ($1.value.count, $1.key) }
+        let others = fewestFirst.flatMap(\.value).prefix(Self.entriesMax - needed.count)
         return Context(ascending: (needed + others).sorted())
     }
 
