@@ -100,7 +100,7 @@ let package = Package(
         target(
             "MeshIndex",
             [
-                "MeshCore", "MeshReplication", "MeshQuery", "MeshStore",
+                "MeshCore", "MeshReplication", "MeshRules", "MeshQuery", "MeshStore",
                 .product(name: "GRDB", package: "GRDB.swift"),
             ]),
         target("MeshAPI"),
@@ -265,7 +265,8 @@ let package = Package(
             name: "VectorTests",
             dependencies: [
                 "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshLink",
-                "MeshDiscovery", "MeshMembership", "MeshContent",
+                "MeshDiscovery", "MeshMembership", "MeshContent", "MeshRules", "MeshStore",
+                "MeshAPI", "MeshHTTP",
             ], exclude: ["Vectors"], swiftSettings: settings),
     ],
     swiftLanguageModes: [.v6]

@@ -59,7 +59,7 @@ extension MeshNode {
     public func value(
         for key: String, in namespace: String, site: String? = nil
     ) throws(MeshError) -> MeshValue? {
-        let (scope, key) = try place(namespace, key, site: site)
+        let (scope, key) = try resolve(namespace, key, site: site)
         do {
             guard let state = try store.get(key, in: scope), let value = state.value else {
                 return nil
@@ -76,7 +76,7 @@ extension MeshNode {
         _ kind: Record.Kind, _ key: String, namespace: String, site: String?,
         contentType: String, body: [UInt8], version: String?
     ) async throws(MeshError) -> String {
-        let (scope, key) = try place(namespace, key, site: site)
+        let (scope, key) = try resolve(namespace, key, site: site)
         let write = Write(
             kind, key, contentType: contentType, body: body,
             condition: version.map { .matches([$0]) } ?? .none)
@@ -88,7 +88,7 @@ extension MeshNode {
         }
     }
 
-    private func place(
+    private func resolve(
         _ namespace: String, _ key: String, site: String?
     ) throws(MeshError) -> (Scope, RecordKey) {
         let site = site ?? certificate.ticket.site

@@ -24,7 +24,7 @@ extension MeshNode {
 
     /// Keeps house until the node ends; a restart goes on where the last process stopped to scrub.
     func keepHouse() async {
-        var place = store.scrubPlace
+        var cursor = store.scrubCursor
         var due = ContinuousClock.now
         var memory = Memory(written: store.writtenCount)
         while !Task.isCancelled {
@@ -32,9 +32,9 @@ extension MeshNode {
             try? await Task.sleep(for: Self.pause, tolerance: .seconds(2))
             if Task.isCancelled { return }
             if due <= .now {
-                let (next, isWhole) = scrub(from: place)
-                if next != place { store.keepScrubPlace(next) }
-                place = next
+                let (next, isWhole) = scrub(from: cursor)
+                if next != cursor { store.keepScrubCursor(next) }
+                cursor = next
                 if isWhole { due = .now + Self.scrubPause }
             }
             switch memory.next(written: store.writtenCount) {
@@ -67,18 +67,18 @@ extension MeshNode {
     /// Reads what comes next, and has what rotted fetched again.
     ///
     /// - Returns: where to go on, and whether all was read.
-    private func scrub(from start: ScrubPlace) -> (place: ScrubPlace, isWhole: Bool) {
-        var (place, bytes) = (start, 0)
+    private func scrub(from start: ScrubCursor) -> (cursor: ScrubCursor, isWhole: Bool) {
+        var (cursor, bytes) = (start, 0)
         let began = ContinuousClock.now
         while bytes < 10 * Self.scrubRate, ContinuousClock.now - began < Self.scrubTime,
             !Task.isCancelled,
-            let step = try? store.scrub(after: place, limit: 16)
+            let step = try? store.scrub(after: cursor, limit: 16)
         {
-            place = step.next
+            cursor = step.next
             bytes += step.byteCount
-            if place == .beginning { return (place, true) }
+            if cursor == .beginning { return (cursor, true) }
         }
-        return (place, false)
+        return (cursor, false)
     }
 
     /// When memory is given back: pages are forgotten in the first quiet pause after a busy time,

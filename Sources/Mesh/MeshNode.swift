@@ -43,6 +43,7 @@ public final class MeshNode: Sendable {
     let counters = Mutex(NodeCounts())
     let beaconBudget = Mutex(Budget(perSecond: 500))
     private let lane: StoreLane
+    let files = FileLane()
     /// Releases and chunks.
     package let content: ContentLane
     private let started = ContinuousClock.now
@@ -153,6 +154,7 @@ public final class MeshNode: Sendable {
             self.logger.log(.diskFailed, "The disk failed", metadata: ["error": "\(error)"])
             feed.finish()
         }
+        observers.mayWait = { [loop = group.next()] in !loop.inEventLoop }
         store.observe(observers)
         store.judgeAnew()
         store.bringBackRevocations()
@@ -168,10 +170,10 @@ public final class MeshNode: Sendable {
             tasks.addTask(executorPreference: thread) {
                 await self.drive(port, beacons, listening: listening)
             }
-            tasks.addTask { await self.keepHouse() }
+            tasks.addTask(executorPreference: store.readers) { await self.keepHouse() }
             if configuration.discovery { tasks.addTask { await self.refresh(beacons) } }
             if var shared = configuration.siteAddress.flatMap({ SharedAddress($0, of: self) }) {
-                tasks.addTask { await shared.share() }
+                tasks.addTask(executorPreference: store.readers) { await shared.share() }
             }
             tasks.addTask { await ready(listening) }
             let (ending, end) = AsyncStream.makeStream(of: Void.self)
@@ -200,6 +202,7 @@ public final class MeshNode: Sendable {
         await datagrams.close()
         await content.close()
         await lane.close()
+        await files.finish()
         changeHub.close()
         store.close()
         try? await group.shutdownGracefully()
@@ -356,7 +359,7 @@ public final class MeshNode: Sendable {
         case .send(let id, let message): connection(id)?.send([message.encoded])
         case .close(let id, let reason):
             if reason.isOfGonePeer { connection(id)?.abort() } else { connection(id)?.close() }
-            post(.linkDown(id, reason: "\(reason)"))
+            post(.linkDown(id, reason: reason))
         case .dial(let address): dial(address, port)
         case .beacon(let counter):
             guard configuration.discovery, let port = UInt16(exactly: listening) else { return }
@@ -373,8 +376,8 @@ public final class MeshNode: Sendable {
                 .clockCorrected, "Peers agree on another time",
                 metadata: ["seconds": "\(duration.seconds)"])
             store.correctClock(by: duration.nanoseconds / 1_000_000)
-        case .adopt(let bytes): take(secret: bytes)
-        case .enrol(let bytes): take(approved: bytes)
+        case .adopt(let bytes): writeFile { self.take(secret: bytes) }
+        case .enrol(let bytes): writeFile { self.take(approved: bytes) }
         case .handedOver(let answer): handedOver(answer)
         case .acknowledged(let number, let reached): acknowledged(number, reached)
         case .transfer(let id, let wish):

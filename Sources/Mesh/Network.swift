@@ -91,9 +91,9 @@ extension MeshNode {
         let id = LinkID(connection.number)
         let wasUp = connections.remove(id)
         if wasUp { content.linkDown(id.number) }
-        if let error { counters.withLock { $0.links[error.code, default: 0] += 1 } }
+        if let error { counters.withLock { $0.links.add(error.code) } }
         if wasUp {
-            post(.linkDown(id, reason: reason))
+            post(.linkDown(id, reason: .transport(reason)))
         } else if let address = connection.dialled {
             post(.dialFailed(address: address, DialFailure(error?.cause ?? .unreachable, reason)))
         } else {

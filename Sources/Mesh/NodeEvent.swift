@@ -4,6 +4,7 @@ internal import MeshContent
 internal import MeshCore
 internal import MeshDiscovery
 internal import MeshEngine
+internal import MeshLink
 internal import MeshMembership
 
 /// What a server drops, refuses or finds wrong outside its engine, for metrics.
@@ -30,6 +31,7 @@ package enum NodeEvent: String, CaseIterable, Sendable {
     case httpFeedOverLimit = "http_feed_over_limit"
     case httpStrangerTurnedAway = "http_stranger_turned_away"
     case secretKnown = "secret_known"
+    case fileOverLimit = "file_over_limit"
     case secretRefused = "secret_refused"
     case strangerOverLimit = "stranger_over_limit"
 }
@@ -40,13 +42,13 @@ struct NodeCounts {
     /// Beacons that were refused, by the reason.
     var beacons = Counters<BeaconRefusal>()
     /// Links that ended for a fault of the other side, by its code.
-    var links: [String: UInt64] = [:]
+    var links = Counters<LinkError.Code>()
 
     /// All of it by stable names.
     var named: [String: UInt64] {
         var all = events.named
         for (name, count) in beacons.named { all["beacon_" + name] = count }
-        for (name, count) in links { all["link_" + name] = count }
+        for (name, count) in links.named { all["link_" + name] = count }
         return all
     }
 }

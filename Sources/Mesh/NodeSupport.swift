@@ -7,7 +7,8 @@ package import MeshDiscovery
 package import MeshEngine
 internal import MeshLink
 package import MeshMembership
-package import MeshStore
+package import MeshRules
+internal import MeshStore
 internal import MeshTransport
 internal import NIOCore
 internal import Synchronization

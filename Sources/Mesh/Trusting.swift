@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Dispatch
 internal import Logging
 package import MeshCore
 internal import MeshCrypto
@@ -109,11 +108,13 @@ extension MeshNode {
         guard let address else { return }
         let directory = configuration.directory
         // Only a hint for the next start: beacons and seeds lead there too.
-        Self.hints.async { try? directory.note(keeperAt: address) }
+        writeFile { try? directory.note(keeperAt: address) }
     }
 
-    /// Writes what nobody waits for.
-    private static let hints = DispatchQueue(label: "mesh.hints")
+    /// Writes a file that the engine asks for. What is dropped, peers show again as they link.
+    func writeFile(_ work: @escaping @Sendable () -> Void) {
+        if !files.add(work) { count(.fileOverLimit) }
+    }
 
     /// An operator has a locked server's key handed out, once, to one host.
     package func unlock(_ node: NodeID, host: String) { post(.unlock(node, host: host)) }
@@ -129,8 +130,10 @@ extension MeshNode {
 
     /// Whether the node ends, or has ended, because the mesh's keys or its settings have changed:
     /// whoever runs it makes a new one of the same directory.
-    public var wantsToBeginAnew: Bool {
-        switch renewal.withLock({ $0 }) {
+    public var wantsToBeginAnew: Bool { renewal.withLock { isDue($0) } }
+
+    private func isDue(_ renewal: Renewal) -> Bool {
+        switch renewal {
         case .none: false
         case .inTime: uptime >= Self.servesAtLeast
         case .now: true
@@ -138,5 +141,8 @@ extension MeshNode {
     }
 
     /// Whether `run` is to end in good order.
-    var isDone: Bool { wantsToBeginAnew || hasLeft.withLock { $0 } }
+    var isDone: Bool {
+        // The lock is held while files are written, and the engine's thread asks at each tick.
+        renewal.withLockIfAvailable { isDue($0) } ?? false || hasLeft.withLock { $0 }
+    }
 }

@@ -56,7 +56,7 @@ public struct ServerContentView: Codable, Sendable {
     /// What it goes for.
     public var target: String
     /// `active`, `fetching`, `ready`, `held` or `failed`.
-    public var phase: String
+    public var phase: StableWord<ServerContentView>
     /// Bytes of the target that are there.
     public var bytesHere: UInt64
     /// All bytes of the target.
@@ -68,7 +68,8 @@ public struct ServerContentView: Codable, Sendable {
 
     /// Fills in a line.
     public init(
-        node: String, site: String, active: String?, target: String, phase: String,
+        node: String, site: String, active: String?, target: String,
+        phase: StableWord<ServerContentView>,
         bytesHere: UInt64, bytesAll: UInt64, reason: String?, toldSeconds: Double?
     ) {
         self.node = node

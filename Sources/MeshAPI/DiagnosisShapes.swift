@@ -5,7 +5,7 @@ public struct AddressView: Codable, Sendable {
     /// `host:port`.
     public var address: String
     /// `seed`, `beacon`, `remembered` or `told`.
-    public var rung: String
+    public var rung: StableWord<AddressView>
     /// Who was last met there.
     public var node: String?
     /// How often it was dialled.
@@ -14,13 +14,14 @@ public struct AddressView: Codable, Sendable {
     public var failures: Int
     /// Why the last one failed, as a stable word: `unreachable`, `own_address`, `wrong_mesh`,
     /// `no_common_version` or `certificate_refused`.
-    public var code: String?
+    public var code: StableWord<WhyView>?
     /// Why the last one failed, for a person.
     public var error: String?
 
     /// Fills in a line.
     public init(
-        address: String, rung: String, node: String?, dials: Int, failures: Int, code: String?,
+        address: String, rung: StableWord<AddressView>, node: String?, dials: Int, failures: Int,
+        code: StableWord<WhyView>?,
         error: String?
     ) {
         self.address = address
@@ -39,10 +40,8 @@ public struct WhyView: Codable, Sendable {
     public var v = meshAPIVersion
     /// What was asked about.
     public var subject: String
-    /// `unreachable`, `wrong_mesh`, `no_common_version`, `certificate_refused`, `revoked`, `left`,
-    /// `no_grant`, `policy_unknown`, `disk_full`, `clock_suspect`, `behind`, `damaged`, `relayed`
-    /// or `in_step`.
-    public var code: String
+    /// The cause.
+    public var code: StableWord<WhyView>
     /// What that is here.
     public var detail: String
     /// What to do next; nil where nothing needs to be done.
@@ -51,10 +50,11 @@ public struct WhyView: Codable, Sendable {
     public var addresses: [AddressView] = []
 
     /// Whether nothing is in the way.
-    public var isFine: Bool { code == "in_step" || code == "relayed" }
+    public var isFine: Bool { code == .inStep || code == .relayed }
 
     /// Names a cause.
-    public init(_ subject: String, _ code: String, _ detail: String, next: String? = nil) {
+    public init(_ subject: String, _ code: StableWord<WhyView>, detail: String, next: String? = nil)
+    {
         self.subject = subject
         self.code = code
         self.detail = detail

@@ -125,8 +125,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         public let again: Again
 
         fileprivate init(
-            _ status: Int, _ title: String, _ meaning: String, _ remains: Remains = .nothing,
-            _ again: Again = .changed
+            _ status: Int, _ title: String, meaning: String, remains: Remains = .nothing,
+            again: Again = .changed
         ) {
             (self.status, self.title, self.meaning) = (status, title, meaning)
             (self.remains, self.again) = (remains, again)
@@ -142,167 +142,218 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     }
 
     private static let entries: [ErrorCode: Entry] = [
-        .badRequest: Entry(400, "Bad request", "The bytes are no HTTP/1.1."),
-        .badHost: Entry(400, "Bad request", "The request has no field `Host`, or several."),
-        .badPath: Entry(400, "Bad request", "A part of the path cannot be read."),
-        .badQuery: Entry(400, "Bad request", "A parameter is not percent-encoded UTF-8."),
+        .badRequest: Entry(400, "Bad request", meaning: "The bytes are no HTTP/1.1."),
+        .badHost: Entry(
+            400, "Bad request", meaning: "The request has no field `Host`, or several."),
+        .badPath: Entry(400, "Bad request", meaning: "A part of the path cannot be read."),
+        .badQuery: Entry(400, "Bad request", meaning: "A parameter is not percent-encoded UTF-8."),
         .unknownParameter: Entry(
             400, "Bad request",
-            "The route does not know a parameter; `detail` names those that it knows."),
-        .repeatedParameter: Entry(400, "Bad request", "A parameter stands twice."),
-        .badLength: Entry(400, "Bad request", "The length of the body cannot be read."),
+            meaning: "The route does not know a parameter; `detail` names those that it knows."),
+        .repeatedParameter: Entry(400, "Bad request", meaning: "A parameter stands twice."),
+        .badLength: Entry(400, "Bad request", meaning: "The length of the body cannot be read."),
         .badJSON: Entry(
             400, "Bad request",
-            "The body, or a value whose type is JSON, is no JSON or of another shape; `detail` names the byte."
+            meaning:
+                "The body, or a value whose type is JSON, is no JSON or of another shape; `detail` names the byte."
         ),
         .badKey: Entry(
-            400, "Bad request", "The key is empty, too long, percent-encoded twice or not UTF-8."),
-        .badBody: Entry(400, "Bad request", "A write of a batch has no value, or more than one."),
+            400, "Bad request",
+            meaning: "The key is empty, too long, percent-encoded twice or not UTF-8."),
+        .badBody: Entry(
+            400, "Bad request", meaning: "A write of a batch has no value, or more than one."),
         .badOp: Entry(
-            400, "Bad request", "A write of a batch is none of those that a batch takes."),
-        .badContentType: Entry(400, "Bad request", "The type of a value is too long or not ASCII."),
+            400, "Bad request", meaning: "A write of a batch is none of those that a batch takes."),
+        .badContentType: Entry(
+            400, "Bad request", meaning: "The type of a value is too long or not ASCII."),
         .badCondition: Entry(
-            400, "Bad request", "A write has two conditions that exclude each other."),
+            400, "Bad request", meaning: "A write has two conditions that exclude each other."),
         .badIfMatch: Entry(
-            400, "Bad request", "`If-Match` is no list of entity tags, and not `*`."),
+            400, "Bad request", meaning: "`If-Match` is no list of entity tags, and not `*`."),
         .badIfNoneMatch: Entry(
-            400, "Bad request", "`If-None-Match` is no list of entity tags, and not `*`."),
-        .badIdempotencyKey: Entry(400, "Bad request", "An `Idempotency-Key` has 1 to 128 bytes."),
+            400, "Bad request", meaning: "`If-None-Match` is no list of entity tags, and not `*`."),
+        .badIdempotencyKey: Entry(
+            400, "Bad request", meaning: "An `Idempotency-Key` has 1 to 128 bytes."),
         .idempotencyKeyNeeded: Entry(
             400, "Bad request",
-            "An increment has no `Idempotency-Key`: a retry could not be told from another."),
+            meaning:
+                "An increment has no `Idempotency-Key`: a retry could not be told from another."),
         .badFields: Entry(
             400, "Bad request",
-            "A value of a namespace of fields is no JSON object, or a name in it is empty or too long."
+            meaning:
+                "A value of a namespace of fields is no JSON object, or a name in it is empty or too long."
         ),
         .badAmount: Entry(
-            400, "Bad request", "An increment is 0, or beyond what a counter holds."),
+            400, "Bad request", meaning: "An increment is 0, or beyond what a counter holds."),
         .badAck: Entry(
-            400, "Bad request", "`ack` is not `local`, `central`, or `site:1` to `site:16`."),
-        .badWait: Entry(400, "Bad request", "`wait` is not `0ms` to `30000ms`, or `0s` to `30s`."),
-        .badPlace: Entry(400, "Bad request", "The path names no write of this server."),
-        .badAfter: Entry(400, "Bad request", "`after` is no key."),
-        .badLimit: Entry(400, "Bad request", "`limit` is not 1 to 1000."),
-        .badSiblings: Entry(400, "Bad request", "`siblings` is neither `shown` nor `all`."),
-        .badFollow: Entry(400, "Bad request", "`follow` is neither `true` nor `false`."),
-        .badValues: Entry(400, "Bad request", "`values` is neither `true` nor `false`."),
-        .badCursor: Entry(400, "Bad request", "`since` or `Last-Event-ID` is no cursor."),
-        .badSince: Entry(400, "Bad request", "`since` is no time."),
-        .badSite: Entry(400, "Bad request", "`site` is no name of a site."),
-        .badScope: Entry(400, "Bad request", "The path names no scope, such as `orders@site/s12`."),
-        .badNamespace: Entry(400, "Bad request", "The name is none for a namespace."),
-        .badSubject: Entry(400, "Bad request", "The path names no server."),
-        .badToken: Entry(400, "Bad request", "A token has a name and grants."),
-        .badManifest: Entry(400, "Bad request", "The path names no manifest."),
-        .badPlaces: Entry(400, "Bad request", "`places` names no chunks."),
-        .badRelease: Entry(400, "Bad request", "The path names no release."),
-        .badPublication: Entry(400, "Bad request", "The body is not a release and its manifest."),
+            400, "Bad request",
+            meaning: "`ack` is not `local`, `central`, or `site:1` to `site:16`."),
+        .badWait: Entry(
+            400, "Bad request", meaning: "`wait` is not `0ms` to `30000ms`, or `0s` to `30s`."),
+        .badPlace: Entry(400, "Bad request", meaning: "The path names no write of this server."),
+        .badAfter: Entry(400, "Bad request", meaning: "`after` is no key."),
+        .badLimit: Entry(400, "Bad request", meaning: "`limit` is not 1 to 1000."),
+        .badSiblings: Entry(
+            400, "Bad request", meaning: "`siblings` is neither `shown` nor `all`."),
+        .badFollow: Entry(400, "Bad request", meaning: "`follow` is neither `true` nor `false`."),
+        .badValues: Entry(400, "Bad request", meaning: "`values` is neither `true` nor `false`."),
+        .badCursor: Entry(400, "Bad request", meaning: "`since` or `Last-Event-ID` is no cursor."),
+        .badSince: Entry(400, "Bad request", meaning: "`since` is no time."),
+        .badSite: Entry(400, "Bad request", meaning: "`site` is no name of a site."),
+        .badScope: Entry(
+            400, "Bad request", meaning: "The path names no scope, such as `orders@site/s12`."),
+        .badNamespace: Entry(400, "Bad request", meaning: "The name is none for a namespace."),
+        .badSubject: Entry(400, "Bad request", meaning: "The path names no server."),
+        .badToken: Entry(400, "Bad request", meaning: "A token has a name and grants."),
+        .badManifest: Entry(400, "Bad request", meaning: "The path names no manifest."),
+        .badPlaces: Entry(400, "Bad request", meaning: "`places` names no chunks."),
+        .badRelease: Entry(400, "Bad request", meaning: "The path names no release."),
+        .badPublication: Entry(
+            400, "Bad request", meaning: "The body is not a release and its manifest."),
         .unauthorised: Entry(
-            401, "Not authorised", "No valid token came with the request, or it was taken back."),
+            401, "Not authorised",
+            meaning: "No valid token came with the request, or it was taken back."),
         .forbidden: Entry(
             403, "Not allowed",
-            "The token, or the place that the request comes from, does not allow this."),
+            meaning: "The token, or the place that the request comes from, does not allow this."),
         .hostRefused: Entry(
-            403, "Host refused", "The request names a host that this server is not."),
+            403, "Host refused", meaning: "The request names a host that this server is not."),
         .originRefused: Entry(
             403, "Origin refused",
-            "A page of another origin asks, which `http.origins` does not name."),
+            meaning: "A page of another origin asks, which `http.origins` does not name."),
         .notGranted: Entry(
             403, "Not granted",
-            "This server's certificate, or the namespace's policy, does not allow the write."),
-        .revoked: Entry(403, "Revoked", "This server was revoked.", .nothing, .operators),
+            meaning:
+                "This server's certificate, or the namespace's policy, does not allow the write."),
+        .revoked: Entry(
+            403, "Revoked", meaning: "This server was revoked.", remains: .nothing,
+            again: .operators),
         .notFound: Entry(
-            404, "Not found", "Nothing is at this path, or no value is under this key.", .nothing,
-            .later),
+            404, "Not found", meaning: "Nothing is at this path, or no value is under this key.",
+            remains: .nothing,
+            again: .later),
         .unknownNamespace: Entry(
-            404, "Unknown namespace", "No policy of this namespace has come here yet.", .nothing,
-            .later),
+            404, "Unknown namespace", meaning: "No policy of this namespace has come here yet.",
+            remains: .nothing,
+            again: .later),
         .unknownContent: Entry(
-            404, "Unknown content", "The channel or release is not known here.", .nothing, .later),
+            404, "Unknown content", meaning: "The channel or release is not known here.",
+            remains: .nothing, again: .later),
         .methodRefused: Entry(
             405, "Method not allowed",
-            "The path is there, but not by this method; `Allow` names those that it takes."),
-        .tooSlow: Entry(408, "Too slow", "The body did not come in time.", .nothing, .same),
+            meaning: "The path is there, but not by this method; `Allow` names those that it takes."
+        ),
+        .tooSlow: Entry(
+            408, "Too slow", meaning: "The body did not come in time.", remains: .nothing,
+            again: .same),
         .exists: Entry(
-            409, "Already there", "A log's key is written already, or something newer is there."),
+            409, "Already there",
+            meaning: "A log's key is written already, or something newer is there."),
         .wrongMerge: Entry(
             409, "Wrong kind of write",
-            "The namespace merges in a way that does not take such a write; `detail` says which."),
+            meaning:
+                "The namespace merges in a way that does not take such a write; `detail` says which."
+        ),
         .counterFull: Entry(
-            409, "Counter full", "The counter would pass what a counter holds, 2⁵³ − 1 either way."),
+            409, "Counter full",
+            meaning: "The counter would pass what a counter holds, 2⁵³ − 1 either way."),
         .floor: Entry(
             409, "Not enough left",
-            "An increment with a floor takes more than is left, or than this server and those that it reaches may take; `detail` says which.",
-            .nothing, .later
+            meaning:
+                "An increment with a floor takes more than is left, or than this server and those that it reaches may take; `detail` says which.",
+            remains: .nothing, again: .later
         ),
-        .ambiguous: Entry(409, "Ambiguous", "Several servers have this name; `detail` lists them."),
+        .ambiguous: Entry(
+            409, "Ambiguous", meaning: "Several servers have this name; `detail` lists them."),
         .notHandedOver: Entry(
-            409, "Not handed over", "No other server holds all that this one does.", .nothing,
-            .later),
-        .notNewer: Entry(409, "Not newer", "A release with this number, or a higher one, stands."),
-        .incomplete: Entry(409, "Incomplete", "Chunks of the release are still to be sent."),
+            409, "Not handed over", meaning: "No other server holds all that this one does.",
+            remains: .nothing,
+            again: .later),
+        .notNewer: Entry(
+            409, "Not newer", meaning: "A release with this number, or a higher one, stands."),
+        .incomplete: Entry(
+            409, "Incomplete", meaning: "Chunks of the release are still to be sent."),
         .cursorGone: Entry(
             410, "Cursor gone",
-            "The cursor is of another server or of an earlier database: list the records, then follow without one."
+            meaning:
+                "The cursor is of another server or of an earlier database: list the records, then follow without one."
         ),
         .preconditionFailed: Entry(
             412, "Precondition failed",
-            "The key is in another state than the condition says: read it, and decide again."),
-        .tooLarge: Entry(413, "Too large", "The body is larger than the route takes."),
-        .limit: Entry(413, "Over a limit", "A limit of records or batches is passed."),
-        .targetTooLong: Entry(414, "Target too long", "Path and query are too long."),
-        .encodingRefused: Entry(415, "Encoding refused", "Compressed bodies are not taken."),
+            meaning:
+                "The key is in another state than the condition says: read it, and decide again."),
+        .tooLarge: Entry(413, "Too large", meaning: "The body is larger than the route takes."),
+        .limit: Entry(413, "Over a limit", meaning: "A limit of records or batches is passed."),
+        .targetTooLong: Entry(414, "Target too long", meaning: "Path and query are too long."),
+        .encodingRefused: Entry(
+            415, "Encoding refused", meaning: "Compressed bodies are not taken."),
         .patchTypeRefused: Entry(
-            415, "Type refused", "A patch is of type `application/merge-patch+json`."),
+            415, "Type refused", meaning: "A patch is of type `application/merge-patch+json`."),
         .idempotencyMismatch: Entry(
-            422, "Idempotency key reused", "Another request had this `Idempotency-Key`."),
-        .policyRefused: Entry(422, "Policy refused", "The policy proves nothing to this server."),
+            422, "Idempotency key reused", meaning: "Another request had this `Idempotency-Key`."),
+        .policyRefused: Entry(
+            422, "Policy refused", meaning: "The policy proves nothing to this server."),
         .approvalRefused: Entry(
-            422, "Approval refused", "The approval proves nothing to this server."),
+            422, "Approval refused", meaning: "The approval proves nothing to this server."),
         .revocationRefused: Entry(
-            422, "Revocation refused", "The revocation proves nothing to this server."),
+            422, "Revocation refused", meaning: "The revocation proves nothing to this server."),
         .rootRefused: Entry(
-            422, "Root document refused", "The root document proves nothing to this server."),
+            422, "Root document refused",
+            meaning: "The root document proves nothing to this server."),
         .secretRefused: Entry(
-            422, "Secret refused", "The change of the secret proves nothing to this server."),
+            422, "Secret refused",
+            meaning: "The change of the secret proves nothing to this server."),
         .releaseRefused: Entry(
-            422, "Release refused", "The release proves nothing to this server."),
-        .headTooLarge: Entry(431, "Head too large", "The fields of the head are too large."),
+            422, "Release refused", meaning: "The release proves nothing to this server."),
+        .headTooLarge: Entry(
+            431, "Head too large", meaning: "The fields of the head are too large."),
         .internalError: Entry(
-            500, "Internal error", "The server could not answer; its log may say why.", .unknown,
-            .same),
-        .busy: Entry(503, "Too busy", "Too much is on its way already.", .nothing, .same),
-        .tooManyFeeds: Entry(503, "Too many feeds", "Too many feeds are open.", .nothing, .same),
+            500, "Internal error", meaning: "The server could not answer; its log may say why.",
+            remains: .unknown,
+            again: .same),
+        .busy: Entry(
+            503, "Too busy", meaning: "Too much is on its way already.", remains: .nothing,
+            again: .same),
+        .tooManyFeeds: Entry(
+            503, "Too many feeds", meaning: "Too many feeds are open.", remains: .nothing,
+            again: .same),
         .badSelector: Entry(
-            400, "Bad request", "A question to records cannot be read; `detail` says what of it."),
-        .badIndex: Entry(400, "Bad request", "The definition of an index cannot be read."),
+            400, "Bad request",
+            meaning: "A question to records cannot be read; `detail` says what of it."),
+        .badIndex: Entry(400, "Bad request", meaning: "The definition of an index cannot be read."),
         .needsIndex: Entry(
             400, "No index",
-            "No index answers the question; `detail` names the fields that lack one.",
-            .nothing, .operators),
+            meaning: "No index answers the question; `detail` names the fields that lack one.",
+            remains: .nothing, again: .operators),
         .badSchema: Entry(
             400, "Bad request",
-            "The schema of a namespace cannot be read, or asks what is not checked."
+            meaning: "The schema of a namespace cannot be read, or asks what is not checked."
         ),
         .schemaViolated: Entry(
-            422, "Value refused", "The value is not as the namespace's schema has it."),
+            422, "Value refused", meaning: "The value is not as the namespace's schema has it."),
         .indexIncomplete: Entry(
-            503, "Index incomplete", "An index is being built for the question.", .nothing, .same),
+            503, "Index incomplete", meaning: "An index is being built for the question.",
+            remains: .nothing, again: .same),
         .unanswered: Entry(
-            504, "Not answered", "Another server was asked, and did not answer in time.", .nothing,
-            .same),
+            504, "Not answered", meaning: "Another server was asked, and did not answer in time.",
+            remains: .nothing,
+            again: .same),
         .leaving: Entry(
             503, "This server leaves",
-            "The server leaves the mesh and takes no more writes: ask another of the site.",
-            .nothing, .operators),
+            meaning:
+                "The server leaves the mesh and takes no more writes: ask another of the site.",
+            remains: .nothing, again: .operators),
         .damaged: Entry(
-            503, "Being mended", "A file has changed on the disk, and is fetched anew.", .nothing,
-            .same),
+            503, "Being mended", meaning: "A file has changed on the disk, and is fetched anew.",
+            remains: .nothing,
+            again: .same),
         .storage: Entry(
-            503, "Storage failed", "The disk failed, or the server ends.", .unknown, .same),
+            503, "Storage failed", meaning: "The disk failed, or the server ends.",
+            remains: .unknown, again: .same),
         .diskFull: Entry(
-            507, "Disk full", "The disk has no room for the write. What is there can be read.",
-            .nothing, .operators),
+            507, "Disk full",
+            meaning: "The disk has no room for the write. What is there can be read.",
+            remains: .nothing, again: .operators),
     ]
 }
 

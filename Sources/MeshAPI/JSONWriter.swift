@@ -180,7 +180,7 @@ extension SiteView {
             writer.member("behind_seconds", behindSeconds)
             writer.member("servers", servers)
             writer.member("site", site)
-            writer.member("state", state)
+            writer.member("state", state.rawValue)
             writer.member("state_seconds", stateSeconds)
             writer.array("trouble", trouble) { writer, one in
                 writer.object { writer in

@@ -21,7 +21,7 @@ public struct SiteView: Codable, Sendable {
     /// Its name.
     public var site: String
     /// `dark`, `partly`, `troubled`, `behind`, `unknown` or `well`: the worst that is so.
-    public var state: String
+    public var state: StableWord<SiteView>
     /// Seconds since it is dark, or partly.
     public var stateSeconds: Double?
     /// How many servers it has.
@@ -63,7 +63,7 @@ public struct SiteView: Codable, Sendable {
 
     /// Fills in a site.
     public init(
-        site: String, state: String, stateSeconds: Double?, servers: Int, alive: Int,
+        site: String, state: StableWord<SiteView>, stateSeconds: Double?, servers: Int, alive: Int,
         behind: UInt64?, behindSeconds: Double?, versions: [String], trouble: [Trouble]
     ) {
         self.site = site

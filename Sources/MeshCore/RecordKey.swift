@@ -18,17 +18,18 @@ public struct RecordKey: Hashable, Comparable, Sendable {
         guard !bytes.isEmpty else { throw .empty }
         guard bytes.count <= Self.byteCountMax else { throw .tooLong(bytes.count) }
         guard !bytes.contains(0) else { throw .containsNUL }
-        guard String(validating: bytes, as: UTF8.self) != nil else { throw .invalidUTF8 }
-        let components = bytes.split(
-            separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
-        guard components.count <= Self.componentsMax else {
-            throw .tooManyComponents(components.count)
-        }
-        for component in components {
-            if component.isEmpty { throw .emptyComponent }
-            if component.elementsEqual(".".utf8) || component.elementsEqual("..".utf8) {
+        guard bytes.allSatisfy({ $0 < 0x80 }) || String(validating: bytes, as: UTF8.self) != nil
+        else { throw .invalidUTF8 }
+        let slash = UInt8(ascii: "/")
+        let count = bytes.count { $0 == slash } + 1
+        guard count <= Self.componentsMax else { throw .tooManyComponents(count) }
+        var start = 0
+        for end in 0...bytes.count where end == bytes.count || bytes[end] == slash {
+            if end == start { throw .emptyComponent }
+            if end - start <= 2, bytes[start..<end].allSatisfy({ $0 == UInt8(ascii: ".") }) {
                 throw .dotComponent
             }
+            start = end + 1
         }
         utf8 = bytes
     }

@@ -170,6 +170,9 @@ public struct WireWriter {
     /// Appends bytes as they are.
     public mutating func append(_ more: some Collection<UInt8>) { bytes.append(contentsOf: more) }
 
+    /// The same for an array, which is most of what is written. Other modules cannot specialise.
+    public mutating func append(_ more: [UInt8]) { bytes.append(contentsOf: more) }
+
     /// Appends 32 bytes.
     public mutating func append(_ value: some FixedBytes) {
         value.bytes.withUnsafeBytes { bytes.append(contentsOf: $0) }
@@ -188,7 +191,9 @@ public struct WireWriter {
     public mutating func u64(_ value: UInt64) { little(value, 8) }
 
     private mutating func little(_ value: UInt64, _ count: Int) {
-        withUnsafeBytes(of: value.littleEndian) { bytes.append(contentsOf: $0.prefix(count)) }
+        withUnsafeBytes(of: value.littleEndian) {
+            bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<count]))
+        }
     }
 
     /// An unsigned LEB128 number in its shortest form.
@@ -210,7 +215,9 @@ public struct WireWriter {
     public mutating func count(_ value: Int) { varint(UInt64(value)) }
 
     /// A one-byte length and the bytes.
-    public mutating func short(_ value: some Collection<UInt8>) {
+    @_specialize(where Bytes == [UInt8])
+    @_specialize(where Bytes == String.UTF8View)
+    public mutating func short<Bytes: Collection<UInt8>>(_ value: Bytes) {
         u8(UInt8(value.count))
         append(value)
     }

@@ -27,8 +27,9 @@ package enum SigningContext: String, CaseIterable, Sendable {
 
     /// The label, padded with zeros to 32 bytes.
     package var label: [UInt8] {
-        let text = Array(rawValue.utf8)
-        return text + [UInt8](repeating: 0, count: 32 - text.count)
+        var label = [UInt8](repeating: 0, count: 32)
+        _ = label.withUnsafeMutableBufferPointer { $0.update(fromContentsOf: rawValue.utf8) }
+        return label
     }
 
     /// The bytes that are signed or named: label, mesh, length, body.

@@ -67,34 +67,21 @@ package struct Beacon: Hashable, Sendable {
         decoding datagram: [UInt8], mesh: MeshID, key: (_ epoch: UInt32) -> Bytes32?
     ) throws(BeaconRefusal) {
         guard datagram.count <= Self.byteCountMax else { throw .tooLong }
-        do throws(WireError) {
-            var reader = WireReader(datagram)
-            guard try reader.take(4) == Self.magic else { throw .invalid("magic") }
-            guard try reader.u8() == Self.version, try reader.u8() == 0 else {
-                throw .invalid("version")
-            }
-            guard try reader.take(8) == Self.meshTag(mesh) else { throw .invalid("mesh") }
-            epoch = try reader.u32()
-            node = try reader.bytes32()
-            incarnation = Incarnation(try reader.u64())
-            port = try reader.u16()
-            counter = try reader.u64()
-            let body = Array(datagram[..<reader.offset])
-            let tag = try reader.take(Self.tagByteCount)
-            try reader.finish()
-            guard let key = key(epoch) else { throw .invalid("epoch") }
-            guard Sodium.equal(tag, Self.tag(body, mesh: mesh, key: key)) else {
-                throw .invalid("tag")
-            }
-        } catch {
-            switch error {
-            case .invalid("mesh"), .invalid("magic"): throw .foreign
-            case .invalid("epoch"): throw .unknownEpoch
-            case .invalid("tag"): throw .notAuthentic
-            case .invalid("version"): throw .unknownVersion
-            default: throw .malformed
-            }
+        var reader = WireReader(datagram)
+        func read<T>(_ field: (inout WireReader) throws -> T) throws(BeaconRefusal) -> T {
+            do { return try field(&reader) } catch { throw .malformed }
         }
+        guard try read({ try $0.take(4) }) == Self.magic else { throw .foreign }
+        guard try read({ try $0.take(2) }) == [Self.version, 0] else { throw .unknownVersion }
+        guard try read({ try $0.take(8) }) == Self.meshTag(mesh) else { throw .foreign }
+        (epoch, node, incarnation, port, counter) = try read {
+            try ($0.u32(), $0.bytes32(), Incarnation($0.u64()), $0.u16(), $0.u64())
+        }
+        let body = Array(datagram[..<reader.offset])
+        let tag = try read { try $0.take(Self.tagByteCount) }
+        try read { try $0.finish() }
+        guard let key = key(epoch) else { throw .unknownEpoch }
+        guard Sodium.equal(tag, Self.tag(body, mesh: mesh, key: key)) else { throw .notAuthentic }
         guard port != 0 else { throw .malformed }
     }
 }

@@ -104,7 +104,7 @@ package struct Engine: ~Copyable {
         case .message(let id, let bytes): receive(id, bytes, now: now)
         case .committed(let messages):
             for message in messages {
-                know(message)
+                noteSeen(message)
                 for commit in message.commits { acknowledgements.wrote(commit.header) }
                 push(message, from: nil, nil)
                 advanced(message.log, to: message.through)
@@ -120,7 +120,7 @@ package struct Engine: ~Copyable {
         case .heeded(let id, let isGood):
             if !isGood { strike(id, .revocations, now: now) }
         case .keepsLosers(let nodes): losersOf.formUnion(nodes)
-        case .known(let nodes): for node in nodes { know(node, now) }
+        case .known(let nodes): for node in nodes { addMember(node, now) }
         case .datagram(let bytes, let host): membership.receive(bytes, from: host, now: now)
         case .shown(let id, let list): shown(id, list)
         case .heard(let node, let incarnation, let address):
@@ -293,7 +293,7 @@ extension Engine {
         return false
     }
 
-    private mutating func linkDown(_ id: LinkID, _ reason: String, now: Instant) {
+    private mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
         calls[id] = nil
         guard let link = links.removeValue(forKey: id) else { return }
         testimony.forget(id)

@@ -25,7 +25,7 @@ package enum Input: Sendable {
     /// A link stands; the peer has proven who it is.
     case linkUp(LinkID, LinkMachine.Peer, LinkOrigin)
     /// A link is gone.
-    case linkDown(LinkID, reason: String)
+    case linkDown(LinkID, reason: CloseReason)
     /// A peer said something.
     case message(LinkID, [UInt8])
     /// This node's own commits are durable.
@@ -246,7 +246,7 @@ package enum HandOver: Sendable, Equatable {
 /// Something an operator should see in the log.
 package enum Notice: Sendable, CustomStringConvertible {
     /// A link with a peer has ended, for a reason that its transport tells.
-    case linkEnded(with: Certificate, String)
+    case linkEnded(with: Certificate, CloseReason)
     /// An author wrote two things in one place of its log.
     case fork
     /// A member is in another state; without a name where its certificate is not known.

@@ -138,7 +138,7 @@ public struct APIServer: Sendable {
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await serveSocket(ready: ready) }
             let endpoints = AppEndpoints(node: node, configuration: configuration)
-            tasks.addTask { await endpoints.tell() }
+            tasks.addTask(executorPreference: node.store.readers) { await endpoints.tell() }
             if let tls { tasks.addTask { await remind(of: tls) } }
             for (listen, face) in [
                 (configuration.listen, Service.Face.apps), (configuration.contentListen, .content),
@@ -208,7 +208,10 @@ public struct APIServer: Sendable {
             live: live, turns: turns,
             readers: readers,
             dates: dates, tls: tls)
-        let answering = face == .operators ? Task { await service.routes.answerInquiries() } : nil
+        let answering =
+            face == .operators
+            ? Task(executorPreference: service.executor) { await service.routes.answerInquiries() }
+            : nil
         defer { answering?.cancel() }
         do {
             try await HTTPServer(service: service, endpoint: endpoint).run(ready: ready)

@@ -66,8 +66,8 @@ struct ChangeFeed {
     mutating func tell(_ writer: ResponseWriter, isFirst: Bool = false) async throws {
         var hasTold = isFirst || ContinuousClock.now - lastTold > Self.pause
         let damage = routes.store.damageMet
-        var place: FollowerPlace?
-        while place == nil {
+        var bookmark: Bookmark?
+        while bookmark == nil {
             while let buffer = try next() {
                 if buffer.readableBytes > 0 {
                     try await writer.write(buffer)
@@ -78,12 +78,12 @@ struct ChangeFeed {
                     lastTold = .now
                 }
             }
-            place = try routes.store.place(at: position, of: filter.name, since: damage) {
+            bookmark = try routes.store.bookmark(at: position, of: filter.name, since: damage) {
                 filter.shows($0)
             }
         }
-        guard hasTold, let place else { return }
-        try await writer.write(checkpoint(FeedCursor(epoch: epoch, place)))
+        guard hasTold, let bookmark else { return }
+        try await writer.write(checkpoint(FeedCursor(epoch: epoch, bookmark)))
         lastTold = .now
     }
 

@@ -4,6 +4,7 @@ internal import Mesh
 internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import NIOCore
 internal import NIOHTTP1
@@ -80,7 +81,7 @@ extension Routes {
         guard let text = last ?? request.parameter("since") else { return (beginning, nil) }
         if text == "now" { return (FollowerStart(at: store.lastPosition), nil) }
         let cursor = try FeedCursor(text)
-        if let start = try store.resume(cursor.place, of: cursor.epoch, { filter.shows($0) }) {
+        if let start = try store.resume(cursor.bookmark, of: cursor.epoch, { filter.shows($0) }) {
             return (start, nil)
         }
         let problem = Problem(
@@ -104,7 +105,7 @@ extension Routes {
             throw Problem.forbidden("the token does not allow to read all of \(name)")
         }
         let site = try Self.site(request.parameter("site"))
-        let after = try request.parameter("after").map(Self.place)
+        let after = try request.parameter("after").map(Self.pageStart)
         // Entries of logs do not contradict each other, and counters add up.
         let kinds = Dictionary(grouping: try store.policies(), by: \.namespace).filter { _, all in
             all.contains { [.register, .fields].contains($0.policy.merge) }
@@ -135,7 +136,7 @@ extension Routes {
     }
 
     /// `SCOPE:KEY`, or `SCOPE:` for the scope's beginning.
-    private static func place(_ text: String) throws -> (scope: Scope, key: RecordKey?) {
+    private static func pageStart(_ text: String) throws -> (scope: Scope, key: RecordKey?) {
         let parts = text.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2, let scope = Scope(String(parts[0])) else {
             throw Problem(.badAfter, "'\(text)' is not the 'next' of an answer")

@@ -151,7 +151,8 @@ extension Routes {
     ) -> ServerContentView {
         ServerContentView(
             node: node, site: site, active: line.active.map { "\($0)" },
-            target: "\(max(line.target, line.active ?? line.target))", phase: line.phase.name,
+            target: "\(max(line.target, line.active ?? line.target))",
+            phase: .init(rawValue: line.phase.name),
             bytesHere: line.bytesHere, bytesAll: line.bytesAll,
             reason: line.reason.isEmpty ? nil : line.reason, toldSeconds: told)
     }

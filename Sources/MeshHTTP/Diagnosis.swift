@@ -4,14 +4,28 @@ internal import Mesh
 internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
+internal import MeshMembership
 internal import MeshTrust
+
+/// How a server is reached that is alive and not linked with this one.
+enum Relay: CustomStringConvertible {
+    /// Through the server of this name, which says that it is there.
+    case voucher(String)
+    /// Along the rings of a large site.
+    case neighbours
+
+    init?(to member: Member?, names: [NodeID: String]) {
+        guard let member, member.state == .alive else { return nil }
+        self = member.vouchers.compactMap { names[$0] }.min().map(Relay.voucher) ?? .neighbours
+    }
+
+    var description: String { if case .voucher(let name) = self { name } else { "neighbours" } }
+}
 
 /// From what a node knows to the cause that an operator can remove.
 enum Diagnosis {
     /// A difference between clocks that nobody needs to hear of.
     static let clockTolerance = Duration.seconds(120)
-    /// How a server of a large site is reached that is no neighbour on its rings.
-    static let ringPath = "via neighbours"
     /// How long an interface may be silent before that is called a fault.
     private static let silence = 45.0
 
@@ -40,38 +54,39 @@ enum Diagnosis {
     // MARK: Why
 
     /// Why a node is not linked.
-    static func whyUnlinked(_ line: PeerView, _ tried: [AddressView]) -> WhyView {
+    static func whyUnlinked(_ line: PeerView, via relay: Relay?, tried: [AddressView]) -> WhyView {
         if line.state == .left {
             return WhyView(
-                line.node, "left", "it left the mesh, or another took its name and place")
+                line.node, .left, detail: "it left the mesh, or another took its name and place")
         }
         var why: WhyView
         let failed = tried.filter { $0.failures > 0 }
-        if line.path == ringPath {
+        if case .neighbours = relay {
             why = WhyView(
-                line.node, "relayed",
-                "it is there; in a site of so many servers each links with its neighbours only, and all comes along them",
+                line.node, .relayed,
+                detail:
+                    "it is there; in a site of so many servers each links with its neighbours only, and all comes along them",
                 next: "how far it is: on \(line.node), meshctl peers")
-        } else if line.path.hasPrefix("via ") {
-            let voucher = line.path.dropFirst(4)
+        } else if case .voucher(let voucher) = relay {
             why = WhyView(
-                line.node, "relayed", "it is reached through \(voucher), which is linked with it",
+                line.node, .relayed,
+                detail: "it is reached through \(voucher), which is linked with it",
                 next: "how far it is: on \(voucher), meshctl why \(line.node)")
-        } else if let worst = failed.first(where: { $0.code != "unreachable" }) ?? failed.first {
+        } else if let worst = failed.first(where: { $0.code != .unreachable }) ?? failed.first {
             why = Self.why(worst)
             why.subject = line.node
         } else if tried.isEmpty {
             // Most sites cannot be dialled: they dial.
             let time = line.stateSeconds.map { " for \(self.time(.seconds($0)))" } ?? ""
             why = WhyView(
-                line.node, "unreachable",
-                "nothing was heard of it\(time), and no address of it is known",
+                line.node, .unreachable,
+                detail: "nothing was heard of it\(time), and no address of it is known",
                 next:
                     "at \(line.site): see whether the box has power and the line stands; then, on \(line.node), meshctl discovery"
             )
         } else {
             why = WhyView(
-                line.node, "unreachable", "its addresses have not been dialled yet",
+                line.node, .unreachable, detail: "its addresses have not been dialled yet",
                 next: "meshctl why \(line.node), in a few seconds")
         }
         why.addresses = tried
@@ -82,19 +97,20 @@ enum Diagnosis {
     static func why(_ address: AddressView) -> WhyView {
         guard let code = address.code, let error = address.error else {
             return WhyView(
-                address.address, address.dials == 0 ? "unreachable" : "in_step",
-                address.dials == 0 ? "not dialled yet" : "the last dial led to a link")
+                address.address, address.dials == 0 ? .unreachable : .inStep,
+                detail: address.dials == 0 ? "not dialled yet" : "the last dial led to a link")
         }
         let next =
             switch code {
-            case "wrong_mesh": "compare 'meshctl status' of both: the line 'mesh' must be equal"
-            case "no_common_version": "update the older of both servers"
-            case "certificate_refused": "join that server anew with a ticket of this mesh"
-            case "own_address": "remove it from the seeds of this server"
+            case .wrongMesh: "compare 'meshctl status' of both: the line 'mesh' must be equal"
+            case .noCommonVersion: "update the older of both servers"
+            case .certificateRefused: "join that server anew with a ticket of this mesh"
+            case .ownAddress: "remove it from the seeds of this server"
             default: "see that meshd runs there, and that TCP to \(address.address) is open"
             }
         var why = WhyView(
-            address.address, code, "\(address.address): \(error), \(address.failures) times",
+            address.address, code,
+            detail: "\(address.address): \(error), \(address.failures) times",
             next: next)
         why.addresses = [address]
         return why
@@ -104,11 +120,11 @@ enum Diagnosis {
     static func whyInStep(_ line: PeerView) -> WhyView {
         guard let age = line.lastSyncSeconds else {
             return WhyView(
-                line.node, "behind", "the first comparison has not ended yet",
+                line.node, .behind, detail: "the first comparison has not ended yet",
                 next: "meshctl sync, then meshctl why \(line.node)")
         }
         return WhyView(
-            line.node, "in_step", "both were proven to hold the same \(Int(age)) s ago")
+            line.node, .inStep, detail: "both were proven to hold the same \(Int(age)) s ago")
     }
 
     /// A linked node that lacks records, with the rate at which they go to it now.
@@ -116,13 +132,13 @@ enum Diagnosis {
         let lack = "it lacked \(behind) records at the last comparison"
         guard perSecond > 0 else {
             return WhyView(
-                line.node, "behind", "\(lack); none has gone to it in the last second",
+                line.node, .behind, detail: "\(lack); none has gone to it in the last second",
                 next: "meshctl sync, then meshctl why \(line.node)")
         }
         let left = behind / perSecond + (behind % perSecond == 0 ? 0 : 1)
         return WhyView(
-            line.node, "behind",
-            "\(lack); \(perSecond) a second go to it now: done in about \(left) s")
+            line.node, .behind,
+            detail: "\(lack); \(perSecond) a second go to it now: done in about \(left) s")
     }
 
     // MARK: Discovery
@@ -158,7 +174,7 @@ enum Diagnosis {
             causes.append(
                 "\(stranger.host): \(stranger.reason) (\(stranger.code), \(stranger.count) times)")
         }
-        for address in addresses where address.rung == "beacon" && address.failures >= 2 {
+        for address in addresses where address.rung == .beacon && address.failures >= 2 {
             let who = address.node ?? "a node"
             causes.append(
                 "\(who) announces \(address.address), which cannot be reached: \(address.error ?? "")"

@@ -4,30 +4,32 @@ internal import Foundation
 internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 
 /// Where a client of the feed stands: `EPOCH-POSITION` for the server that said it. Where a
 /// checkpoint follows after another `-`, the other servers of the site go on from there too.
 struct FeedCursor {
     let epoch: [UInt8]
-    let place: FollowerPlace
+    let bookmark: Bookmark
 
-    init(epoch: [UInt8], _ place: FollowerPlace) { (self.epoch, self.place) = (epoch, place) }
+    init(epoch: [UInt8], _ bookmark: Bookmark) { (self.epoch, self.bookmark) = (epoch, bookmark) }
 
     /// - Throws: for what no server has ever said.
     init(_ text: String) throws {
         let parts = text.split(separator: "-", maxSplits: 2, omittingEmptySubsequences: false)
-        guard parts.count >= 2, let epoch = Hex.decode(parts[0]), let number = UInt64(parts[1])
+        guard parts.count >= 2, let epoch = Hex.decode(parts[0]),
+            let position = FeedPosition(String(parts[1]))
         else { throw Problem(.badCursor, "'\(text)' is not a cursor") }
         self.epoch = epoch
-        place = FollowerPlace(
-            position: FeedPosition(number),
+        bookmark = Bookmark(
+            position: position,
             checkpoint: parts.count == 3 ? Base64URL.decode(parts[2]) : nil)
     }
 
     var text: String {
-        let own = "\(Hex.encode(epoch))-\(place.position.number)"
-        return place.checkpoint.map { "\(own)-\(Base64URL.encode($0))" } ?? own
+        let own = "\(Hex.encode(epoch))-\(bookmark.position)"
+        return bookmark.checkpoint.map { "\(own)-\(Base64URL.encode($0))" } ?? own
     }
 }
 

@@ -137,6 +137,7 @@ extension Routes {
                     try Self.line([
                         "kind": "mesh", "id": mesh.meshID.description,
                         "root": Hex.encode(mesh.encoded),
+                        "stands": Hex.encode(mesh.honours.encoded),
                     ]))
                 var shown: Set<NodeID> = []
                 for scope in scopes {

@@ -47,17 +47,19 @@ extension Routes {
         let linked = Self.linked(snapshot)
         let members = snapshot.members
         let certificates = try store.certificates()
-        let names = Dictionary(
-            certificates.map { ($0.node, $0.ticket.node) }, uniquingKeysWith: { first, _ in first })
+        let names = Self.names(of: certificates)
         return certificates.map { certificate in
             let node = certificate.node
             if node == self.node.certificate.node { return ownLine(certificate) }
             let member = members[node]
-            // Who is not linked is there because somebody who would know says so.
-            let voucher =
-                member?.state == .alive ? member?.vouchers.compactMap { names[$0] }.min() : nil
-            return line(certificate, linked[node], member: member, snapshot: snapshot, via: voucher)
+            let relay = Relay(to: member, names: names)
+            return line(certificate, linked[node], member: member, snapshot: snapshot, via: relay)
         }
+    }
+
+    private static func names(of certificates: [Certificate]) -> [NodeID: String] {
+        Dictionary(
+            certificates.map { ($0.node, $0.ticket.node) }, uniquingKeysWith: { first, _ in first })
     }
 
     private static func linked(_ snapshot: NodeSnapshot) -> [NodeID: PeerStatus] {
@@ -88,14 +90,15 @@ extension Routes {
         let ticket = certificate.ticket
         return ServerStanding(
             name: ticket.node, site: ticket.site, member, snapshot.exchanges[certificate.node],
-            peer, snapshot.reports, node: certificate.node, isRevoked: store.isRevoked(certificate),
+            peer: peer, reports: snapshot.reports, node: certificate.node,
+            isRevoked: store.isRevoked(certificate),
             overdue: snapshot.overdue,
             now: snapshot.at)
     }
 
     private func line(
         _ certificate: Certificate, _ peer: PeerStatus?, member: Member?,
-        snapshot: NodeSnapshot, via voucher: String?
+        snapshot: NodeSnapshot, via relay: Relay?
     ) -> PeerView {
         let (now, exchange) = (snapshot.at, snapshot.exchanges[certificate.node])
         let standing = standing(certificate, member, peer: peer, snapshot: snapshot)
@@ -111,10 +114,8 @@ extension Routes {
         view.stateSeconds = standing.inStateFor?.seconds
         if let peer {
             view.path = "\(peer.origin.isLocal ? "lan" : "wan") \(peer.origin.remote)"
-        } else if let voucher {
-            view.path = "via \(voucher)"
-        } else if member?.state == .alive {
-            view.path = Diagnosis.ringPath
+        } else if let relay {
+            view.path = "via \(relay)"
         }
         view.rttSeconds = (member?.roundTrip ?? peer?.roundTrip)?.seconds
         view.behind = standing.lack?.count
@@ -178,9 +179,11 @@ extension Routes {
 
     private static func view(_ target: DialPlan.Target, _ name: String?) -> AddressView {
         AddressView(
-            address: target.address.description, rung: target.rung.rawValue, node: name,
+            address: target.address.description, rung: .init(rawValue: target.rung.rawValue),
+            node: name,
             dials: target.dials, failures: target.failures,
-            code: target.lastFailure?.cause.rawValue, error: target.lastFailure?.reason)
+            code: target.lastFailure.map { .init(rawValue: $0.cause.rawValue) },
+            error: target.lastFailure?.reason)
     }
 
     /// Takes this node out of the mesh; the process ends by itself afterwards.
@@ -252,12 +255,15 @@ extension Routes {
         if let cause = try localCause(line.node, snapshot, scope: nil) { return cause }
         if line.state == .revoked { return try whyRevoked(line.node, line.id) }
         if line.state == .own {
-            return WhyView(line.node, "in_step", "this node itself, and nothing is in its way")
+            return WhyView(
+                line.node, .inStep, detail: "this node itself, and nothing is in its way")
         }
         let tried = addresses.filter { $0.node == line.node }
         let peer = snapshot.peers.first { $0.certificate.node.description == line.id }
         guard peer != nil, line.state != .left else {
-            return Diagnosis.whyUnlinked(line, tried)
+            let member = snapshot.members.first { $0.key.description == line.id }?.value
+            let relay = Relay(to: member, names: Self.names(of: try store.certificates()))
+            return Diagnosis.whyUnlinked(line, via: relay, tried: tried)
         }
         let shared = try store.scopes().filter {
             $0 != NamespacePolicy.scope && peer?.certificate.allows(.read, $0) == true
@@ -265,13 +271,13 @@ extension Routes {
         let held = try store.scopes().contains { $0 != NamespacePolicy.scope }
         if shared.isEmpty, held {
             return WhyView(
-                line.node, "no_grant", "its certificate lets it hold nothing of what is here",
+                line.node, .noGrant, detail: "its certificate lets it hold nothing of what is here",
                 next: "meshctl ticket create with the right site and groups, and join anew")
         }
         if let offset = peer?.clockOffset, abs(offset.seconds) > Diagnosis.clockTolerance.seconds {
             return WhyView(
-                line.node, "clock_suspect",
-                "its clock is \(Diagnosis.spoken(offset)) this host's",
+                line.node, .clockSuspect,
+                detail: "its clock is \(Diagnosis.spoken(offset)) this host's",
                 next: "on \(line.node): timedatectl")
         }
         guard let behind = line.behind, behind > 0 else { return Diagnosis.whyInStep(line) }
@@ -293,20 +299,20 @@ extension Routes {
         }
         if store.statistics.isDiskFull.load(ordering: .relaxed) {
             return WhyView(
-                subject, "disk_full", "the last write here failed for want of room",
+                subject, .diskFull, detail: "the last write here failed for want of room",
                 next: "df \(node.dataDirectory)")
         }
         if let offset = snapshot.clockError {
             return WhyView(
-                subject, "clock_suspect",
-                "this host's clock is \(Diagnosis.spoken(.zero - offset)) its peers'",
+                subject, .clockSuspect,
+                detail: "this host's clock is \(Diagnosis.spoken(.zero - offset)) its peers'",
                 next: "timedatectl")
         }
         let holes = try missing(snapshot, in: scope)
         guard holes > 0 else { return nil }
         return WhyView(
-            subject, "damaged",
-            "\(holes) records here do not match their hashes; peers are asked for them",
+            subject, .damaged,
+            detail: "\(holes) records here do not match their hashes; peers are asked for them",
             next:
                 "check the disk (smartctl), and see that a peer that holds them is linked: meshctl peers"
         )
@@ -320,8 +326,8 @@ extension Routes {
         }
         let reason = revocation.map { $0.reason.isEmpty ? "" : ": \($0.reason)" } ?? ""
         return WhyView(
-            subject, "revoked",
-            (isSelf ? "this server itself was taken" : "it was taken")
+            subject, .revoked,
+            detail: (isSelf ? "this server itself was taken" : "it was taken")
                 + " out of the mesh by its keys\(reason)",
             next: "to have the box back: empty its data directory, and join with a new ticket")
     }
@@ -334,20 +340,21 @@ extension Routes {
         }
         guard node.certificate.allows(.read, scope) else {
             return WhyView(
-                subject, "no_grant", "this node's certificate does not let it hold \(scope)",
+                subject, .noGrant, detail: "this node's certificate does not let it hold \(scope)",
                 next: "ask a node of that audience: meshctl peers")
         }
         guard try store.policy(of: scope.namespace) != nil else {
             return WhyView(
-                subject, "policy_unknown",
-                "no namespace '\(scope.namespace)' has been heard of here; its records wait for its policy",
+                subject, .policyUnknown,
+                detail:
+                    "no namespace '\(scope.namespace)' has been heard of here; its records wait for its policy",
                 next: "at the centre: meshctl namespace list")
         }
         if let cause = try localCause(subject, snapshot, scope: scope) { return cause }
         let holders = snapshot.peers.filter { $0.certificate.allows(.read, scope) }
         guard !holders.isEmpty else {
             return WhyView(
-                subject, "unreachable", "no linked peer may hold \(scope)",
+                subject, .unreachable, detail: "no linked peer may hold \(scope)",
                 next: "meshctl discovery")
         }
         let late = holders.filter { ($0.exchange.behind ?? 1) > 0 }
@@ -355,14 +362,16 @@ extension Routes {
             let name = worst.certificate.ticket.node
             let count = worst.exchange.behind.map { "\($0) records" } ?? "an unknown number"
             return WhyView(
-                subject, "behind",
-                "\(late.count) of \(holders.count) linked holders are behind, \(name) by \(count)",
+                subject, .behind,
+                detail:
+                    "\(late.count) of \(holders.count) linked holders are behind, \(name) by \(count)",
                 next: "meshctl why \(name)")
         }
         let ages = holders.compactMap { $0.exchange.inStep.map { snapshot.at.since($0).seconds } }
         return WhyView(
-            subject, "in_step",
-            "all \(holders.count) linked holders were in step within the last \(Int(ages.max() ?? 0) + 1) s"
+            subject, .inStep,
+            detail:
+                "all \(holders.count) linked holders were in step within the last \(Int(ages.max() ?? 0) + 1) s"
         )
     }
 }

@@ -15,15 +15,21 @@ extension Routes {
         guard call.access.mayRead(call.name, key.utf8) else {
             throw Problem.forbidden("the token does not allow to read this of \(call.name)")
         }
-        return .now(try read(call.request, try scope(call.name, call.request), key: key))
+        let scope = try scope(call.name, call.request)
+        if let state = store.remembered(key, in: scope) {
+            return .now(try show(state, of: key, in: scope, to: call.request))
+        }
+        return .later { try show(store.get(key, in: scope), of: key, in: scope, to: call.request) }
     }
 
-    private func read(_ request: Request, _ scope: Scope, key: RecordKey) throws -> Response {
+    private func show(_ state: KeyState?, of key: RecordKey, in scope: Scope, to request: Request)
+        throws -> Response
+    {
         let shows = request.parameter("siblings") ?? "shown"
         guard ["shown", "all"].contains(shows) else {
             throw Problem(.badSiblings, "siblings=\(shows): it is 'shown' or 'all'")
         }
-        guard let state = try store.get(key, in: scope) else {
+        guard let state else {
             throw Problem.notFound("\(scope) has no '\(key)'")
         }
         if shows == "all",
@@ -79,7 +85,7 @@ extension Routes {
     }
 
     func cursor(_ position: FeedPosition) -> String {
-        "\(Hex.encode(store.epoch))-\(position.number)"
+        "\(Hex.encode(store.epoch))-\(position)"
     }
 
     // MARK: Lists
@@ -112,11 +118,11 @@ extension Routes {
                 RecordsView(records: page.records, next: page.next?.description).write(to: &writer)
             } else {
                 let limit = limit ?? 100
-                let (states, place) = try store.listToFollow(scope, prefix: prefix, limit: limit)
+                let (states, bookmark) = try store.listToFollow(scope, prefix: prefix, limit: limit)
                 let page = page(scope, states, limit: limit)
                 RecordsView(
                     records: page.records, next: page.next?.description,
-                    cursor: FeedCursor(epoch: store.epoch, place).text
+                    cursor: FeedCursor(epoch: store.epoch, bookmark).text
                 ).write(to: &writer)
             }
             store.lists.note(writer.bytes, as: name, at: mark)

@@ -69,23 +69,23 @@ enum RouteTable {
         ) { try $0.list($1) },
         Route(.POST, "/v1/query/{namespace}") { try $0.query($1) },
         Route(.POST, "/v1/sql") { try $0.insight($1) },
-        Route(.GET, "/v1/statements") { routes, call in
-            .now(try Routes.json(try routes.allStatements(call.access)))
+        .later(.GET, "/v1/statements") { routes, call in
+            try Routes.json(try routes.allStatements(call.access))
         },
         Route(.GET, "/v1/statements/{name}", takesFilters: true) { try $0.runStatement($1) },
         .later(.PUT, "/v1/statements/{name}", for: .operators) { try await $0.defineStatement($1) },
         .later(.DELETE, "/v1/statements/{name}", for: .operators) {
             try await $0.removeStatement($1)
         },
-        Route(.GET, "/v1/schemas/{namespace}") { routes, call in .now(try routes.schema(call)) },
+        .later(.GET, "/v1/schemas/{namespace}") { routes, call in try routes.schema(call) },
         .later(.PUT, "/v1/schemas/{namespace}", for: .operators) {
             try await $0.defineSchema($1)
         },
         .later(.DELETE, "/v1/schemas/{namespace}", for: .operators) {
             try await $0.removeSchema($1)
         },
-        Route(.GET, "/v1/indexes") { routes, call in
-            .now(try Routes.json(try routes.indexes(call.access)))
+        .later(.GET, "/v1/indexes") { routes, call in
+            try Routes.json(try routes.indexes(call.access))
         },
         .later(.PUT, "/v1/indexes/{namespace}", for: .operators) { try await $0.define($1) },
         .later(.DELETE, "/v1/indexes/{namespace}", for: .operators) { try await $0.undefine($1) },

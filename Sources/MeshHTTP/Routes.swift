@@ -135,14 +135,14 @@ struct Routes: Sendable {
 
     /// What is wrong with the shape of a value, for whoever wrote it.
     private static func words(for error: any Error) -> String {
-        func place(_ path: [any CodingKey]) -> String {
+        func spelled(_ path: [any CodingKey]) -> String {
             path.isEmpty ? "the body" : "'\(path.map(\.stringValue).joined(separator: "."))'"
         }
         return switch error as? DecodingError {
         case .keyNotFound(let key, _): "'\(key.stringValue)' is missing"
-        case .valueNotFound(_, let context): "\(place(context.codingPath)) is null"
+        case .valueNotFound(_, let context): "\(spelled(context.codingPath)) is null"
         case .typeMismatch(let type, let context):
-            "\(place(context.codingPath)) is not \(type == String.self ? "a string" : "of the right type")"
+            "\(spelled(context.codingPath)) is not \(type == String.self ? "a string" : "of the right type")"
         default: "the JSON has another shape"
         }
     }

@@ -38,7 +38,7 @@ extension SiteView {
     init(_ site: SiteStanding) {
         let servers = site.servers
         self.init(
-            site: site.site, state: site.verdict.rawValue,
+            site: site.site, state: .init(rawValue: site.verdict.rawValue),
             stateSeconds: site.inVerdictFor?.seconds, servers: servers.count,
             alive: servers.count { $0.state == .alive }, behind: site.lack?.count,
             behindSeconds: site.lack?.age.seconds,

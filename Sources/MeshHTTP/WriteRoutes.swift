@@ -15,12 +15,12 @@ internal import NIOHTTP1
 /// What apps write.
 extension Routes {
     func write(_ call: Call) throws -> Answer {
-        let (scope, key) = try place(call)
+        let (scope, key) = try resolve(call)
         return try write(call.request, scope, key: key, access: call.access)
     }
 
     /// What a request that writes one key is about.
-    private func place(_ call: Call) throws -> (Scope, RecordKey) {
+    private func resolve(_ call: Call) throws -> (Scope, RecordKey) {
         let key = try key(call.last)
         // Who may not write there learns nothing of it.
         guard call.access.knows(call.name) else { throw Self.unwritable(call.name) }
@@ -86,7 +86,7 @@ extension Routes {
 
     /// Adds to a counter.
     func increment(_ call: Call) throws -> Answer {
-        let (scope, key) = try place(call)
+        let (scope, key) = try resolve(call)
         let (amount, hasFloor) = try Self.amount(call.request.body)
         guard call.request.headers.has(.idempotencyKey) else {
             throw Problem(StoreError.unnamed(key))
@@ -120,7 +120,7 @@ extension Routes {
 
     /// Changes fields of an object (RFC 5789, RFC 7396).
     func patch(_ call: Call) throws -> Answer {
-        let (scope, key) = try place(call)
+        let (scope, key) = try resolve(call)
         let (request, wanted) = (call.request, "application/merge-patch+json")
         let type = request.headers[.contentType] ?? ""
         guard type.prefix(while: { $0 != ";" && $0 != " " }).lowercased() == wanted else {

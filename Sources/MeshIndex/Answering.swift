@@ -7,7 +7,8 @@ internal import GRDBSQLite
 package import MeshCore
 package import MeshQuery
 internal import MeshReplication
-package import MeshStore
+package import MeshRules
+internal import MeshStore
 
 /// What was found.
 package struct QueryAnswer: Sendable {

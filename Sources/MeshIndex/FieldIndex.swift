@@ -6,6 +6,7 @@ internal import GRDB
 package import MeshCore
 package import MeshQuery
 internal import MeshReplication
+internal import MeshRules
 package import MeshStore
 internal import Synchronization
 
@@ -233,13 +234,13 @@ package final class FieldIndex: Sendable {
     private static let schema = """
         CREATE TABLE IF NOT EXISTS namespace(number INTEGER PRIMARY KEY AUTOINCREMENT,
             name TEXT NOT NULL UNIQUE, definition BLOB NOT NULL, whole INTEGER NOT NULL);
-        CREATE TABLE IF NOT EXISTS place(one INTEGER PRIMARY KEY, epoch BLOB, position INTEGER);
+        CREATE TABLE IF NOT EXISTS place(one INTEGER PRIMARY KEY, epoch BLOB, position TEXT);
         """
 
     private func save(_ position: FeedPosition, _ epoch: [UInt8], db: Database) throws {
         try db.execute(
             sql: "INSERT OR REPLACE INTO place VALUES(1, ?, ?)",
-            arguments: [Data(epoch), Int64(clamping: position.number)])
+            arguments: [Data(epoch), position.description])
     }
 
     /// Opens what is there, or begins anew where it is of no use.
@@ -269,8 +270,9 @@ package final class FieldIndex: Sendable {
             // Tables that were being filled when the process ended.
             try Self.drop("WHERE whole = 0", db)
             guard let row = try Row.fetchOne(db, sql: "SELECT epoch, position FROM place"),
-                let epoch = row[0] as Data?, let number = row[1] as Int64?, number >= 0,
-                let position = try store.resume(FeedPosition(UInt64(number)), of: Array(epoch))
+                let epoch = row[0] as Data?,
+                let saved = (row[1] as String?).flatMap(FeedPosition.init),
+                let position = try store.resume(saved, of: Array(epoch))
             else { return nil }
             var indexes: [String: NamespaceIndex] = [:]
             for row in try Row.fetchAll(

@@ -99,25 +99,45 @@ extension LinkError: CustomStringConvertible {
     }
 
     /// The counter's label.
-    package var code: String {
+    package var code: Code {
         switch self {
-        case .notAPeer: "not_a_peer"
-        case .noCommonVersion: "no_common_version"
-        case .unknownEpoch: "unknown_epoch"
-        case .handshake: "handshake"
-        case .turnedAway: "turned_away"
-        case .certificate: "certificate"
-        case .keyMismatch: "key_mismatch"
-        case .selfConnect: "self"
-        case .rootIsOlder: "root_is_older"
-        case .rootWasTaken: "root_was_taken"
-        case .root: "root"
-        case .badLength: "bad_length"
-        case .badFrame: "bad_frame"
-        case .badPacking: "bad_packing"
-        case .badMessage: "bad_message"
-        case .unexpected: "unexpected"
+        case .notAPeer: .notAPeer
+        case .noCommonVersion: .noCommonVersion
+        case .unknownEpoch: .unknownEpoch
+        case .handshake: .handshake
+        case .turnedAway: .turnedAway
+        case .certificate: .certificate
+        case .keyMismatch: .keyMismatch
+        case .selfConnect: .selfConnect
+        case .rootIsOlder: .rootIsOlder
+        case .rootWasTaken: .rootWasTaken
+        case .root: .root
+        case .badLength: .badLength
+        case .badFrame: .badFrame
+        case .badPacking: .badPacking
+        case .badMessage: .badMessage
+        case .unexpected: .unexpected
         }
+    }
+
+    /// The kinds of errors, as they are counted.
+    package enum Code: String, CaseIterable, Sendable {
+        case notAPeer = "not_a_peer"
+        case noCommonVersion = "no_common_version"
+        case unknownEpoch = "unknown_epoch"
+        case handshake
+        case turnedAway = "turned_away"
+        case certificate
+        case keyMismatch = "key_mismatch"
+        case selfConnect = "self"
+        case rootIsOlder = "root_is_older"
+        case rootWasTaken = "root_was_taken"
+        case root
+        case badLength = "bad_length"
+        case badFrame = "bad_frame"
+        case badPacking = "bad_packing"
+        case badMessage = "bad_message"
+        case unexpected
     }
 }
 

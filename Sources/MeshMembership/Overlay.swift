@@ -5,13 +5,13 @@ internal import MeshCrypto
 
 /// Whom a member of a large site links with: its two neighbours on each of four rings.
 ///
-/// Every member knows every other, so neighbours need not be negotiated: a hash places each member
+/// Every member knows every other, so neighbours need not be negotiated: a hash puts each member
 /// on each ring, and all who know the same members agree. Four rings in random order together are
 /// an expander (Law and Siu, "Distributed Construction of Random Expander Networks", INFOCOM 2003):
 /// eight links a member, few hops between any two, and a member that goes changes only its
 /// neighbours' links.
 struct Overlay: Sendable {
-    private struct Place: Sendable {
+    private struct Seat: Sendable {
         let position: UInt64
         let node: NodeID
 
@@ -22,7 +22,7 @@ struct Overlay: Sendable {
 
     private let own: NodeID
     private let site: String
-    private var rings: [[Place]]
+    private var rings: [[Seat]]
     private var positions: [NodeID: [UInt64]] = [:]
     /// This node's own neighbours.
     private(set) var neighbours: Set<NodeID> = []
@@ -40,7 +40,7 @@ struct Overlay: Sendable {
     /// Whether the members are more than would all link with each other.
     var isWide: Bool { count > MembershipSpecification.fullMeshMax }
 
-    private func places(of node: NodeID) -> [UInt64] {
+    private func hashes(of node: NodeID) -> [UInt64] {
         if let known = positions[node] { return known }
         let hash = Blake2b.hash(Array(site.utf8) + [0] + node.array).array
         return (0..<MembershipSpecification.rings).map { ring in
@@ -50,18 +50,18 @@ struct Overlay: Sendable {
 
     mutating func insert(_ node: NodeID) {
         guard positions[node] == nil else { return }
-        let places = places(of: node)
-        positions[node] = places
-        for (ring, position) in places.enumerated() {
+        let seats = hashes(of: node)
+        positions[node] = seats
+        for (ring, position) in seats.enumerated() {
             let index = index(ring, position, node: node)
-            rings[ring].insert(Place(position: position, node: node), at: index)
+            rings[ring].insert(Seat(position: position, node: node), at: index)
         }
         neighbours = neighbours(of: own)
     }
 
     mutating func remove(_ node: NodeID) {
-        guard node != own, let places = positions.removeValue(forKey: node) else { return }
-        for (ring, position) in places.enumerated() {
+        guard node != own, let seats = positions.removeValue(forKey: node) else { return }
+        for (ring, position) in seats.enumerated() {
             let index = index(ring, position, node: node)
             if index < rings[ring].count, rings[ring][index].node == node {
                 rings[ring].remove(at: index)
@@ -76,7 +76,7 @@ struct Overlay: Sendable {
         return neighbours(of: node).contains(own)
     }
 
-    /// The first place on a ring that is not before a node's.
+    /// The first seat on a ring that is not before a node's.
     private func index(_ ring: Int, _ position: UInt64, node: NodeID) -> Int {
         var (low, high) = (0, rings[ring].count)
         while low < high {
@@ -93,13 +93,13 @@ struct Overlay: Sendable {
     /// The neighbours of a node, or those that it would have if it were there.
     func neighbours(of node: NodeID) -> Set<NodeID> {
         var found: Set<NodeID> = []
-        for (ring, position) in places(of: node).enumerated() {
-            let places = rings[ring]
-            guard !places.isEmpty else { continue }
+        for (ring, position) in hashes(of: node).enumerated() {
+            let seats = rings[ring]
+            guard !seats.isEmpty else { continue }
             let index = index(ring, position, node: node)
-            let isThere = index < places.count && places[index].node == node
-            found.insert(places[(index + places.count - 1) % places.count].node)
-            found.insert(places[(isThere ? index + 1 : index) % places.count].node)
+            let isThere = index < seats.count && seats[index].node == node
+            found.insert(seats[(index + seats.count - 1) % seats.count].node)
+            found.insert(seats[(isThere ? index + 1 : index) % seats.count].node)
         }
         found.remove(node)
         return found

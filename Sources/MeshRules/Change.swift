@@ -65,6 +65,8 @@ package enum Change: Sendable {
 package struct TouchedKeys: Sendable {
     /// Most keys that are named one by one.
     private static let namesMax = 64
+    /// Any key may be touched.
+    package static let unknown = TouchedKeys(areUnknown: true, touchesMesh: true)
 
     /// The keys, where all are known.
     package private(set) var names: Set<KeyName> = []

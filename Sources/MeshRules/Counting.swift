@@ -124,8 +124,9 @@ extension RecordTransaction {
         let value = counterValue(of: versions)
         let own = versions.filter { $0.dot.author.node == context.node }.compactMap(\.cell)
             .flatMap(\.entries)
-        let added = key.added.amount + increment.amount
         let present = own.filter { $0.life == life }
+        // Bounded: the value, each total, the amount and what was added are below 2^53.
+        let added = key.added.amount + increment.amount
         let totals = present.map { $0.total + added } + [added]
         let (before, after) = (value + key.added.amount, value + added)
         // Two servers that were apart can pass the bounds together: then there is a way back.

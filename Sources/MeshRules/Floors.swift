@@ -16,6 +16,7 @@ extension RecordTransaction {
         let value = counterValue(of: versions)
         let rights = CounterRights(cells(versions))
         let own = sellable(rights, value)
+        // Bounded: both are below 2^53.
         let wanted = -increment.amount - plan.added.amount
         guard own < wanted else { return }
         let name = CounterCell.Transfer.name(of: context.node)

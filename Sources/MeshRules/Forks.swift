@@ -89,7 +89,7 @@ extension RecordTransaction {
     /// a commit names another before it than the one that is here.
     mutating func noteBrokenChain(_ commit: Commit, _ outcome: inout IngestOutcome) {
         let header = commit.header
-        let around = max(header.first, 2) - 1...header.last + 1
+        let around = (max(header.first, 2) - 1)...(header.last + 1)
         for neighbour in work.commits(of: header.log, overlapping: around) {
             let other = neighbour.header
             if !other.range.overlaps(header.range), other.contradicts(header, in: context.mesh) {
@@ -173,9 +173,9 @@ extension RecordTransaction {
     private func handedOver(_ rival: HeldCommit) -> CommitsMessage? {
         let header = rival.header
         let live = work.records(of: header.log, in: header.range).filter(\.isLive).map(\.held)
-        let wanted = Set(live.map { Int($0.dot.sequence - header.first) })
+        let wanted = Set(live.map { header.offset(of: $0.dot.sequence) })
         var dropped: [Int: Digest] = [:]
-        for (sequence, row) in rival.rows { dropped[Int(sequence - header.first)] = row.id }
+        for (sequence, row) in rival.rows { dropped[header.offset(of: sequence)] = row.id }
         let present = Set(rival.proof.presentOffsets)
         guard !wanted.isEmpty, wanted.isSubset(of: present), present.isSubset(of: dropped.keys)
         else { return nil }

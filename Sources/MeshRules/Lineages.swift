@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
+internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
@@ -11,7 +11,7 @@ extension Family {
     /// - Parameter isByTime: whether the revocation cuts off what was written after some time. A
     ///   log without records shows no time, and other servers may keep a thief's records of it.
     /// - Returns: false for a seal that a first commit shows to be a lie.
-    package func isReliedOn(_ life: Life, isByTime: Bool) -> Bool {
+    func isReliedOn(_ life: Life, isByTime: Bool) -> Bool {
         let lineage = heads[life]?.inherits ?? []
         guard life.isSeal else { return !isByTime && !lineage.isEmpty }
         return lineage.enumerated().allSatisfy { index, entry in

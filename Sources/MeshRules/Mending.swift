@@ -91,7 +91,7 @@ extension RecordTransaction {
         let (log, ids) = (commit.header.log, commit.ids)
         var (rows, dropped, isProofLost) = (commit.rows, [Int: Digest](), false)
         for sequence in lost.sorted() {
-            let (row, offset) = (rows[sequence], Int(sequence - commit.header.first))
+            let (row, offset) = (rows[sequence], commit.header.offset(of: sequence))
             let id = ids?[offset] ?? row.flatMap { $0.isNamed ? $0.id : nil }
             // Its bytes are whole: what has rotted is the key or the name beside them.
             if let row, row.isWhole, row.id == id {
@@ -141,7 +141,7 @@ extension HeldCommit {
     private func ids(where isKnown: (Row) -> Bool) -> [Int: Digest] {
         var ids: [Int: Digest] = [:]
         for offset in proof.presentOffsets {
-            guard let row = rows[header.first + UInt64(offset)], isKnown(row) else { continue }
+            guard let row = rows[header.sequence(at: offset)], isKnown(row) else { continue }
             ids[offset] = row.id
         }
         return ids

@@ -143,7 +143,7 @@ package struct RecordTransaction: Sendable {
     var conclusion: Conclusion
 
     /// Prepares jobs that are done together, in order.
-    package init(_ jobs: [RecordJob], _ context: RuleContext, _ input: RuleInput) {
+    package init(_ jobs: [RecordJob], _ context: RuleContext, input: RuleInput) {
         self.context = context
         self.input = input
         life = input.life

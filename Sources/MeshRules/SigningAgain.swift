@@ -141,6 +141,7 @@ struct Gap {
     init?(_ found: CommitGap) {
         guard let after = found.after, after.first > 1 else { return nil }
         let first = (found.before?.last ?? 0) + 1
+        // Bounded: the lesser is subtracted.
         guard first < after.first, after.first - first <= UInt64(CommitHeader.recordsMax) else {
             return nil
         }

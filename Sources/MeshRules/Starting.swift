@@ -13,13 +13,13 @@ package struct StoredStart: Sendable {
     /// The epoch of its feed.
     package let epoch: [UInt8]
     /// The last position of its feed.
-    package let position: UInt64
+    package let position: FeedPosition
     /// How many places of the life are written, in all scopes together.
     package let written: UInt64
 
     /// Describes what was left.
     package init(
-        node: NodeID, life: Life, incarnation: Incarnation, epoch: [UInt8], position: UInt64,
+        node: NodeID, life: Life, incarnation: Incarnation, epoch: [UInt8], position: FeedPosition,
         written: UInt64
     ) {
         self.node = node
@@ -39,19 +39,19 @@ package struct StartMark: Hashable, Sendable {
     /// The epoch of the feed, which each start draws by chance.
     package let epoch: [UInt8]
     /// The last position of the feed.
-    package let position: UInt64
+    package let position: FeedPosition
     /// How many places of the life are written: the one that comes next is written once.
     package let written: UInt64
 
     /// Describes a store.
-    package init(epoch: [UInt8], position: UInt64, written: UInt64) {
+    package init(epoch: [UInt8], position: FeedPosition, written: UInt64) {
         self.epoch = epoch
         self.position = position
         self.written = written
     }
 
     /// Fits no store.
-    package static let none = StartMark(epoch: [], position: 0, written: 0)
+    package static let none = StartMark(epoch: [], position: .beginning, written: 0)
 
     fileprivate func fits(_ stored: StoredStart) -> Bool {
         !epoch.isEmpty && stored.epoch == epoch && stored.position >= position

@@ -107,7 +107,7 @@ extension RecordTransaction {
             for commit in work.commits(of: log, overlapping: 1...Dot.sequenceMax) {
                 var dropped: [Int: Digest] = [:]
                 for (offset, isPresent) in commit.proof.present.enumerated() where isPresent {
-                    dropped[offset] = ids[commit.header.first + UInt64(offset)]
+                    dropped[offset] = ids[commit.header.sequence(at: offset)]
                 }
                 drop(dropped, from: commit)
             }

@@ -182,7 +182,7 @@ struct Workspace {
     }
 
     /// What is known of a log from here on, for later jobs of the transaction.
-    private mutating func know(_ log: LogName, _ head: LogHead) {
+    private mutating func update(_ log: LogName, _ head: LogHead) {
         let name = FamilyName(scope: log.scope, node: log.author.node)
         facts.families[name, default: Family([:])].set(log.author.life, head)
         lives[log.scope, default: ScopeLives()][node: log.author.node] = family(name).lives
@@ -199,7 +199,7 @@ struct Workspace {
         }
         changes.append(.head(log, head, header, signature))
         facts.ends[log] = (header, signature)
-        know(log, head)
+        update(log, head)
     }
 
     /// What headers show that two machines wrote.
@@ -220,7 +220,7 @@ struct Workspace {
         // The end of the log may be one of the two, and go.
         guard isEarlier || shown.through > head.shown?.through ?? 0 else { return nil }
         head.show(shown)
-        know(log, head)
+        update(log, head)
         return isEarlier ? .began(first) : .wentFurther
     }
 
@@ -230,14 +230,14 @@ struct Workspace {
         guard let shown = LogHead.Shown([header], in: mesh) else { return }
         head.show(shown)
         changes.append(.evidence(header.log, [SignedHeader(header, signature)]))
-        know(header.log, head)
+        update(header.log, head)
     }
 
     /// What the first commit of a log says of the node's earlier lives; it is kept with the commit.
     mutating func inherit(_ first: CommitHeader) {
         var head = head(first.log)
         head.inherits = first.inherits
-        know(first.log, head)
+        update(first.log, head)
     }
 
     /// A commit that is kept; later jobs of the transaction find it, if they asked for its log.

@@ -42,6 +42,7 @@ struct Draft {
     /// A version was superseded; where it is of this commit, it is never sent.
     mutating func noteSuperseded(_ version: HeldVersion) {
         guard version.dot.author == author, version.dot.sequence >= first else { return }
+        // Bounded: the guard leaves the places of this draft.
         superseded[Int(version.dot.sequence - first)] = version.id
     }
 }
@@ -106,6 +107,7 @@ extension RecordTransaction {
                 makeRoom(
                     in: part.scope, policy.id, records: plan.recordCount, bytes: plan.byteCount)
                 var made: [Receipt] = []
+                made.reserveCapacity(plan.steps.count)
                 for (index, step) in plan.steps.enumerated() {
                     made.append(apply(step, at: index, of: part, policy))
                 }
@@ -154,7 +156,7 @@ extension RecordTransaction {
             throw .limit(
                 "'\(write.key)' has \(write.body.count) bytes; at most \(Record.bodyBytesMax)")
         }
-        for write in request.writes {
+        for write in request.writes where scope.isOfMesh {
             do throws(Refusal) {
                 try DocumentAdmission.judge(
                     write.kind, write.key, body: write.body, in: scope, root: context.root)
@@ -306,6 +308,7 @@ extension RecordTransaction {
 
     /// What follows from a document that came to live.
     mutating func noteDocument(_ record: Record, in scope: Scope) {
+        guard scope.isOfMesh else { return }
         if scope == NamespacePolicy.scope { conclusion.touchesPolicies = true }
         if scope.namespace == Inventory.namespace,
             let log = work.revoked.log(ofList: Inventory.name(of: record.body)),

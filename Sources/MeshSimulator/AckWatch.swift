@@ -138,7 +138,7 @@ extension Simulation {
     }
 
     /// A server says that it holds a log: its disk owes what apps wrote there.
-    func heed(_ node: SimulatedNode, saysIn bytes: [UInt8]) {
+    func overhear(_ node: SimulatedNode, saysIn bytes: [UInt8]) {
         guard let holding = try? Holding(decoding: bytes), holding.holder == node.id else { return }
         let ids = acks.says(holding)
         say(

@@ -25,6 +25,9 @@ struct Apps {
         Sales.namespace: NamespacePolicy(audience: .site, writers: .site, merge: .counter),
     ]
 
+    /// The scope that every server writes.
+    static let notes = Scope(namespace: "notes", audience: .all)
+
     /// Ways in which a central server may define the namespace `club`; each alone is right.
     static let definitions = [
         NamespacePolicy(audience: .all, writers: .any, merge: .register),
@@ -39,6 +42,7 @@ struct Apps {
         let parts: [[Part]]
         /// Whether a neighbour may be asked for it again.
         let isForNeighbours: Bool
+        let hasCondition: Bool
 
         struct Part {
             let cell: Oracle.Cell
@@ -145,7 +149,9 @@ struct Apps {
             let ids = parts.flatMap { $0.map(\.id) }
             request.idempotency = ("n\(named)", Blake2b.hash(Array("\(ids)".utf8)))
         }
-        return Prepared(request: request, parts: parts, isForNeighbours: isForNeighbours)
+        return Prepared(
+            request: request, parts: parts, isForNeighbours: isForNeighbours,
+            hasCondition: writes.contains { $0.condition != .none })
     }
 
     mutating func narrate(_ words: String) { narrated += words }
@@ -163,7 +169,12 @@ struct Apps {
         _ state: KeyState?, _ isFirst: Bool, random: inout SeededGenerator
     ) -> Write.Condition {
         guard random.next() % 3 == 0, isFirst else { return .none }
-        return state.map { .matches([$0.etag]) } ?? .holdsNone
+        guard let state else { return .holdsNone }
+        switch random.next() % 4 {
+        case 0 where state.value != nil: return .holdsValue
+        case 1: return .differs(["another"])
+        default: return .matches([state.etag])
+        }
     }
 
     mutating func acknowledge(_ prepared: Prepared) {

@@ -2,6 +2,7 @@
 
 internal import MeshCore
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import Synchronization
 
@@ -18,12 +19,18 @@ package enum DiskFault: String, CaseIterable, Sendable {
     case slow
 }
 
+/// A file beside the database, by how its name ends.
+package enum SideFile: String, CaseIterable, Sendable {
+    case wal, notes
+}
+
 /// Disks that still work, but not as they should.
 extension Simulation {
     func performOnDisk(_ action: Scenario.Action) {
         switch action {
         case .disk(let name, let fault): named(name)?.disk.set(fault)
         case .rot(let name, let key): if let node = named(name) { rot(node, key: key) }
+        case .rotBeside(let name, let file): if let node = named(name) { rot(file, of: node) }
         case .scrub(let name): if let node = named(name) { scrub(node) }
         default: break
         }
@@ -33,26 +40,42 @@ extension Simulation {
     /// running one hides the file.
     private func rot(_ node: SimulatedNode, key: String?) {
         let (wasUp, file) = (node.isUp, "mesh.sqlite")
-        let notes = Scope(namespace: "notes", audience: .all)
-        let value = key.flatMap { try? node.store?.get(RecordKey($0), in: notes)?.value }
+        let value = key.flatMap { try? node.store?.get(RecordKey($0), in: Apps.notes)?.value }
         stop(node)
         let aimed = value.flatMap { node.disk.rot(file, in: $0.record.encoded) }
-        if let place = key == nil ? node.disk.rot(file, &random) : aimed {
-            say("a bit flips in \(node.name) at \(place)")
-            node.isRotten = true
-            apps.hasRotten = true
-            node.isSuspect = false
-            // Whatever lies there is not held any more.
-            lose(node, but: [])
+        if let offset = key == nil ? node.disk.rot(file, &random) : aimed {
+            noteRot(of: node, at: offset)
         }
         if wasUp { start(node) }
+    }
+
+    /// Only a process that dies leaves a write-ahead log. SQLite drops in silence what follows the
+    /// rotten frame.
+    private func rot(_ file: SideFile, of node: SimulatedNode) {
+        let wasUp = node.isUp
+        if file == .wal { crash(node, power: chance(0.5)) } else { stop(node) }
+        if let offset = node.disk.rot("mesh.sqlite-\(file)", &random) {
+            mark(file == .wal ? .rotInLog : .rotInNotes)
+            // Rot in the notes excuses no lost record, and no start that fails.
+            if file == .wal { noteRot(of: node, at: offset) }
+        }
+        if wasUp { start(node) }
+    }
+
+    private func noteRot(of node: SimulatedNode, at offset: Int) {
+        say("a bit flips in \(node.name) at \(offset)")
+        node.isRotten = true
+        apps.hasRotten = true
+        node.isSuspect = false
+        // Whatever lies there is not held any more.
+        lose(node, but: [])
     }
 
     /// Looks through everything once.
     func scrub(_ node: SimulatedNode) {
         guard let store = node.store else { return }
         do {
-            var place = ScrubPlace.beginning
+            var place = ScrubCursor.beginning
             repeat {
                 // What was found is taken out before anything else is read.
                 store.settle()
@@ -62,6 +85,7 @@ extension Simulation {
             } while place != .beginning
             store.settle()
         } catch { return failed(node, error) }
+        mark(.scrubbed)
         collect(node, store)
     }
 

@@ -227,7 +227,7 @@ private final class SharedFile: Sendable {
     }
 }
 
-private func place(_ name: UnsafePointer<CChar>?) -> (SimulatedDisk, String)? {
+private func resolve(_ name: UnsafePointer<CChar>?) -> (SimulatedDisk, String)? {
     guard let name else { return nil }
     let path = String(cString: name)
     guard let disk = SimulatedDisk.holding(path) else { return nil }
@@ -251,21 +251,21 @@ private var former: UnsafeMutablePointer<sqlite3_vfs>? {
 
 private func setPathMethods(_ layer: UnsafeMutablePointer<sqlite3_vfs>) {
     layer.pointee.xDelete = { _, name, syncs in
-        guard let (disk, name) = place(name) else {
+        guard let (disk, name) = resolve(name) else {
             return former?.pointee.xDelete?(former, name, syncs) ?? SQLITE_IOERR
         }
         disk.delete(name)
         return SQLITE_OK
     }
     layer.pointee.xAccess = { _, name, flags, out in
-        guard let (disk, name) = place(name) else {
+        guard let (disk, name) = resolve(name) else {
             return former?.pointee.xAccess?(former, name, flags, out) ?? SQLITE_IOERR
         }
         out?.pointee = disk.exists(name) ? 1 : 0
         return SQLITE_OK
     }
     layer.pointee.xFullPathname = { _, name, count, out in
-        guard place(name) != nil else {
+        guard resolve(name) != nil else {
             return former?.pointee.xFullPathname?(former, name, count, out) ?? SQLITE_CANTOPEN
         }
         guard let name, let out, strlen(name) < Int(count) else { return SQLITE_CANTOPEN }
@@ -283,7 +283,7 @@ private func openFile(
     let target: (SimulatedDisk, String)
     if name == nil {
         target = (scratch, "\(scratchFiles.add(1, ordering: .relaxed).newValue)")
-    } else if let named = place(name) {
+    } else if let named = resolve(name) {
         target = named
     } else {
         return former?.pointee.xOpen?(former, name, file, flags, out) ?? SQLITE_CANTOPEN

@@ -6,6 +6,7 @@ internal import MeshEngine
 internal import MeshLink
 internal import MeshOracle
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
@@ -48,6 +49,7 @@ extension Simulation {
         guard node.isUp, let store = node.store else { return }
         guard let writer = Liar(node, store, life: Life(drawn: random.next())) else { return }
         mark(.lied)
+        if !links(of: node).isEmpty { report.lies.insert(lie) }
         // One that is never revoked: what names a revoked node's places is not waited for.
         let honest = nodes[0]
         let author = honest.store?.author ?? Author(node: honest.id, life: Life(1))

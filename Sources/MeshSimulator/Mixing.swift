@@ -27,6 +27,7 @@ extension Simulation {
             switch random.next() % 40 {
             case 0, 1, 2: retry(node)
             case 3: write(node, atOnce: ["desk", "orders", "stock", "notes", "orders", "stock"])
+            case 4, 5: writeOnFalseCondition(node)
             default: write(node, namespace)
             }
         }
@@ -42,7 +43,7 @@ extension Simulation {
         let name = node.name
         let back = random.jittered(.seconds(8), by: 0.9)
         func later(_ action: Scenario.Action) { schedule(after: back) { self.perform(action) } }
-        switch random.next() % 33 {
+        switch random.next() % 34 {
         case 0, 1:
             perform(.wan(site: node.site, isCut: true))
             later(.wan(site: node.site, isCut: false))
@@ -90,6 +91,7 @@ extension Simulation {
         case 28: if chance(0.5) { perform(.replace(name)) }
         case 29: if chance(0.5) { perform(.leave(name)) }
         case 30, 31: startOften(name, until: end)
+        case 32: perform(.rotBeside(name, pick(SideFile.allCases)))
         default: network.loss = pick([0, 0.02, 0.1, 0.3])
         }
     }

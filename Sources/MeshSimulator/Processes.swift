@@ -172,7 +172,7 @@ extension Simulation {
         switch effect {
         case .send(let id, let message):
             trace(message.encoded.prefix(64))
-            if case .holding(let bytes) = message { heed(node, saysIn: bytes) }
+            if case .holding(let bytes) = message { overhear(node, saysIn: bytes) }
             send(node, id, message: message)
         case .close(let id, let reason):
             if reason == .silence { mark(.linkLost) }
@@ -205,6 +205,7 @@ extension Simulation {
     private func submit(_ node: SimulatedNode, _ work: StoreWork) {
         let life = node.life
         let factor = node.disk.fault == .slow ? 100 : 1
+        if factor > 1 { mark(.diskSlow) }
         let took = Duration.microseconds(Int(200 + random.next() % 2000) * factor)
         node.storeFree = max(now, node.storeFree).advanced(by: took)
         schedule(at: node.storeFree) {
@@ -319,9 +320,10 @@ extension Simulation {
             return
         }
         do {
+            let wasCutOff = node.follower.isCutOff
             let seen = try apps.follow(node, store)
             if seen.hasSiblings { mark(.siblings) }
-            if seen.isAnew { mark(.feedAnew) }
+            if seen.isAnew { mark(.feedAnew) } else if wasCutOff { mark(.feedResumed) }
             let moves = wandering.next() % 8 == 0
             if try apps.wander(to: node, store, moves: moves) { mark(.wandered) }
         } catch { failed(node, error) }

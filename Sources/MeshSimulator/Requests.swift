@@ -2,6 +2,7 @@
 
 internal import MeshCore
 internal import MeshOracle
+internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 internal import Synchronization
@@ -45,7 +46,7 @@ extension Simulation {
                 if prepared.request.idempotency != nil {
                     node.answered.append((prepared, receipts))
                 }
-                if self.network.cut.contains(node.site) { self.mark(.wroteWhileCut) }
+                self.markAcknowledged(prepared, by: node)
             case .failure(let error):
                 if error == .diskFull { self.mark(.diskFull) }
                 if Self.isRefusal(error) { self.apps.refuse(prepared) }
@@ -53,6 +54,38 @@ extension Simulation {
         } died: {
             self.retry(prepared, of: node, answered: nil)
         }
+    }
+
+    private func markAcknowledged(_ prepared: Apps.Prepared, by node: SimulatedNode) {
+        if network.cut.contains(node.site) { mark(.wroteWhileCut) }
+        if prepared.parts.count > 1 { mark(.batch) }
+        if prepared.hasCondition { mark(.conditionHeld) }
+        if node.isCopy, nodes.count(where: { $0.id == node.id && $0.isUp }) > 1 { mark(.copyWrote) }
+    }
+
+    /// An app reads a key, and writes it on a condition that is false by what it has read.
+    func writeOnFalseCondition(_ node: SimulatedNode) {
+        guard let store = node.store, !node.isRotten else { return }
+        do {
+            let key = try RecordKey("k/\(random.next() % 6)")
+            let state = try store.get(key, in: Apps.notes)
+            let holdsValue = state?.versions.contains { $0.record.kind == .put } ?? false
+            var write = Write(.put, key, body: Array("never".utf8))
+            var before: [Write] = []
+            switch (random.next() % 4, state) {
+            case (0, let state?): write.condition = .differs([state.etag])
+            case (1, let state?): (before, write.condition) = ([write], .matches([state.etag]))
+            case (2, _): write.condition = .matches(["another"])
+            default: write.condition = holdsValue ? .holdsNone : .holdsValue
+            }
+            self.write(node, WriteRequest(scope: Apps.notes, writes: before + [write])) { result in
+                switch result {
+                case .success: self.fail("\(node.name) wrote '\(key)' on \(write.condition)")
+                case .failure(.preconditionFailed): self.mark(.conditionFailed)
+                case .failure: break
+                }
+            }
+        } catch { failed(node, error) }
     }
 
     /// Whether an app was told that nothing was written, and not only that nobody knows.
@@ -92,6 +125,7 @@ extension Simulation {
         count(node, store)
         follow(node)
         let commits = node.outbox.take()
+        markManyWriters(in: commits)
         schedule(after: .microseconds(Int(100 + random.next() % 3000))) {
             for (index, call) in calls.enumerated() {
                 if node.life != life {

@@ -263,7 +263,7 @@ extension Simulation {
         transmit(end, .end(reason))
         guard end.life == end.node.life else { return }
         if end.isEstablished {
-            post(end.node, .linkDown(LinkID(end.number), reason: reason))
+            post(end.node, .linkDown(LinkID(end.number), reason: .transport(reason)))
         } else if let address = end.dialled {
             post(end.node, .dialFailed(address: address, DialFailure(.unreachable, reason)))
         }

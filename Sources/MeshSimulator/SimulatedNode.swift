@@ -150,7 +150,8 @@ final class SimulatedNode {
         let trust = TrustDirectory(root: identity.root, own: identity.certificate)
         let store = try Store(
             records: try SQLiteRecords(path: path, trust: trust, hasThread: false),
-            notes: try Notes(path: path + "-notes"), identity: identity, lock: nil,
+            notes: try Notes(path: path + "-notes") { _ in disk.delete("mesh.sqlite-notes") },
+            identity: identity, lock: nil,
             random: { count in
                 entropy.withLock { entropy in
                     (0..<count).map { _ in UInt8(truncatingIfNeeded: entropy.next()) }

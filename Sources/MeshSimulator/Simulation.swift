@@ -20,6 +20,8 @@ package final class Simulation {
         package var failure: String?
         /// What was reached, and how often.
         package var marks: [Mark: Int] = [:]
+        /// The lies that were told over a link.
+        package var lies: Set<Lie> = []
         /// Stands for everything that every node did, in order.
         package var trace: UInt64 = 0xcbf2_9ce4_8422_2325
         /// How many nodes there were.
@@ -80,8 +82,8 @@ package final class Simulation {
         do {
             try build()
             for _ in 0..<scenario.rounds where failure == nil { try round() }
-            for mark in scenario.marks.sorted() where !reached(mark) {
-                throw Failed(reason: "the scenario did not reach '\(mark)'")
+            for mark in scenario.marks where report.marks[mark] == nil {
+                throw Failed(reason: "the scenario did not reach '\(mark.rawValue)'")
             }
         } catch let failed as Failed {
             failure = failure ?? failed.reason
@@ -120,10 +122,6 @@ package final class Simulation {
         if let fault = try apps.judge(members) ?? apps.judgeWanderers(members) ?? judgeSales() {
             throw Failed(reason: fault)
         }
-    }
-
-    private func reached(_ mark: String) -> Bool {
-        Mark(rawValue: mark).map { (report.marks[$0] ?? 0) > 0 } ?? false
     }
 
     private func build() throws {

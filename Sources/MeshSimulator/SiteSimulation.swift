@@ -132,7 +132,7 @@ package final class SiteSimulation {
     private func drop(_ line: Line, _ reason: String) {
         schedule(after: latency()) {
             guard line.peer.links.removeValue(forKey: line.peerLink) != nil else { return }
-            self.post(line.peer, .linkDown(line.peerLink, reason: reason))
+            self.post(line.peer, .linkDown(line.peerLink, reason: .transport(reason)))
         }
     }
 
@@ -205,12 +205,12 @@ package final class SiteSimulation {
         case .close(let id, let reason):
             guard let line = server.links.removeValue(forKey: id) else { return }
             drop(line, "\(reason)")
-            post(server, .linkDown(id, reason: "\(reason)"))
+            post(server, .linkDown(id, reason: reason))
         case .dial(let address): dial(server, address)
         case .heed: break
         case .datagram(let address, let bytes):
             count(server, bytes.count + 42)
-            guard let target = place(address), !isLost() else { return }
+            guard let target = resolve(address), !isLost() else { return }
             schedule(after: latency()) {
                 self.post(target, .datagram(bytes, from: "h\(server.index)"))
             }
@@ -259,7 +259,7 @@ package final class SiteSimulation {
 
     private func latency() -> Duration { random.jittered(.microseconds(300), by: 0.3) }
 
-    private func place(_ address: Address) -> Server? {
+    private func resolve(_ address: Address) -> Server? {
         guard let number = Int(address.host.dropFirst()),
             servers.indices.contains(number)
         else { return nil }
@@ -278,7 +278,7 @@ package final class SiteSimulation {
     }
 
     private func dial(_ server: Server, _ address: Address) {
-        guard let target = place(address), target.engine != nil else {
+        guard let target = resolve(address), target.engine != nil else {
             return schedule(after: .seconds(2)) {
                 self.post(
                     server, .dialFailed(address: address, DialFailure(.unreachable, "timed out")))

@@ -10,7 +10,7 @@ internal import MeshTrust
 /// where the last one left it.
 struct Wanderer {
     var name = ""
-    private(set) var place: FollowerPlace?
+    private(set) var place: Bookmark?
     private(set) var epoch: [UInt8] = []
     private(set) var start = FollowerStart(at: .beginning)
     var position = FeedPosition.beginning
@@ -39,10 +39,10 @@ struct Wanderer {
 
     /// From now on only the server that it comes from can take it.
     mutating func forgetLogs() {
-        place = place.map { FollowerPlace(position: $0.position, checkpoint: nil) }
+        place = place.map { Bookmark(position: $0.position, checkpoint: nil) }
     }
 
-    mutating func note(_ place: FollowerPlace, of epoch: [UInt8]) {
+    mutating func note(_ place: Bookmark, of epoch: [UInt8]) {
         (self.place, self.epoch) = (place, epoch)
     }
 }
@@ -73,7 +73,7 @@ extension Apps {
                 oracle.restart(wanderer.name, all)
             }
         }
-        var place: FollowerPlace?
+        var place: Bookmark?
         while place == nil {
             let (changes, reached) = try store.changes(
                 after: wanderer.position, limit: 500, showsState: scopes)
@@ -86,7 +86,7 @@ extension Apps {
             let isAtEnd = reached == wanderer.position
             wanderer.position = reached
             if isAtEnd {
-                place = try store.place(at: reached, of: "apps", since: damage, scopes)
+                place = try store.bookmark(at: reached, of: "apps", since: damage, scopes)
             }
         }
         if let place { wanderer.note(place, of: store.epoch) }

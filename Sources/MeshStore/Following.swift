@@ -3,45 +3,45 @@
 package import MeshCore
 internal import MeshCrypto
 package import MeshReplication
-internal import MeshRules
+package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
 /// Where a follower stands that was told of everything so far.
-package struct FollowerPlace: Sendable {
+package struct Bookmark: Sendable {
     /// The last change of this server's feed.
     package let position: FeedPosition
     /// An encoded `Checkpoint`, for other servers of the site; nil where it is too large to be
     /// carried.
     package let checkpoint: [UInt8]?
 
-    /// Names a place, as a follower brings it back.
+    /// Names a bookmark, as a follower brings it back.
     package init(position: FeedPosition, checkpoint: [UInt8]?) {
         self.position = position
         self.checkpoint = checkpoint
     }
 
     /// The same for this server alone: where something could not be read, and so not told.
-    var ofThisServer: FollowerPlace {
-        FollowerPlace(position: position, checkpoint: nil)
+    var ofThisServer: Bookmark {
+        Bookmark(position: position, checkpoint: nil)
     }
 }
 
-/// The places of followers since the last change: many follow the same scopes.
-struct FollowerPlaces {
+/// The bookmarks of followers since the last change: many follow the same scopes.
+struct Bookmarks {
     private static let countMax = 256
 
     private var position = FeedPosition.beginning
-    private var byName: [String: FollowerPlace] = [:]
+    private var byName: [String: Bookmark] = [:]
 
-    func find(_ name: String, at position: FeedPosition) -> FollowerPlace? {
+    func find(_ name: String, at position: FeedPosition) -> Bookmark? {
         position == self.position ? byName[name] : nil
     }
 
-    mutating func note(_ place: FollowerPlace, of name: String) {
-        if place.position != position || byName.count >= Self.countMax { byName = [:] }
-        position = place.position
-        byName[name] = place
+    mutating func note(_ bookmark: Bookmark, of name: String) {
+        if bookmark.position != position || byName.count >= Self.countMax { byName = [:] }
+        position = bookmark.position
+        byName[name] = bookmark
     }
 }
 
@@ -98,45 +98,45 @@ extension Store {
     /// - Parameters:
     ///   - name: the same for the same scopes.
     ///   - damage: `damageMet` from before the changes were read. What could not be read was not
-    ///     told, so where more was met the place counts at this server alone.
-    package func place(
+    ///     told, so where more was met the bookmark counts at this server alone.
+    package func bookmark(
         at position: FeedPosition, of name: String, since damage: Int, _ scopes: (Scope) -> Bool
-    ) throws -> FollowerPlace? {
-        let place = try place(at: position, of: name, scopes)
-        return damageMet == damage ? place : place?.ofThisServer
+    ) throws -> Bookmark? {
+        let bookmark = try bookmark(at: position, of: name, scopes)
+        return damageMet == damage ? bookmark : bookmark?.ofThisServer
     }
 
     /// How often something rotten was met.
     package var damageMet: Int { statistics.damageMet.load(ordering: .relaxed) }
 
-    private func place(
+    private func bookmark(
         at position: FeedPosition, of name: String, _ scopes: (Scope) -> Bool
-    ) throws -> FollowerPlace? {
-        if let known = places.withLock({ $0.find(name, at: position) }) { return known }
-        let place = try read { snapshot -> FollowerPlace? in
+    ) throws -> Bookmark? {
+        if let known = bookmarks.withLock({ $0.find(name, at: position) }) { return known }
+        let bookmark = try read { snapshot -> Bookmark? in
             guard try snapshot.feed(after: position, limit: 1).isEmpty else { return nil }
-            return FollowerPlace(
+            return Bookmark(
                 position: position, checkpoint: try checkpoint(of: scopes, snapshot)?.encoded)
         }
-        if let place { places.withLock { $0.note(place, of: name) } }
-        return place
+        if let bookmark { bookmarks.withLock { $0.note(bookmark, of: name) } }
+        return bookmark
     }
 
     /// A page of records, and from where to follow them.
     package func listToFollow(
         _ scope: Scope, prefix: [UInt8], limit: Int
-    ) throws -> (states: [KeyState], place: FollowerPlace) {
+    ) throws -> (states: [KeyState], bookmark: Bookmark) {
         // Read before the records, so that nothing that comes meanwhile is left out.
         let (position, damage) = (lastPosition, damageMet)
-        let (states, place) = try read { snapshot in
+        let (states, bookmark) = try read { snapshot in
             let checkpoint = try checkpoint(
                 of: { $0.namespace == scope.namespace }, snapshot)
             return (
                 try Self.list(scope, prefix: prefix, after: nil, limit: limit, snapshot),
-                FollowerPlace(position: position, checkpoint: checkpoint?.encoded)
+                Bookmark(position: position, checkpoint: checkpoint?.encoded)
             )
         }
-        return (states, damageMet == damage ? place : place.ofThisServer)
+        return (states, damageMet == damage ? bookmark : bookmark.ofThisServer)
     }
 
     /// How far each log of some scopes is known; nil where there are too many to be carried.
@@ -167,28 +167,27 @@ extension Store {
         return checkpoint.summing(ended, salt: Self.number(random(8)))
     }
 
-    /// Where a follower of some scopes goes on that has come to a place; nil where it has to list
-    /// anew.
+    /// Where a follower of some scopes goes on that has come to a bookmark; nil where it has to
+    /// list anew.
     ///
     /// A position that has come no further than what is left of its epoch says it all. One of a
     /// neighbour is of no use here, and the follower goes on from what it was told of each log. One
     /// of this server's own that is of no use any more is so for a reason: something was hidden, or
     /// is lost.
     package func resume(
-        _ place: FollowerPlace, of epoch: [UInt8], _ scopes: (Scope) -> Bool
+        _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
     ) throws -> FollowerStart? {
-        if let position = try resume(place.position, of: epoch) {
+        if let position = try resume(bookmark.position, of: epoch) {
             return FollowerStart(at: position)
         }
-        guard let checkpoint = place.checkpoint.flatMap({ try? Checkpoint(decoding: $0) }),
+        guard let checkpoint = bookmark.checkpoint.flatMap({ try? Checkpoint(decoding: $0) }),
             !checkpoint.isBy(identity.certificate.node)
         else { return nil }
         return try resume(checkpoint, scopes)
     }
 
-    /// How far positions of the feed go on in the longest pause between two comparisons: 1,024 a
-    /// millisecond.
-    private static let lately: UInt64 = 20_000 << 10
+    /// The longest pause between two comparisons.
+    private static let lately = Duration.seconds(20)
 
     /// - Returns: nil where not all that the follower was told is here, or very much is new to it.
     private func resume(
@@ -198,7 +197,7 @@ extension Store {
         let end = lastPosition
         // Two servers that hold the same places may show different values of a key until they were
         // compared: those that changed here lately are told in any case. Entries of logs stay.
-        let settled = FeedPosition(end.number - min(end.number, Self.lately))
+        let settled = end.earlier(by: Self.lately)
         return try read { snapshot in
             var logs: [Scope: [(log: LogName, head: LogHead)]] = [:]
             var ends: [LogName: Checkpoint.Told] = [:]
@@ -247,7 +246,7 @@ extension Store {
         let limit = StoreLimits.changesResumed
         let found = try snapshot.firstTold(of: log, after: place, limit: limit)
         guard found.count < limit else { return nil }
-        return found.position.map { FeedPosition($0.number - 1) } ?? FeedPosition(.max)
+        return found.position?.previous ?? .end
     }
 
     /// The logs of a scope; nil where there are more than a follower can carry.

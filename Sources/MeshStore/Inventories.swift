@@ -37,19 +37,9 @@ extension RecordSnapshot {
         for log in needs.inventories where facts.revoked.contains(log.author.node) {
             facts.inventories[log] = try inventory(of: log, facts.revoked)
         }
-        // What stands by its own signatures is not cut either.
-        for log in needs.strays where !DocumentAdmission.appliesTo(log.scope) {
+        for log in needs.strays {
             guard let inventory = try inventory(of: log, facts.revoked) else { continue }
-            func isStray(_ header: CommitHeader) -> Bool { !inventory.lists(header.id(in: mesh)) }
-            let (commits, end) = (try headers(of: log).filter(isStray), try end(of: log)?.header)
-            let evidence = try evidence(of: log)
-            let listed = evidence.filter { !isStray($0.header) }
-            let strayEnd = end.flatMap { isStray($0) ? $0 : nil }
-            if commits.isEmpty, strayEnd == nil, listed.count == evidence.count { continue }
-            facts.strays[log] = Strays(
-                commits: commits, end: strayEnd,
-                evidence: listed.count == evidence.count
-                    ? nil : listed.map { SignedHeader($0.header, $0.signature) })
+            facts.strays[log] = try headers(of: log).strays(by: inventory, in: mesh)
         }
     }
 
@@ -67,38 +57,7 @@ extension RecordSnapshot {
         return lists.isEmpty ? nil : Inventory(lists.flatMap(\.self))
     }
 
-    /// Lists of the commits that stand of a log as it is here.
-    ///
-    /// A commit that was superseded before it came is known by the next one. It is listed, since
-    /// another server may keep it. So is what shows that a machine was put back.
-    ///
-    /// - Returns: none where a commit may be missing: something has rotted, or the log is cut
-    ///   before its end, and what is cut off may have replaced what never came.
-    func makeLists(
-        of log: LogName, through: UInt64, _ frontier: UInt64
-    ) throws -> [[UInt8]] {
-        let family = FamilyName(scope: log.scope, node: log.author.node)
-        var needs = Needs()
-        needs.families = [family]
-        let head = try facts(needs).families[family]?.heads[log.author.life]
-        let held = try headers(of: log) + [end(of: log)?.header].compactMap(\.self)
-        guard let head, head.firstHole == nil, held.first?.first == 1,
-            !damage.contains(where: { $0.log == nil || $0.log == log })
-        else { return [] }
-        let hasGap = zip(held, held.dropFirst()).contains { one, next in
-            one.last < through && next.first > one.last + 2
-        }
-        if through < frontier, hasGap { return [] }
-        var standing: [Digest] = []
-        for header in held + (try evidence(of: log).map(\.header)) {
-            if header.first <= through + 1, header.first > 1 { standing.append(header.previous) }
-            if header.last <= through { standing.append(header.id(in: mesh)) }
-        }
-        var seen: Set<Digest> = []
-        return Inventory.lists(of: standing.filter { seen.insert($0).inserted })
-    }
-
-    private func headers(of log: LogName) throws -> [CommitHeader] {
+    func headers(of log: LogName) throws -> HeldHeaders {
         var all: [CommitHeader] = []
         var after: UInt64? = 0
         while let place = after {
@@ -106,6 +65,8 @@ extension RecordSnapshot {
             all += page.commits.map(\.header)
             after = page.next
         }
-        return all
+        return HeldHeaders(
+            commits: all, end: try end(of: log)?.header,
+            evidence: try evidence(of: log).map { SignedHeader($0.header, $0.signature) })
     }
 }

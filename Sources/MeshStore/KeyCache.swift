@@ -14,7 +14,8 @@ struct KeyCache {
     /// Most keys of which is known when they changed last.
     private static let changedMax = 8192
 
-    private var states: [KeyName: KeyState] = [:]
+    /// Nil for a key that is known to be absent.
+    private var states: [KeyName: KeyState?] = [:]
     private var byteCount = 0
     /// How many transactions there were.
     private(set) var generation: UInt64 = 0
@@ -22,14 +23,14 @@ struct KeyCache {
     /// Reads that began before it are not remembered.
     private var floor: UInt64 = 0
 
-    subscript(name: KeyName) -> KeyState? { states[name] }
+    subscript(name: KeyName) -> KeyState?? { states[name] }
 
-    mutating func note(_ state: KeyState, of name: KeyName, read seen: UInt64) {
+    mutating func note(_ state: KeyState?, of name: KeyName, read seen: UInt64) {
         guard seen >= floor, changed[name] ?? 0 <= seen, states[name] == nil else { return }
-        let size = state.versions.reduce(512) { $0 + $1.record.body.count + 256 }
+        let size = (state?.versions ?? []).reduce(512) { $0 + $1.record.body.count + 256 }
         guard size <= Self.byteCountMax / 16 else { return }
         if byteCount + size > Self.byteCountMax { (states, byteCount) = ([:], 0) }
-        states[name] = state
+        states[name] = .some(state)
         byteCount += size
     }
 

@@ -11,7 +11,16 @@ package import MeshTrust
 /// Facts for a whole job go out in one trip and changes for a whole transaction come in, so a
 /// database on the network is an adapter and not a rewrite. An adapter judges nothing.
 /// `SQLiteRecords` is what servers run; the tests compare it with one that is a few dictionaries.
+///
+/// `perform` answers later. The other calls wait for the database, so tasks make them on `readers`
+/// and lanes on their own threads. Debug builds check that the engine's thread makes none.
 package protocol RecordStore: Sendable {
+    /// Tells of every commit that changed something, whoever made it.
+    var news: CommitNews { get }
+
+    /// The threads on which tasks wait for this database.
+    var readers: Readers { get }
+
     /// Takes the right to write; whoever had it before has it no more.
     ///
     /// - Parameter start: judges what the last process left, and says how this one goes on.
@@ -35,7 +44,7 @@ package protocol RecordStore: Sendable {
     ///
     /// - Returns: what only a peer can mend, and whether anything was made anew.
     func inspect(
-        after place: ScrubPlace, limit: Int
+        after cursor: ScrubCursor, limit: Int
     ) throws -> (damage: Set<Damage>, isMended: Bool)
 
     /// Keeps a certificate that was verified.
@@ -101,26 +110,6 @@ package struct Committed: Sendable {
         self.feed = feed
         self.hasChanged = hasChanged
         self.damage = damage
-    }
-}
-
-/// A place in the feed of changes, handed out in the order of commit; only its store can read it.
-package struct FeedPosition: Hashable, Comparable, Sendable {
-    /// Counts changes.
-    package let number: UInt64
-
-    /// Names a position.
-    package init(_ number: UInt64) { self.number = number }
-
-    /// The first of the 1,024 positions of a millisecond since 1970.
-    init(at wall: UInt64) { number = min(wall, 1 << 52) << 10 }
-
-    /// Before everything.
-    package static let beginning = FeedPosition(0)
-
-    /// Earlier is less.
-    package static func < (lhs: FeedPosition, rhs: FeedPosition) -> Bool {
-        lhs.number < rhs.number
     }
 }
 
@@ -222,13 +211,13 @@ package protocol RecordSnapshot: RecordIndex {
         of log: LogName
     ) throws -> (frontier: UInt64, header: CommitHeader, signature: Signature)?
 
-    /// Commits in the order in which a scrub walks them, after a place, without rows and without
+    /// Commits in the order in which a scrub walks them, after a cursor, without rows and without
     /// those that have rotted.
     ///
     /// - Returns: the commits, and where to go on; nil where all were walked.
     func commits(
-        afterScrub place: ScrubPlace, limit: Int
-    ) throws -> (commits: [HeldCommit], next: ScrubPlace?)
+        afterScrub cursor: ScrubCursor, limit: Int
+    ) throws -> (commits: [HeldCommit], next: ScrubCursor?)
 
     /// How many records of each scope are known, those that were superseded among them: the ends of
     /// its logs together, also of those that only seals list.
@@ -277,13 +266,13 @@ package protocol RecordSnapshot: RecordIndex {
 }
 
 /// How far a scrub has come, in the store's own numbers.
-package struct ScrubPlace: Hashable, Sendable {
+package struct ScrubCursor: Hashable, Sendable {
     /// Opaque; zeros at the beginning.
     package let numbers: [UInt64]
 
     /// Before the first commit.
-    package static let beginning = ScrubPlace(numbers: [0, 0, 0])
+    package static let beginning = ScrubCursor(numbers: [0, 0, 0])
 
-    /// Names a place.
+    /// Names a cursor.
     package init(numbers: [UInt64]) { self.numbers = numbers }
 }

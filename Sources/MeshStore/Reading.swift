@@ -54,6 +54,7 @@ package struct FeedNews: Sendable {
 extension Store {
     /// Reads a consistent snapshot; what it finds rotten is taken out and fetched again.
     func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
+        assert(observers.mayWait(), "the engine's thread reads no disk")
         let (result, damage) = try records.read { snapshot in
             (try body(snapshot), snapshot.damage)
         }
@@ -63,7 +64,8 @@ extension Store {
 
     /// Runs a comparison of digests on one snapshot.
     package func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
-        try records.consult(body)
+        assert(observers.mayWait(), "the engine's thread reads no disk")
+        return try records.consult(body)
     }
 
     /// The state of a key; nil if nothing is known of it.
@@ -74,8 +76,16 @@ extension Store {
         let (known, generation) = keyCache.withLock { ($0[name], $0.generation) }
         if let known { return known }
         let state = try read { try $0.state(of: name) }
-        if let state { keyCache.withLock { $0.note(state, of: name, read: generation) } }
+        // Every write asks for its namespace's schema, and most namespaces have none.
+        if state != nil || scope.isOfMesh {
+            keyCache.withLock { $0.note(state, of: name, read: generation) }
+        }
         return state
+    }
+
+    /// The state of a key, if it is known without a read of the disk.
+    package func remembered(_ key: RecordKey, in scope: Scope) -> KeyState? {
+        keyCache.withLock { $0[KeyName(scope: scope, key: key)] } ?? nil
     }
 
     /// Keys that hold values, in key order, after `after`.
@@ -178,9 +188,7 @@ extension Store {
                     let key = held.record.key
                     change = StoredChange(
                         scope: scope, key: key,
-                        version: StoredVersion(
-                            dot: held.dot, record: held.record, position: position,
-                            merge: held.merge),
+                        version: StoredVersion(held, at: position),
                         position: position,
                         state: try state(of: KeyName(scope: scope, key: key)))
                 case .went(let name, let position):

@@ -115,13 +115,7 @@ extension Store {
         return states.flatMap(\.versions)
     }
 
-    /// The logs of a node as far as they are held here, and how far each goes.
-    ///
-    /// - Parameter since: nothing of a commit with a record that was stamped at this time or
-    ///   later, in milliseconds since 1970, nor of what follows it in its log.
-    /// - Returns: what would stand of each; logs of which nothing is held any more are left out,
-    ///   unless others rely on their lineage. What was superseded is held for the day
-    ///   that what superseded it is gone, and this may be that day.
+    /// What a revocation would let stand of a node's logs, and how far each goes. See `CutPlan`.
     package func logs(
         of node: NodeID, before since: UInt64?
     ) throws -> [(cut: Revocation.Cut, frontier: UInt64)] {
@@ -134,18 +128,19 @@ extension Store {
             let families = try snapshot.facts(needs).families
             return try logs.compactMap {
                 log, frontier -> (cut: Revocation.Cut, frontier: UInt64)? in
-                if DocumentAdmission.appliesTo(log.scope) { return nil }
-                let (first, isHeld) = try Self.first(
-                    snapshot, log, frontier: frontier, since: since)
-                let through = first.map { $0 - 1 } ?? frontier
-                let isReliedOn = families[FamilyName(scope: log.scope, node: node)]?
-                    .isReliedOn(log.author.life, isByTime: since != nil)
-                guard through < frontier || isHeld || isReliedOn == true else { return nil }
-                let lists = try snapshot.makeLists(of: log, through: through, frontier)
+                guard let family = families[FamilyName(scope: log.scope, node: node)],
+                    var plan = CutPlan(of: log, frontier: frontier, family: family, since: since)
+                else { return nil }
+                let held = try snapshot.headers(of: log)
+                for header in held.commits where !plan.isDecided {
+                    let rows = try snapshot.rows(of: log, in: header.range)
+                    plan.add(header, records: rows.compactMap { try? Record(decoding: $0.bytes) })
+                }
+                guard
+                    let (cut, lists) = plan.cut(
+                        of: held, damage: snapshot.damage, in: snapshot.mesh)
+                else { return nil }
                 for list in lists { made[Inventory.name(of: list)] = list }
-                let cut = Revocation.Cut(
-                    scope: log.scope, life: log.author.life, through: through,
-                    lists: lists.map(Inventory.name))
                 return (cut, frontier)
             }.sorted { $0.cut < $1.cut }
         }
@@ -154,32 +149,5 @@ extension Store {
             $0[node] = made
         }
         return logs
-    }
-
-    /// Where the first commit begins that holds a record stamped at `since` or later, and whether
-    /// any record of the log is held.
-    private static func first(
-        _ snapshot: any RecordSnapshot, _ log: LogName, frontier: UInt64, since: UInt64?
-    ) throws -> (first: UInt64?, isHeld: Bool) {
-        var after: UInt64 = 0
-        var isHeld = false
-        while true {
-            let page = try snapshot.commits(of: log, after: after, limit: 64)
-            for commit in page.commits {
-                let rows = try snapshot.rows(of: log, in: commit.header.range)
-                isHeld = isHeld || !rows.isEmpty
-                guard let since else {
-                    if isHeld { return (nil, true) }
-                    continue
-                }
-                let isLate = rows.contains { row in
-                    guard let record = try? Record(decoding: row.bytes) else { return false }
-                    return record.stamp.milliseconds >= since
-                }
-                if isLate { return (commit.header.first, isHeld) }
-            }
-            guard let next = page.next else { return (nil, isHeld) }
-            after = next
-        }
     }
 }

@@ -10,7 +10,7 @@ internal import Synchronization
 /// What a part of a scrub has done.
 package struct ScrubStep: Sendable {
     /// Where to go on; the beginning where all was walked.
-    package let next: ScrubPlace
+    package let next: ScrubCursor
     /// How many bytes were read, to keep to a rate.
     package let byteCount: Int
     /// How many things were found rotten.
@@ -31,17 +31,17 @@ extension Store {
     package func giveBackMemory() { Allocator.giveBack() }
 
     /// Where the last process stopped to scrub.
-    package var scrubPlace: ScrubPlace {
+    package var scrubCursor: ScrubCursor {
         guard let bytes = (try? notes.all(.scrub))?.first?.value else { return .beginning }
         var reader = WireReader(bytes)
         let numbers = (0..<3).compactMap { _ in try? reader.u64() }
-        return numbers.count == 3 ? ScrubPlace(numbers: numbers) : .beginning
+        return numbers.count == 3 ? ScrubCursor(numbers: numbers) : .beginning
     }
 
     /// Keeps where a scrub has come to; where it can't be kept, the next one begins anew.
-    package func keepScrubPlace(_ place: ScrubPlace) {
+    package func keepScrubCursor(_ cursor: ScrubCursor) {
         var writer = WireWriter()
-        for number in place.numbers { writer.u64(number) }
+        for number in cursor.numbers { writer.u64(number) }
         try? notes.keep(.scrub, [], value: writer.bytes)
     }
 
@@ -50,13 +50,13 @@ extension Store {
     ///
     /// A commit whose row has rotted is noted as it is read. What is found is taken out and fetched
     /// again; nothing else goes with it.
-    package func scrub(after place: ScrubPlace, limit: Int = 64) throws -> ScrubStep {
-        if place == .beginning { compareCertificates() }
+    package func scrub(after cursor: ScrubCursor, limit: Int = 64) throws -> ScrubStep {
+        if cursor == .beginning { compareCertificates() }
         let mesh = identity.root.meshID
-        var (damage, isMended) = try records.inspect(after: place, limit: limit)
+        var (damage, isMended) = try records.inspect(after: cursor, limit: limit)
         let step = try records.read { snapshot in
             var bytes = 0
-            let (commits, next) = try snapshot.commits(afterScrub: place, limit: limit)
+            let (commits, next) = try snapshot.commits(afterScrub: cursor, limit: limit)
             for held in commits {
                 bytes += 256
                 guard held.header.isSigned(held.signature, in: mesh) else {
@@ -102,7 +102,7 @@ extension Store {
         var faults: Set<Damage> = []
         var present: [Digest] = []
         for offset in held.proof.presentOffsets {
-            let sequence = held.header.first + UInt64(offset)
+            let sequence = held.header.sequence(at: offset)
             if let id = ids[sequence] {
                 present.append(id)
             } else {

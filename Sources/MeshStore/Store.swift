@@ -5,7 +5,7 @@ package import MeshCore
 package import MeshCrypto
 package import MeshReplication
 package import MeshRules
-package import MeshTrust
+internal import MeshTrust
 internal import Synchronization
 
 /// The records of one node: jobs come in, are judged by the rules in one transaction after the
@@ -15,23 +15,6 @@ internal import Synchronization
 /// disk. After an error of the disk nothing more is acknowledged: what waits is refused, `failed`
 /// is called, and the process is to end and come up again through recovery.
 package final class Store: Sendable {
-    /// What others want to hear of the store.
-    package struct Observers: Sendable {
-        /// Commits of this node, durable, ready for peers.
-        package var committed: @Sendable ([CommitsMessage]) -> Void = { _ in }
-        /// Something changed.
-        package var changed: @Sendable (FeedNews) -> Void = { _ in }
-        /// Nodes were revoked; of their logs only what stands is left.
-        package var revoked: @Sendable ([Revocation]) -> Void = { _ in }
-        /// Records have rotted, and are missing: others may have them.
-        package var damaged: @Sendable () -> Void = {}
-        /// The disk failed; no further write will be acknowledged.
-        package var failed: @Sendable (StoreError) -> Void = { _ in }
-
-        /// Hears nothing until set.
-        package init() {}
-    }
-
     private struct Waiting {
         var jobs: [Job] = []
         var isBusy = false
@@ -61,10 +44,10 @@ package final class Store: Sendable {
     let machine: (any MachineMemory)?
     let present: Mutex<Present>
     private let ownCertificates: Mutex<[Certificate]>
-    private let feedEnd: Mutex<FeedPosition>
+    let feedEnd: Mutex<FeedPosition>
     let policyCache = Mutex(PolicyCache())
     let keyCache = Mutex(KeyCache())
-    let places = Mutex(FollowerPlaces())
+    let bookmarks = Mutex(Bookmarks())
     /// Lists of commits that a revocation may name, from when it was asked what would stand.
     let planned = Mutex<[NodeID: [[UInt8]: [UInt8]]]>([:])
     /// Certificates that there was no room for.
@@ -146,6 +129,9 @@ package final class Store: Sendable {
             throw StoreError(error)
         }
         leaveMark()
+        records.news.listen { [weak self, own = lease.number] notice in
+            if notice.lease != own { self?.hear(notice) }
+        }
         do {
             try records.keep(identity.certificate)
             try readOwnCertificates()
@@ -159,6 +145,11 @@ package final class Store: Sendable {
     /// Sets who hears of the store; call before the first job.
     package func observe(_ observers: Observers) { waiting.withLock { $0.observers = observers } }
 
+    var observers: Observers { waiting.withLock { $0.observers } }
+
+    /// The threads on which tasks read.
+    package var readers: Readers { records.readers }
+
     /// The number by which neighbours know this process.
     package var incarnation: Incarnation { lease.start.incarnation }
 
@@ -166,7 +157,7 @@ package final class Store: Sendable {
     package var memory: StoredStart {
         StoredStart(
             node: author.node, life: author.life, incarnation: incarnation, epoch: epoch,
-            position: lastPosition.number,
+            position: lastPosition,
             written: present.withLock { $0.written })
     }
 
@@ -281,7 +272,7 @@ package final class Store: Sendable {
         let context = RuleContext(
             root: identity.root, key: identity.nodeKey,
             certificates: ownCertificates.withLock { $0 }, lineageLives: lineageLives)
-        let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input)
+        let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         records.perform(transaction, under: lease) { result in
             switch result {
             case .success(let committed): self.conclude(jobs, committed)
@@ -309,7 +300,7 @@ package final class Store: Sendable {
 
     private func conclude(_ jobs: [Job], _ committed: Committed) {
         let conclusion = committed.conclusion
-        let observers = waiting.withLock { $0.observers }
+        let observers = observers
         statistics.note(conclusion.counts)
         statistics.isDiskFull.store(false, ordering: .relaxed)
         present.withLock {
@@ -317,26 +308,12 @@ package final class Store: Sendable {
             $0.count(conclusion.committed)
             $0.epoch = conclusion.epoch ?? $0.epoch
             $0.stamp = conclusion.stamp
-            $0.revoked.formUnion(conclusion.revoked.map(\.node))
-            $0.revokedTickets.formUnion(conclusion.revoked.flatMap(\.serials))
+            $0.revoke(conclusion.revoked)
         }
-        let news = feedEnd.withLock { end in
-            defer { end = max(end, committed.feed) }
-            return FeedNews(
-                after: end, through: max(end, committed.feed),
-                touchesMesh: conclusion.touched.touchesMesh)
-        }
+        let news = advance(to: committed.feed, touching: conclusion.touched)
         // Before anybody is answered: no later process may go on without what is acknowledged.
         if committed.hasChanged { leaveMark() }
-        keyCache.withLock { $0.forget(conclusion.touched) }
-        lists.forget(conclusion.touched)
-        let touched = conclusion.touched
-        if touched.areUnknown || touched.scopes.contains(tokenScope) {
-            tokenCache.withLock { $0 = nil }
-        }
-        if touched.areUnknown || touched.scopes.contains(statusScope) {
-            addressCache.withLock { $0 = nil }
-        }
+        forget(conclusion.touched)
         if conclusion.touchesPolicies { policyCache.withLock { $0.forget() } }
         var answers = conclusion.answers[...]
         // Whoever is answered may ask at once who else holds what was written.

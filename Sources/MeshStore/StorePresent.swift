@@ -34,9 +34,15 @@ extension Store {
             (life, written) = (next, 0)
         }
 
+        mutating func revoke(_ revocations: [Revocation]) {
+            revoked.formUnion(revocations.map(\.node))
+            revokedTickets.formUnion(revocations.flatMap(\.serials))
+        }
+
         /// Notes what was written just now.
         mutating func count(_ messages: [CommitsMessage]) {
             for message in messages where message.author.life == life {
+                // Bounded: this process has written each of these places.
                 written += message.through - message.after
             }
         }
@@ -44,7 +50,7 @@ extension Store {
 
     /// Tells the next process how far the store went.
     func leaveMark() {
-        let position = lastPosition.number
+        let position = lastPosition
         present.withLock {
             let mark = StartMark(epoch: $0.epoch, position: position, written: $0.written)
             machine?.write($0.pulse.hasSkipped ? .none : mark)

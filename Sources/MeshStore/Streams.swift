@@ -112,6 +112,7 @@ struct StreamReader {
     ) throws -> StreamChunk {
         var chunk = StreamChunk()
         var wanted = entries.flatMap { entry in
+            // Bounded: a leaf past the last sequence is not decoded.
             entry.bits.offsets.map { entry.leaf * DigestTree.leafSpan + 1 + UInt64($0) }
         }[...]
         var bytes = 0
@@ -158,11 +159,31 @@ struct StreamReader {
         for one in page where bytes < SyncTuning.commitsBytes {
             last = one.number
             guard let message = one.message else { continue }
-            chunk.messages.append(message)
+            chunk.messages += try reminder(before: message) + [message]
             bytes += message.commits.reduce(256) { $0 + $1.records.reduce(0) { $0 + $1.count } }
         }
         if !page.isEmpty { chunk.rest = .losers(of: node, after: last) }
         return chunk
+    }
+
+    /// What an author needs to see that its commit has lost, if it has forgotten the spent log:
+    /// where the log ends, and what stands in that place. No comparison would bring them.
+    private func reminder(before loser: CommitsMessage) throws -> [CommitsMessage] {
+        let log = loser.log
+        guard try snapshot.firstTold(of: log, after: 0, limit: 1).position == nil,
+            let first = try snapshot.commit(of: log, holding: 1),
+            let end = try snapshot.end(of: log)
+        else { return [] }
+        var ends = bare(log, first.header, signature: first.signature).commits
+        if end.header.first > first.header.last {
+            ends += bare(log, end.header, signature: end.signature).commits
+        }
+        guard ends.last?.header.last == end.frontier else { return [] }
+        let run = CommitsMessage(
+            scope: log.scope, author: log.author, after: 0, through: end.frontier, commits: ends)
+        var reader = StreamReader(snapshot: snapshot)
+        let places = loser.commits.flatMap { [$0.header.first, $0.header.last] }
+        return try [run] + reader.commits(log, Set(places).sorted(), keeping: []).messages
     }
 
     func evidence(_ log: LogName) throws -> StreamChunk {
@@ -251,7 +272,7 @@ struct StreamReader {
         var dropped: [Int: Digest] = [:]
         var lacking = Set(held.proof.presentOffsets)
         for row in try snapshot.rows(of: header.log, in: header.range) {
-            let offset = Int(row.sequence - header.first)
+            let offset = header.offset(of: row.sequence)
             guard lacking.remove(offset) != nil else { continue }
             if row.isLive, wanted?.contains(row.sequence) ?? true {
                 records.append(row.bytes)
@@ -263,7 +284,7 @@ struct StreamReader {
             // Rows are gone or rotten: until they are mended nothing of this commit can be shown to
             // belong to it.
             for offset in lacking {
-                missing.insert(.record(header.log, header.first + UInt64(offset)))
+                missing.insert(.record(header.log, header.sequence(at: offset)))
             }
             return Commit(
                 header: header, signature: held.signature, proof: CommitProof(noneOf: header),

@@ -90,7 +90,7 @@ package struct RootDocument: Sendable {
         let body = fields.body
         let message = SigningContext.root.message(mesh: .zero, body: body)
         let version = Version(
-            fields, body, Self.sign(message, fields.roots, signers: roots), earlier: [])
+            fields, body, signatures: Self.sign(message, fields.roots, signers: roots), earlier: [])
         versions = [version]
         current = version
         honours = Honours([])
@@ -116,7 +116,7 @@ package struct RootDocument: Sendable {
         writer.append(encoded)
         Self.encode(
             Version(
-                fields, body, Self.sign(message, fields.roots, signers: signers),
+                fields, body, signatures: Self.sign(message, fields.roots, signers: signers),
                 earlier: Self.sign(message, current.rootKeys, signers: signers)), to: &writer)
         return try RootDocument(decoding: writer.bytes, honours: honours)
     }

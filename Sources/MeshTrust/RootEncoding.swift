@@ -62,7 +62,7 @@ extension RootDocument {
             let body = try reader.medium("root document", limit: byteCountMax)
             let own = try signatures(&reader)
             version = Version(
-                try Fields(body, isFirst: isFirst), body, own,
+                try Fields(body, isFirst: isFirst), body, signatures: own,
                 earlier: isFirst ? [] : try signatures(&reader))
         } catch {
             throw .malformed("root document", error)
@@ -120,7 +120,7 @@ extension RootDocument {
 extension RootDocument.Version {
     init(
         _ fields: RootDocument.Fields, _ body: [UInt8],
-        _ signatures: [(index: UInt8, signature: Signature)],
+        signatures: [(index: UInt8, signature: Signature)],
         earlier: [(index: UInt8, signature: Signature)]
     ) {
         number = fields.number

@@ -76,6 +76,7 @@ final class BatchSender {
         let body = head + batch.json + Array("]}".utf8)
         // The name says which rows of which file go where: where runs have no names of their own, a
         // second one writes nothing.
+        // Bounded: these count rows of the operator's file.
         let named = "\(target) \(batch.last - batch.count) \(batch.count) \(run)"
         let name = "import-\(Blake2b.hash(Array(named.utf8)).description.prefix(32))"
         let (client, file, lines) = (client, file, batch.lines)

@@ -78,8 +78,8 @@ struct ContentStatus: AsyncParsableCommand {
             show(view)
         } verdict: { view in
             let phases = view.channels.flatMap { [$0.own] + $0.servers }.map(\.phase)
-            if phases.contains("failed") { return ExitCode(3) }
-            return phases.allSatisfy { $0 == "active" } ? .success : ExitCode(2)
+            if phases.contains(.failed) { return ExitCode(3) }
+            return phases.allSatisfy { $0 == .active } ? .success : ExitCode(2)
         }
     }
 
@@ -93,7 +93,7 @@ struct ContentStatus: AsyncParsableCommand {
                 let isOwn = index == 0
                 rows.append([
                     channel.channel, line.site, line.node + (isOwn ? "*" : ""),
-                    line.active ?? "-", line.target, line.phase,
+                    line.active ?? "-", line.target, line.phase.rawValue,
                     String(format: "%.0f%%", min(share, 100)),
                     isOwn && channel.bytesPerSecond > 1
                         ? Console.size(UInt64(clamping: Int64(min(channel.bytesPerSecond, 1e15))))

@@ -34,7 +34,7 @@ struct Why: AsyncParsableCommand {
     static func show(_ view: WhyView, _ output: Output) throws -> ExitCode {
         switch output.output {
         case .json, .ndjson: try Console.json(view)
-        case .name: Console.line(view.code)
+        case .name: Console.line(view.code.rawValue)
         case .table, .wide:
             Console.line("\(view.code): \(view.detail)")
             for address in view.addresses {
@@ -43,7 +43,7 @@ struct Why: AsyncParsableCommand {
             }
             if let next = view.next { Console.line("next: \(next)") }
         }
-        return view.isFine ? .success : ExitCode(view.code == "behind" ? 2 : 3)
+        return view.isFine ? .success : ExitCode(view.code == .behind ? 2 : 3)
     }
 }
 
@@ -88,7 +88,8 @@ struct Discovery: AsyncParsableCommand {
             Console.line()
             let rows = view.addresses.map { one in
                 [
-                    one.rung, one.address, one.node ?? "-", "\(one.dials)", "\(one.failures)",
+                    one.rung.rawValue, one.address, one.node ?? "-", "\(one.dials)",
+                    "\(one.failures)",
                     one.error ?? "-",
                 ]
             }

@@ -45,7 +45,7 @@ struct Sites: AsyncParsableCommand {
         if !shown.isEmpty {
             let rows = shown.map { site in
                 [
-                    site.site, site.state, Console.age(site.stateSeconds),
+                    site.site, site.state.rawValue, Console.age(site.stateSeconds),
                     "\(site.alive)/\(site.servers)",
                     Console.behind(site.behind, site.behindSeconds),
                     site.versions.isEmpty ? "-" : site.versions.joined(separator: ","),
@@ -116,7 +116,7 @@ struct Check: AsyncParsableCommand {
     private func checkFleet(_ client: NodeClient) async throws -> (Verdict, String) {
         let sites = try await client.sites().sites
         let ill = sites.filter { !$0.isWell }
-        let dark = ill.count { $0.state == "dark" }
+        let dark = ill.count { $0.state == .dark }
         let figures = "sites=\(sites.count) ill=\(ill.count) dark=\(dark)"
         if ill.isEmpty { return (.ok, "\(sites.count) sites are well | \(figures)") }
         let named = ill.prefix(5).map { "\($0.site) \($0.state)" }.joined(separator: ", ")
@@ -126,7 +126,7 @@ struct Check: AsyncParsableCommand {
 }
 
 extension SiteView {
-    fileprivate var isWell: Bool { state == "well" }
+    fileprivate var isWell: Bool { state == .well }
 }
 
 extension Console {

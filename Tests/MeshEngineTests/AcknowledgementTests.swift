@@ -85,7 +85,7 @@ extension [Effect] {
         let asked = bench.give(want(.site(2), at: bench))
         #expect(asked.acknowledged.isEmpty)
         #expect(asked.wants.map(\.id) == [id])
-        #expect(asked.wants.first?.want == WantMessage(mine.log, 1, .receiver))
+        #expect(asked.wants.first?.want == WantMessage(mine.log, through: 1, .receiver))
         let told = bench.give(.message(id, word(of: near)))
         #expect(told.acknowledged.map(\.number) == [1])
         #expect(told.acknowledged.first?.reached.isMet == true)
@@ -121,7 +121,7 @@ extension [Effect] {
         _ = bench.give(.known([KnownNode(centre.certificate)]))
         _ = bench.give(.committed([mine]))
         let asked = bench.give(want(.central, at: bench))
-        #expect(asked.wants.map(\.want) == [WantMessage(mine.log, 1, .centre)])
+        #expect(asked.wants.map(\.want) == [WantMessage(mine.log, through: 1, .centre)])
         // It speaks for itself, and it signs in the centre's name.
         #expect(bench.give(.message(id, word(of: gateway))).acknowledged.isEmpty)
         let forged = bench.give(.message(id, word(of: centre, signed: gateway.nodeKey)))
@@ -185,7 +185,7 @@ extension [Effect] {
 
     private func ask(
         _ log: LogName, _ through: UInt64 = 1, _ whose: WantMessage.Whose = .receiver
-    ) -> [UInt8] { LinkMessage.want(WantMessage(log, through, whose).encoded).encoded }
+    ) -> [UInt8] { LinkMessage.want(WantMessage(log, through: through, whose).encoded).encoded }
 
     @Test func `is given once the commit is on the disk here, and for each step after it`() throws {
         var bench = Bench(near.certificate, key: near.nodeKey)
@@ -259,7 +259,7 @@ extension [Effect] {
         #expect(bench.give(.message(far, word(of: centre))).holdings.isEmpty, "nobody asked")
         let asked = bench.give(.message(id, ask(mine.log, 1, .centre)))
         #expect(asked.wants.map(\.id) == [far])
-        #expect(asked.wants.first?.want == WantMessage(mine.log, 1, .receiver))
+        #expect(asked.wants.first?.want == WantMessage(mine.log, through: 1, .receiver))
         // What it would pass on it verifies.
         let forged = word(of: centre, signed: gateway.nodeKey)
         #expect(bench.give(.message(far, forged)).holdings.isEmpty)

@@ -40,7 +40,7 @@ import Testing
         // Whatever it says is late.
         _ = bench.give(.message(id, LinkMessage.ping(1).encoded))
         #expect(bench.engine.counters[.messageLate] == 1)
-        _ = bench.give(.linkDown(id, reason: ""))
+        _ = bench.give(.linkDown(id, reason: .transport("")))
         let (_, again) = bench.link(box, dialled: false)
         let notes = (effects + again).filter {
             if case .note(.waitsForApproval, _) = $0 { true } else { false }
@@ -94,7 +94,7 @@ import Testing
         func call(_ card: Certificate) {
             let (id, _) = bench.link(card, dialled: false)
             _ = bench.give(.shown(id, []))
-            _ = bench.give(.linkDown(id, reason: ""))
+            _ = bench.give(.linkDown(id, reason: .transport("")))
         }
         for _ in 0..<20 {
             call(mesh.identity("till", serial: box.ticket.serial, needsApproval: true).certificate)

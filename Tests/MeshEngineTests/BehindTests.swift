@@ -26,7 +26,7 @@ import Testing
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: true)
         bench.engine.exchanges[peer.node]?.compared(lacks: count)
-        _ = bench.give(.linkDown(id, reason: "closed"))
+        _ = bench.give(.linkDown(id, reason: .transport("closed")))
         return bench
     }
 
@@ -50,16 +50,16 @@ import Testing
         let mine = try mesh.message(own)
         _ = bench.give(.committed([mine]))
         let (id, _) = bench.link(peer, dialled: true)
-        _ = bench.give(.linkDown(id, reason: "closed"))
+        _ = bench.give(.linkDown(id, reason: .transport("closed")))
         #expect(behind(bench) == 1)
         let (again, _) = bench.link(peer, dialled: true)
         _ = bench.give(.committed([mine]))
         #expect(behind(bench) == 1, "it is sent what is new while it is linked")
-        _ = bench.give(.linkDown(again, reason: "closed"))
+        _ = bench.give(.linkDown(again, reason: .transport("closed")))
         let (next, _) = bench.link(peer, dialled: true)
         bench.engine.exchanges[peer.node]?.agreed(now: bench.now)
         #expect(behind(bench) == 0)
-        _ = bench.give(.linkDown(next, reason: "closed"))
+        _ = bench.give(.linkDown(next, reason: .transport("closed")))
         _ = bench.give(.committed([mine]))
         #expect(behind(bench) == 1)
     }
@@ -67,7 +67,7 @@ import Testing
     @Test func `is unknown where nothing was ever compared`() throws {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: true)
-        _ = bench.give(.linkDown(id, reason: "closed"))
+        _ = bench.give(.linkDown(id, reason: .transport("closed")))
         _ = bench.give(.committed([try mesh.message(own)]))
         #expect(behind(bench) == nil)
     }

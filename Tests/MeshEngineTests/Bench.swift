@@ -61,7 +61,7 @@ struct Bench: ~Copyable {
         (0..<seconds).count { _ in
             guard wait(1).dialled == ["h:7374"] else { return false }
             let (id, _) = link(peer, dialled: true)
-            _ = give(.linkDown(id, reason: "closed"))
+            _ = give(.linkDown(id, reason: .transport("closed")))
             return true
         }
     }

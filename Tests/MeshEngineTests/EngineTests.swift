@@ -79,7 +79,9 @@ import Testing
             effects += bench.give(.networkChanged)
             let soon = bench.wait(0.2)
             effects += soon
-            for id in soon.closed { effects += bench.give(.linkDown(id, reason: "closed here")) }
+            for id in soon.closed {
+                effects += bench.give(.linkDown(id, reason: .transport("closed here")))
+            }
         }
         #expect(effects.closed == [id])
         #expect(effects.dialled == ["new:7374"])
@@ -92,7 +94,7 @@ import Testing
         for index in 0..<10 {
             _ = bench.give(.heard(peer.node, Incarnation(1), address: "h\(index):7374"))
         }
-        let ended = bench.give(.linkDown(id, reason: "closed")) + bench.wait(2)
+        let ended = bench.give(.linkDown(id, reason: .transport("closed"))) + bench.wait(2)
         let most = EngineLimits().beaconsHeard
         #expect(Set(ended.dialled) == Set((10 - most..<10).map { "h\($0):7374" }))
     }

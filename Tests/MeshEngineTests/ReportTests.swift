@@ -59,7 +59,8 @@ import Testing
         let node = neighbour.certificate.node
         return ServerStanding(
             name: "b", site: "s1", bench.engine.membership.member(node),
-            bench.engine.allExchanges[node], nil, bench.engine.reports, node: node, now: bench.now)
+            bench.engine.allExchanges[node], peer: nil, reports: bench.engine.reports, node: node,
+            now: bench.now)
     }
 
     @Test func `go on to whoever may hear of them, once, and to no other site`() {

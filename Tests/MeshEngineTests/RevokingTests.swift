@@ -36,7 +36,7 @@ import Testing
         let effects = bench.give(.revoked([document]))
         #expect(effects.sent.last?.message == .revocation(document.encoded))
         #expect(effects.closed == [id])
-        _ = bench.give(.linkDown(id, reason: "closed"))
+        _ = bench.give(.linkDown(id, reason: .transport("closed")))
         #expect(bench.engine.membership.member(peer.node)?.state == .revoked)
         let (again, more) = bench.link(peer, dialled: false)
         #expect(more.sent.map(\.message) == [.revocation(document.encoded)])
@@ -60,7 +60,7 @@ import Testing
         let last = bench.give(.revoked([document]))
         #expect(last.sent.map(\.message) == [.revocation(document.encoded)])
         #expect(last.closed == [id])
-        _ = bench.give(.linkDown(id, reason: "closed"))
+        _ = bench.give(.linkDown(id, reason: .transport("closed")))
         let late = bench.wait(60)
         #expect(!late.contains { if case .beacon = $0 { true } else { false } })
         // It asks now and then whether a newer root document has taken that back.

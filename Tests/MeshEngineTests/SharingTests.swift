@@ -50,9 +50,9 @@ import Testing
             default: #expect(windows(effects) == [id: 200_000])
             }
         }
-        _ = bench.give(.linkDown(ids[4], reason: "gone"))
-        _ = bench.give(.linkDown(ids[3], reason: "gone"))
-        let effects = bench.give(.linkDown(ids[2], reason: "gone"))
+        _ = bench.give(.linkDown(ids[4], reason: .transport("gone")))
+        _ = bench.give(.linkDown(ids[3], reason: .transport("gone")))
+        let effects = bench.give(.linkDown(ids[2], reason: .transport("gone")))
         #expect(windows(effects) == [ids[0]: 400_000, ids[1]: 400_000])
     }
 

@@ -115,7 +115,7 @@ import Testing
         let (id, _) = bench.link(old, dialled: false)
         #expect(bench.give(.revoked([revocation(of: thief)])).closed == [id])
         #expect(bench.engine.membership.member(old.node)?.state == .revoked)
-        _ = bench.give(.linkDown(id, reason: "closed"))
+        _ = bench.give(.linkDown(id, reason: .transport("closed")))
         #expect(bench.link(new, dialled: false).1.closed == [])
         #expect(bench.engine.membership.member(new.node)?.state == .alive)
     }
@@ -182,7 +182,7 @@ import Testing
                     count += 1
                     let (id, _) = bench.link(own, dialled: true)
                     if isShown { _ = bench.give(.certificate(id, first)) }
-                    _ = bench.give(.linkDown(id, reason: "closed"))
+                    _ = bench.give(.linkDown(id, reason: .transport("closed")))
                 }
                 effects = bench.wait(2)
             }

@@ -151,7 +151,7 @@ import Testing
         let (first, atFirst) = bench.link(peer, dialled: false)
         #expect(isRead(atFirst))
         // The line is cut before all are sent.
-        _ = bench.give(.linkDown(first, reason: "closed"))
+        _ = bench.give(.linkDown(first, reason: .transport("closed")))
         let (second, atSecond) = bench.link(peer, dialled: false)
         #expect(isRead(atSecond))
         _ = bench.give(.chunk(second, [], rest: nil))
@@ -159,10 +159,10 @@ import Testing
             guard case .ping(let number) = message else { continue }
             _ = bench.give(.message(second, LinkMessage.pong(number).encoded))
         }
-        _ = bench.give(.linkDown(second, reason: "closed"))
+        _ = bench.give(.linkDown(second, reason: .transport("closed")))
         let (third, atThird) = bench.link(peer, dialled: false)
         #expect(!isRead(atThird))
-        _ = bench.give(.linkDown(third, reason: "closed"))
+        _ = bench.give(.linkDown(third, reason: .transport("closed")))
         bench.now = bench.now.advanced(by: .seconds(3601))
         let (_, later) = bench.link(peer, dialled: false)
         #expect(isRead(later))

@@ -54,7 +54,7 @@ struct AnswerTests {
         peers.write(to: &writer)
         #expect(writer.bytes == Array(try MeshJSON.encode(peers)))
         let site = SiteView(
-            site: "s", state: "dark", stateSeconds: seconds, servers: 2, alive: 0,
+            site: "s", state: .dark, stateSeconds: seconds, servers: 2, alive: 0,
             behind: seconds.map { _ in 1 }, behindSeconds: seconds, versions: ["0.1.0"],
             trouble: [.init(node: "a", code: "away", detail: "it \"left\"")])
         let sites = SitesView(node: "a", sites: [site, site])

@@ -123,7 +123,8 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
             Issue.record("twice")
             return
         }
-        questions.refuse(7, by: node(2))
+        // A datagram may come twice.
+        for _ in 0..<2 { questions.refuse(7, by: node(2)) }
         questions.refuse(7, by: node(4))
         guard case .failed(let question) = questions.advance(7, at(1)) else {
             Issue.record("did not fail")

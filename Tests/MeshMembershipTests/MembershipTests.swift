@@ -374,7 +374,7 @@ import Testing
             key: key, mesh: TestMesh.bytes(9, 9), version: .init(incarnation: 7, counter: 8),
             status: .stopped, wan: .linked, priority: 3, port: 7374)
         let message = ProbeMessage(
-            .pingRequest, 77, 0x0102_0304_0506_0708,
+            .pingRequest, 77, target: 0x0102_0304_0506_0708,
             rumours: [
                 .presence(presence, address: "10.0.0.1:7374"),
                 .suspect(1, .init(incarnation: 2, counter: 3), by: 4),

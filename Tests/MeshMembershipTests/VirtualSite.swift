@@ -204,7 +204,7 @@ struct VirtualSite {
             let request = try? ProbeMessage(decoding: payload), request.kind == .pingRequest,
             let to = hosts.indices.first(where: { id($0) == asker }),
             let lie = hosts[liar].machine.keys.seal(
-                ProbeMessage(.ack, request.sequence, request.target).encoded, to: asker)
+                ProbeMessage(.ack, request.sequence, target: request.target).encoded, to: asker)
         else { return }
         packets.append(
             Packet(at: now.advanced(by: delay), from: liar, to: to, content: .datagram(lie)))

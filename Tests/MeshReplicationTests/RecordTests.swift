@@ -387,7 +387,7 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
         var table = AuthorTable()
         let one = try Record.compacted(
             try record([Dot(author: author(1), sequence: 5)], 0), &table)
-        _ = table.place(of: author(2))
+        _ = table.index(of: author(2))
         var writer = WireWriter()
         table.encode(to: &writer)
         var reader = WireReader(writer.bytes)

@@ -25,10 +25,10 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
                     SyncPart.AuthorEntry(tag: 1, frontier: 300, hash: 2, isHeld: true)
                 ]),
             .branches(scope: 1, path: .root, [UInt64](repeating: 9, count: 16)),
-            .nodes(
+            .subtrees(
                 scope: 0, author: 4, level: 2,
                 [
-                    SyncPart.NodeEntry(
+                    SyncPart.SubtreeEntry(
                         index: 3, children: [1, 0, 2] + [UInt64](repeating: 0, count: 13))
                 ]),
             .leaves(scope: 0, author: 4, [SyncPart.LeafEntry(leaf: 0, bits: LeafBits(1)), leaf]),
@@ -128,10 +128,10 @@ private struct ManyScopes: RecordIndex {
 
     @Test func `finds nothing at a node or a leaf beyond the log's end`() throws {
         let index: UInt64 = 1 << 56
-        let node = SyncPart.NodeEntry(index: index, children: [UInt64](repeating: 7, count: 16))
+        let node = SyncPart.SubtreeEntry(index: index, children: [UInt64](repeating: 7, count: 16))
         var (one, tag) = try session()
-        let nodes = SyncTurn([.nodes(scope: 0, author: tag, level: 2, [node])])
-        #expect(try one.answer(nodes, OneLog()).reply.parts.isEmpty)
+        let subtrees = SyncTurn([.subtrees(scope: 0, author: tag, level: 2, [node])])
+        #expect(try one.answer(subtrees, OneLog()).reply.parts.isEmpty)
         var (two, _) = try session()
         let leaf = SyncPart.LeafEntry(leaf: index, bits: LeafBits(1))
         for part in [

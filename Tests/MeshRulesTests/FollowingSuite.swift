@@ -25,14 +25,15 @@ private let orders = Scope("orders@site/s1")!
     }
 
     /// Where a follower stands that was told of all that a store has.
-    private func standing(_ store: Store) throws -> FollowerPlace {
-        try #require(try store.place(at: store.lastPosition, of: "x", since: store.damageMet, apps))
+    private func standing(_ store: Store) throws -> Bookmark {
+        try #require(
+            try store.bookmark(at: store.lastPosition, of: "x", since: store.damageMet, apps))
     }
 
     /// The keys that a store tells whoever has come to a place of another; nil if it sends him
     /// away.
     private func told(
-        _ store: Store, to place: FollowerPlace, of other: Store
+        _ store: Store, to place: Bookmark, of other: Store
     ) throws -> [String]? {
         guard let start = try store.resume(place, of: other.epoch, apps) else { return nil }
         return try store.changes(after: start.position, limit: 5000).changes

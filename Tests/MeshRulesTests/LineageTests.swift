@@ -88,7 +88,9 @@ extension Store {
         #expect(try late.values(prices, "soup") == ["first day"])
         // Neither is shown as behind, and an app goes from the one to the other.
         #expect(try [centre, late].map { try $0.knownCounts()[prices] } == [16, 16])
-        let place = try centre.place(at: centre.lastPosition, of: "app", since: 0) { $0 == prices }
+        let place = try centre.bookmark(at: centre.lastPosition, of: "app", since: 0) {
+            $0 == prices
+        }
         #expect(try late.resume(#require(place), of: centre.epoch) { $0 == prices } != nil)
     }
 
@@ -164,6 +166,39 @@ extension Store {
         _ = try await late.take(sealer.run([seal(lives[1])]))
         let standing = try late.logs(of: identity.certificate.node, before: nil)
         #expect(standing.map(\.cut.life) == [lives[1]])
+    }
+
+    @Test func `writes a loser of a fork again though it has forgotten the log`() async throws {
+        var life = Life(0)
+        try await boot { till in
+            try await till.put(prices, "tea", "0")
+            life = till.author.life
+        }
+        let twin = PeerWriter(identity, life: life.value)
+        let log = LogName(scope: prices, author: twin.author)
+        let winner = try #require(try centre.end(of: log)).commit
+        let tries = try (1...200).map {
+            twin.commit(prices, [try twin.record("soup", "acknowledged", stamp: $0)])
+        }
+        let loser = try #require(tries.first { $0.header.id(in: mesh.root.meshID) > winner })
+        try await pass(days: 8)
+        #expect(try await centre.take(twin.fill([loser])).outvoted.count == 1)
+        try FileManager.default.removeItem(atPath: mesh.path(identity))
+        try await boot { till in
+            #expect(try till.end(of: log) == nil)
+            for message in try centre.next(.losers(of: twin.author.node)).messages {
+                _ = try await till.take(message)
+            }
+        }
+        #expect(try centre.values(prices, "soup") == ["acknowledged"])
+        #expect(try centre.values(prices, "tea") == ["8"])
+    }
+
+    @Test func `has no log without records stand where it is revoked by time`() async throws {
+        try await pass(days: 3)
+        let (late, node) = (try await join("late"), identity.certificate.node)
+        #expect(try late.logs(of: node, before: nil).count == 2)
+        #expect(try late.logs(of: node, before: .max).count == 1)
     }
 
     /// Which of the two stands is decided by their hashes, so the liar draws until the second does.

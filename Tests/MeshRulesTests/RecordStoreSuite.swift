@@ -8,25 +8,14 @@ import MeshRules
 import MeshStore
 import MeshTesting
 import MeshTrust
+import Synchronization
 import Testing
 
 private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, "prices": .prices]
 
-/// What every store under the port must do, whatever database it is: another one is added here.
-enum StoreKind: String, CaseIterable, Sendable {
-    case sqlite, sealed, dictionary
-
-    func open(_ mesh: TestMesh, _ identity: DataDirectory.Identity) throws -> Store {
-        switch self {
-        case .sqlite: try mesh.store(identity)
-        case .sealed: try mesh.store(identity, seal: TestMesh.seal)
-        case .dictionary: try mesh.dictionaryStore(identity)
-        }
-    }
-}
-
+/// What every store under the port must do, whatever database it is.
 @Suite(.serialized) struct `Every store of records` {
     private func scene(_ kind: StoreKind) async throws -> (TestMesh, Store, Store) {
         let mesh = try TestMesh()
@@ -90,7 +79,7 @@ enum StoreKind: String, CaseIterable, Sendable {
         }
         // What stood there is gone, as in a history that was lost: the follower lists anew.
         #expect(try store.resume(reached, of: store.epoch) == nil)
-        #expect(try store.resume(FeedPosition(1 << 60), of: store.epoch) == nil)
+        #expect(try store.resume(FeedPosition(column: 1 << 60), of: store.epoch) == nil)
         #expect(try store.resume(reached, of: [1, 2, 3]) == nil)
     }
 
@@ -98,22 +87,9 @@ enum StoreKind: String, CaseIterable, Sendable {
     func `gives a writer's right to whoever asked last`(kind: StoreKind) async throws {
         let mesh = try TestMesh()
         let identity = mesh.identity("s")
-        let records: any RecordStore
-        switch kind {
-        case .dictionary: records = DictionaryRecords(root: mesh.root)
-        case .sqlite, .sealed:
-            records = try SQLiteRecords(
-                path: mesh.path(identity),
-                trust: TrustDirectory(root: mesh.root, own: identity.certificate),
-                seal: kind == .sealed ? TestMesh.seal : nil)
-        }
-        func open() throws -> Store {
-            try Store(
-                records: records, notes: Notes(path: mesh.path(identity) + "-notes"),
-                identity: identity, lock: nil, wallMilliseconds: { 1 })
-        }
-        let first = try open()
-        let second = try open()
+        let records = try kind.records(mesh, identity)
+        let first = try kind.open(mesh, identity, on: records)
+        let second = try kind.open(mesh, identity, on: records)
         #expect(first.author != second.author)
         let policy = try mesh.define("menu", .menu)
         let request = WriteRequest(scope: NamespacePolicy.scope, writes: [policy])
@@ -125,14 +101,63 @@ enum StoreKind: String, CaseIterable, Sendable {
         }
     }
 
+    @Test(arguments: StoreKind.allCases)
+    func `tells a reader of what another holder of the lease commits`(kind: StoreKind) async throws
+    {
+        let mesh = try TestMesh()
+        let identity = mesh.identity("s")
+        let records = try kind.records(mesh, identity)
+        let standby = try kind.open(mesh, identity, on: records)
+        let writer = try kind.open(mesh, identity, on: records)
+        #expect(try await writer.reconcile(with: mesh.centre(all)) != nil)
+        let heard = Mutex<[FeedPosition]>([])
+        var observers = Store.Observers()
+        observers.changed = { news in heard.withLock { $0.append(news.through) } }
+        standby.observe(observers)
+        var committed: [FeedPosition] = []
+        for price in ["1", "2"] {
+            try await writer.put(prices, "tea", price)
+            committed.append(writer.lastPosition)
+            #expect(try standby.values(prices, "tea") == [price])
+        }
+        #expect(heard.withLock { $0 } == committed)
+        #expect(try standby.resume(standby.lastPosition, of: standby.epoch) == committed.last)
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `gives positions that ascend and follow the clock`(kind: StoreKind) async throws {
+        let (_, _, store) = try await scene(kind)
+        let (begin, keys) = (store.lastPosition, try (0..<100).map { try RecordKey("k\($0)") })
+        try await store.put(prices, "k50", "old")
+        let receipts = try await store.write(
+            WriteRequest(scope: prices, writes: keys.map { Write(.put, $0) }))
+        #expect(receipts.indices.filter { !receipts[$0].isNew } == [50])
+        #expect(try store.changes(after: begin, limit: 200).changes.map(\.key) == keys)
+        #expect(begin >= FeedPosition(at: store.milliseconds))
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `takes its own cursors after starts in which nothing happened`(kind: StoreKind)
+        async throws
+    {
+        let mesh = try TestMesh()
+        let identity = mesh.identity("s")
+        let records = try kind.records(mesh, identity)
+        for _ in 0..<30 { _ = try kind.open(mesh, identity, on: records) }
+        let store = try kind.open(mesh, identity, on: records)
+        #expect(try await store.reconcile(with: mesh.centre(all)) != nil)
+        #expect(try store.resume(store.lastPosition, of: store.epoch) == store.lastPosition)
+    }
+
     /// Two stores that are told the same do the same, whatever lies under them.
-    @Test(arguments: 0..<12)
-    func `holds what the other kind holds after any history`(seed: UInt64) async throws {
+    @Test(arguments: StoreKind.allCases.filter { $0 != .dictionary }, 0..<6 as Range<UInt64>)
+    func `holds what the dictionary holds after any history`(kind: StoreKind, seed: UInt64)
+        async throws
+    {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)
         let stores = [
-            try mesh.store(
-                mesh.identity("one"), seal: seed.isMultiple(of: 2) ? TestMesh.seal : nil),
+            try kind.open(mesh, mesh.identity("one")),
             try mesh.dictionaryStore(mesh.identity("two")),
         ]
         let thief = try mesh.store(mesh.identity("thief"))
@@ -172,6 +197,23 @@ enum StoreKind: String, CaseIterable, Sendable {
 }
 
 @Suite struct `What is kept of superseded records` {
+    /// The bodies are empty, so proofs, identities and indexes are all that takes room.
+    @Test func `stops taking room on the disk, with its proofs`() async throws {
+        let mesh = try TestMesh()
+        let store = try await mesh.centre(all)
+        let writes = try (0..<1000).map { Write(.put, try RecordKey("k\($0)")) }
+        var sizes: [Int] = []
+        for rounds in [24, 12] {
+            for _ in 0..<rounds {
+                _ = try await store.write(WriteRequest(scope: Scope("menu@all")!, writes: writes))
+                store.settle()
+            }
+            sizes.append(try store.diskBytes())
+        }
+        #expect(sizes[1] < UndoClass.own.room.bytes)
+        #expect(sizes[1] < sizes[0] + sizes[0] / 10)
+    }
+
     @Test func `is not proven anew for each overwrite, but where it goes`() async throws {
         let mesh = try TestMesh()
         let centre = try await mesh.centre(all)

@@ -112,12 +112,12 @@ private let prices = Scope("prices@site/s1")!
 
     @Test func `goes on only in a store that has all that the mark tells of`() {
         let epoch: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
-        let mark = StartMark(epoch: epoch, position: 9, written: 7)
+        let mark = StartMark(epoch: epoch, position: FeedPosition(column: 9), written: 7)
         func goesOn(_ epoch: [UInt8], _ position: UInt64, _ written: UInt64) -> Bool {
             let node = identity.certificate.node
             let stored = StoredStart(
                 node: node, life: Life(5), incarnation: Incarnation(1), epoch: epoch,
-                position: position, written: written)
+                position: FeedPosition(column: position), written: written)
             let start = StartDecision(
                 stored, mark: mark, node: node, random: [UInt8](repeating: 3, count: 24), wall: 0)
             return start.life == Life(5) && start.written == written
@@ -135,7 +135,8 @@ private let prices = Scope("prices@site/s1")!
     @Test func `believes only a folder in memory that nobody else can write to`() throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let files = FileManager.default
-        let mark = StartMark(epoch: [1, 2, 3, 4, 5, 6, 7, 8], position: 9, written: 7)
+        let mark = StartMark(
+            epoch: [1, 2, 3, 4, 5, 6, 7, 8], position: FeedPosition(column: 9), written: 7)
         let first = try #require(RuntimeFolder(folder))
         first.write(mark)
         // Another process that is at work at the same time has none.

@@ -19,7 +19,7 @@ import Testing
                 end 9s
                 """)
         #expect(scenario.sites == 1...2 && scenario.servers == 3...3)
-        #expect(scenario.marks == ["compared"])
+        #expect(scenario.marks == [.compared])
         #expect(scenario.steps.map(\.at) == [.milliseconds(250), .seconds(5)])
         #expect(
             scenario.steps.map(\.action) == [

@@ -109,7 +109,7 @@ private let menu = Scope("menu@all")!
         try write(whole)
         let before = try mesh.store(identity)
         let numbers = try before.changes(after: .beginning, limit: 1000).changes.map(
-            \.position.number)
+            \.position.column)
         before.close()
         var tried = 0
         for number in numbers where number % 29 == 0 {

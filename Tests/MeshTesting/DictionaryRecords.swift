@@ -14,6 +14,8 @@ internal import Synchronization
 package final class DictionaryRecords: RecordStore {
     private let state: Mutex<State>
     private let root: RootDocument
+    package let news = CommitNews()
+    package let readers = Readers(count: 1)
 
     package init(root: RootDocument) {
         self.root = root
@@ -57,6 +59,12 @@ package final class DictionaryRecords: RecordStore {
         var stored: StoredStart?
         var epochs: [(name: [UInt8], start: UInt64)] = []
         var commitsWritten = 0
+        /// The time of the present transaction.
+        var wall: UInt64 = 0
+
+        var end: FeedPosition { FeedPosition(column: position) }
+
+        mutating func advance() { position = end.next(at: wall).column }
 
         func written(_ life: Life, of node: NodeID) -> UInt64 {
             logs.filter { $0.key.author == Author(node: node, life: life) }
@@ -82,18 +90,18 @@ package final class DictionaryRecords: RecordStore {
                 state.stored.map { left in
                     StoredStart(
                         node: left.node, life: left.life, incarnation: left.incarnation,
-                        epoch: left.epoch, position: state.position,
+                        epoch: left.epoch, position: state.end,
                         written: state.written(left.life, of: left.node))
                 })
             state.lease += 1
             state.stored = StoredStart(
                 node: decision.node, life: decision.life, incarnation: decision.incarnation,
-                epoch: decision.epoch, position: state.position, written: decision.written)
+                epoch: decision.epoch, position: state.end, written: decision.written)
             if state.epochs.last?.name != decision.epoch {
                 state.epochs.append((decision.epoch, state.position))
             }
             return WriterLease(
-                number: state.lease, start: decision, feed: FeedPosition(state.position))
+                number: state.lease, start: decision, feed: state.end)
         }
     }
 
@@ -106,6 +114,7 @@ package final class DictionaryRecords: RecordStore {
             guard state.lease == lease.number else { return .failure(.leaseLost) }
             var transaction = transaction
             let before = state.position
+            state.wall = transaction.input.wall
             var needs = transaction.begin()
             while true {
                 let facts = DictionarySnapshot(state, root).facts(needs)
@@ -117,12 +126,13 @@ package final class DictionaryRecords: RecordStore {
                     for change in changes { state.apply(change, in: root.meshID) }
                     return .success(
                         Committed(
-                            conclusion: conclusion, feed: FeedPosition(state.position),
+                            conclusion: conclusion, feed: state.end,
                             hasChanged: state.position != before || conclusion.epoch != nil,
                             damage: []))
                 }
             }
         }
+        if case .success(let committed) = result { news.tell(committed, under: lease) }
         done(result)
     }
 
@@ -136,7 +146,7 @@ package final class DictionaryRecords: RecordStore {
 
     /// Dictionaries derive nothing.
     package func inspect(
-        after place: ScrubPlace, limit: Int
+        after place: ScrubCursor, limit: Int
     ) throws -> (damage: Set<Damage>, isMended: Bool) { ([], false) }
 
     package func keep(_ certificate: Certificate) throws {
@@ -175,17 +185,17 @@ extension DictionaryRecords.State {
     fileprivate mutating func apply(_ change: Change, in mesh: MeshID) {
         switch change {
         case .insert(let new):
-            position += 1
+            advance()
             guard let record = try? Record(decoding: new.bytes) else { return }
             logs[new.log, default: .init()].rows[new.sequence] = .init(
                 id: new.id, record: record, bytes: new.bytes, merge: new.merge, position: position,
                 gone: new.superseded.map { (position, $0.by, $0.undo) })
         case .supersede(let log, let sequence, let by, let undo),
             .rekey(let log, let sequence, let by, let undo):
-            position += 1
+            advance()
             logs[log]?.rows[sequence]?.gone = (position, by, undo)
         case .revive(let log, let sequence):
-            position += 1
+            advance()
             logs[log]?.rows[sequence]?.gone = nil
             logs[log]?.rows[sequence]?.position = position
         case .remove(let log, let sequence): remove(log, sequence)
@@ -207,7 +217,7 @@ extension DictionaryRecords.State {
             logs[log]?.end = (header, signature)
         case .removeLog(let log): removeLog(log)
         case .notice(let name):
-            position += 1
+            advance()
             notices[name] = position
         case .mend, .discard, .doubt: break
         case .hole(let log, let sequence): logs[log]?.holes.insert(sequence)
@@ -232,13 +242,13 @@ extension DictionaryRecords.State {
             guard let old = stored else { return }
             stored = StoredStart(
                 node: old.node, life: life, incarnation: old.incarnation, epoch: old.epoch,
-                position: position, written: old.written)
+                position: end, written: old.written)
         case .epoch(let name):
             guard let old = stored else { return }
             epochs = [(name, position)]
             stored = StoredStart(
                 node: old.node, life: old.life, incarnation: old.incarnation, epoch: name,
-                position: position, written: old.written)
+                position: end, written: old.written)
         }
     }
 
@@ -246,7 +256,7 @@ extension DictionaryRecords.State {
         guard let row = logs[log]?.rows.removeValue(forKey: sequence), row.gone == nil else {
             return
         }
-        position += 1
+        advance()
         notices[KeyName(scope: log.scope, key: row.record.key)] = position
     }
 }

@@ -164,7 +164,7 @@ final class DictionarySnapshot: RecordSnapshot {
 
     func versions(of key: KeyName) -> [(held: HeldVersion, position: FeedPosition)] {
         rows { $0.scope == key.scope && $2.gone == nil && $2.record.key == key.key }
-            .map { (held($0.log, $0.sequence, $0.row), FeedPosition($0.row.position)) }
+            .map { (held($0.log, $0.sequence, $0.row), FeedPosition(column: $0.row.position)) }
     }
 
     func keys(in scope: Scope, from start: [UInt8], including: Bool, limit: Int) -> [[UInt8]] {
@@ -206,16 +206,17 @@ final class DictionarySnapshot: RecordSnapshot {
         of log: LogName, after sequence: UInt64, limit: Int
     ) -> (position: FeedPosition?, count: Int) {
         let live = rows { $0 == log && $1 > sequence && $2.gone == nil }.prefix(limit)
-        return (live.map(\.row.position).min().map { FeedPosition($0) }, live.count)
+        return (live.map(\.row.position).min().map { FeedPosition(column: $0) }, live.count)
     }
 
     func feed(after position: FeedPosition, limit: Int) -> [FeedEntry] {
-        let came = rows { $2.gone == nil && $2.position > position.number }.map {
+        let came = rows { $2.gone == nil && $2.position > position.column }.map {
             FeedEntry.came(
-                $0.log.scope, held($0.log, $0.sequence, $0.row), at: FeedPosition($0.row.position))
+                $0.log.scope, held($0.log, $0.sequence, $0.row),
+                at: FeedPosition(column: $0.row.position))
         }
-        let went = state.notices.filter { $0.value > position.number }.map {
-            FeedEntry.went($0.key, at: FeedPosition($0.value))
+        let went = state.notices.filter { $0.value > position.column }.map {
+            FeedEntry.went($0.key, at: FeedPosition(column: $0.value))
         }
         return Array((came + went).sorted { $0.position < $1.position }.prefix(limit))
     }
@@ -223,11 +224,11 @@ final class DictionarySnapshot: RecordSnapshot {
     func resume(_ position: FeedPosition, of epoch: [UInt8]) -> FeedPosition? {
         guard let index = state.epochs.firstIndex(where: { $0.name == epoch }) else { return nil }
         let end = state.epochs[(index + 1)...].first?.start ?? state.position
-        guard position.number <= end else { return nil }
+        guard position.column <= end else { return nil }
         let isBound =
-            [0, end].contains(position.number)
-            || state.epochs.contains { $0.start == position.number }
-        return isBound || isTrace(position.number) ? position : nil
+            [0, end].contains(position.column)
+            || state.epochs.contains { $0.start == position.column }
+        return isBound || isTrace(position.column) ? position : nil
     }
 
     /// Whether something stands at a position.
@@ -265,8 +266,8 @@ final class DictionarySnapshot: RecordSnapshot {
     }
 
     func commits(
-        afterScrub place: ScrubPlace, limit: Int
-    ) -> (commits: [HeldCommit], next: ScrubPlace?) { ([], nil) }
+        afterScrub place: ScrubCursor, limit: Int
+    ) -> (commits: [HeldCommit], next: ScrubCursor?) { ([], nil) }
 
     func knownCounts() -> [Scope: UInt64] {
         Dictionary(grouping: state.logs.values.compactMap(\.end?.header), by: \.scope).mapValues {

@@ -99,7 +99,7 @@ extension Store {
 
     /// Scrubs everything once.
     package func scrubAll() throws {
-        var place = ScrubPlace.beginning
+        var place = ScrubCursor.beginning
         repeat { place = try scrub(after: place).next } while place != .beginning
         settle()
     }

@@ -28,7 +28,7 @@ enum HoldingVectors {
         }
         let scope = Scope(namespace: "orders", audience: .site("s1"))
         let log = LogName(scope: scope, author: author)
-        let want = WantMessage(log, 9, .centre).encoded
+        let want = WantMessage(log, through: 9, .centre).encoded
         try write("want", "ok", "ok", want, "Does the centre hold the log up to 9?")
         try write(
             "want", "whose", "refused \(WireError.invalid("whose disk"))", want.dropLast() + [2],

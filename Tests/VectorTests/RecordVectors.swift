@@ -6,7 +6,7 @@ import MeshReplication
 import MeshTesting
 
 /// One vector for each way in which a record, a header or a message of commits is refused as it is
-/// read; what is refused later, by the rules, has its tests in `MeshRulesTests`.
+/// read; what is refused later, by the rules, is in `AdmissionVectors`.
 enum RecordVectors {
     private static let later = Extensions([
         .init(tag: 200, bytes: [1]), .init(tag: 201, bytes: [2]),

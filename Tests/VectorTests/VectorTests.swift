@@ -92,7 +92,8 @@ struct Vector {
             return try Certificate(decoding: bytes, root: RotationVectors.second(mesh)).encoded
         case "beacon":
             let (id, key) = (mesh.root.meshID, mesh.secret.beaconKey)
-            return try Beacon(decoding: bytes, mesh: id) { _ in key }.encoded(mesh: id, key: key)
+            return try Beacon(decoding: bytes, mesh: id) { $0 == 1 ? key : nil }.encoded(
+                mesh: id, key: key)
         case "ticket":
             return Array(
                 try TicketFile(text: String(decoding: bytes, as: UTF8.self)).text.utf8)
@@ -100,13 +101,14 @@ struct Vector {
         case "manifest": return try Manifest(decoding: bytes).encoded
         case "release": return try SignedRelease(decoding: bytes, root: mesh.root).encoded
         case "content-message": return try ContentMessage(decoding: bytes).encoded
+        case "cursor": return try FailureVectors.cursorAgain(bytes)
         default: throw WireError.invalid("format")
         }
     }
 
     @Test func `are accepted and written again as the same bytes, or refused as they say`() throws {
-        let vectors = try Vector.all()
-        #expect(Set(vectors.map(\.format)).count == 29)
+        let vectors = try Vector.all().filter { $0.format != "admission" }
+        #expect(Set(vectors.map(\.format)).count == 30)
         for vector in vectors {
             do {
                 let bytes = try again(vector)
@@ -135,6 +137,8 @@ struct Vector {
             author, identity.nodeKey, enrol: mesh.enrol, in: mesh.root.meshID)
         try ReportVectors.write(identity.nodeKey, in: mesh.root.meshID)
         try writeContent()
+        try FailureVectors.write(mesh)
+        try AdmissionVectors().write()
     }
 
     private func writeContent() throws {
@@ -254,14 +258,14 @@ struct Vector {
             scope: Scope(namespace: "menu", audience: .all), root: 0x0102_0304_0506)
         let log = SyncPart.AuthorEntry(tag: 7, frontier: 300, hash: 9, isHeld: false)
         let children: [UInt64] = [1, 0, 2] + [UInt64](repeating: 0, count: 13)
-        let node = SyncPart.NodeEntry(index: 3, children: children)
+        let node = SyncPart.SubtreeEntry(index: 3, children: children)
         let hashes: [UInt64] = Array(0..<16)
         let parts: [SyncPart] = [
             .summary([UInt8](repeating: 3, count: 16), .all),
             .inStep([UInt8](repeating: 4, count: 16)), .scopes([scope]),
             .authors(scope: 0, path: path, isAnswer: true, [log]),
             .branches(scope: 0, path: path, hashes),
-            .nodes(scope: 0, author: 7, level: 2, [node]),
+            .subtrees(scope: 0, author: 7, level: 2, [node]),
             .leaves(scope: 0, author: 7, [leaf]), .wants(scope: 0, author: 7, [leaf]),
         ]
         let turn = SyncTurn(parts)
@@ -271,7 +275,7 @@ struct Vector {
             key: key, mesh: mesh.root.meshID, version: .init(incarnation: 7, counter: 8),
             status: .alive, wan: .linked, priority: 3, port: 7374)
         let probe = ProbeMessage(
-            .ping, 77, author.node.short,
+            .ping, 77, target: author.node.short,
             rumours: [
                 .presence(presence, address: "10.0.0.1:7374"),
                 .suspect(1, .init(incarnation: 2, counter: 3), by: 4),

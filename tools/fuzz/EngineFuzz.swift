@@ -56,7 +56,7 @@ struct EngineScript: ~Copyable {
             switch effect {
             case .close(let id, _):
                 links.removeAll { $0 == id }
-                give(.linkDown(id, reason: "closed"))
+                give(.linkDown(id, reason: .transport("closed")))
             case .compare, .ingest, .read, .keep, .show, .heed:
                 asked.append(effect)
             case .handedOver:
@@ -79,7 +79,7 @@ struct EngineScript: ~Copyable {
         case 2:
             guard let id = anyLink() else { return }
             links.removeAll { $0 == id }
-            give(.linkDown(id, reason: "gone"))
+            give(.linkDown(id, reason: .transport("gone")))
         case 3...5: answer()
         case 6: own()
         case 7:

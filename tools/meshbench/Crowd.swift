@@ -148,7 +148,7 @@ final class Crowd: Sendable {
                 step(
                     members[index], index,
                     wasUp
-                        ? .linkDown(link, reason: reason)
+                        ? .linkDown(link, reason: .transport(reason))
                         : .dialFailed(address: address, DialFailure(.unreachable, reason)))
             case .input(let index, let input): step(members[index], index, input)
             }

@@ -128,7 +128,7 @@ enum ReconcileBench {
             let part = dots.indices.filter { $0 % 2 == side }.map { dots[$0] }
             try rot(part, path)
             // The scrub finds them, and has them taken out.
-            var place = ScrubPlace.beginning
+            var place = ScrubCursor.beginning
             repeat { place = try store.scrub(after: place).next } while place != .beginning
             store.settle()
             guard try store.damageCount() == part.count else { fatalError("damage was missed") }

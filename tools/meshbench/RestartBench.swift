@@ -41,7 +41,7 @@ enum RestartBench {
             let before = Measure.cpuSeconds()
             for round in 0..<writes {
                 // Each time for another follower: what one was told is remembered until a change.
-                _ = try store.place(
+                _ = try store.bookmark(
                     at: store.lastPosition, of: "\(round)", since: store.damageMet
                 ) { $0 == Bed.scope }
             }

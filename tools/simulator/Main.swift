@@ -165,7 +165,9 @@ struct MeshSim: ParsableCommand {
             $0.1.failure == nil && $0.1.rounds > Self.roundsMax($0.1.nodes)
         }
         .sorted { $0.0.seed < $1.0.seed }
-        let missing = Mark.allCases.filter { marks[$0] == nil }
+        let missing =
+            Mark.allCases.filter { marks[$0] == nil }.map(\.rawValue)
+            + Set(Lie.allCases).subtracting(good.flatMap(\.lies)).map { "lie \($0)" }
         print(
             "\(reports.count) runs, \(failures.count) failed; \(good.reduce(0) { $0 + $1.steps }) steps, "
                 + "\(good.reduce(0) { $0 + $1.acknowledged }) acknowledged writes; rounds to heal: median "
@@ -173,7 +175,7 @@ struct MeshSim: ParsableCommand {
                 + "\(took.components.seconds) s")
         if !failures.isEmpty { throw ExitCode.failure }
         if all, !missing.isEmpty {
-            print("FAILED: never reached: \(missing.map(\.rawValue).joined(separator: ", "))")
+            print("FAILED: never reached: \(missing.joined(separator: ", "))")
             throw ExitCode.failure
         }
         for (job, report) in late {

@@ -8,6 +8,7 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshMembership
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import MeshTransport
 internal import MeshTrust

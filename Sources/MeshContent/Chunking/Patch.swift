@@ -30,13 +30,13 @@ package struct Patch: Hashable, Sendable {
     package init(from base: [UInt8], to new: [UInt8]) {
         var blocks: [UInt64: Int] = [:]
         for start in stride(from: 0, through: base.count - Self.block, by: Self.block) {
-            let sum = Rolling(base, start, Self.block).value
+            let sum = Rolling(base, start: start, count: Self.block).value
             if blocks[sum] == nil { blocks[sum] = start }
         }
         var steps: [Step] = []
         var done = 0
         var at = 0
-        var rolling = new.count >= Self.block ? Rolling(new, 0, Self.block) : nil
+        var rolling = new.count >= Self.block ? Rolling(new, start: 0, count: Self.block) : nil
         // A common beginning needs no block.
         let head = zip(base, new).prefix { $0 == $1 }.count
         if head > 0 {
@@ -56,7 +56,7 @@ package struct Patch: Hashable, Sendable {
             if next == at + 1 {
                 sum.roll(out: new[at], in: new[at + Self.block])
             } else {
-                sum = Rolling(new, next, Self.block)
+                sum = Rolling(new, start: next, count: Self.block)
             }
             rolling = sum
             at = next
@@ -139,7 +139,7 @@ private struct Rolling {
     private(set) var value: UInt64 = 0
     private var leaving: UInt64 = 1
 
-    init(_ bytes: [UInt8], _ start: Int, _ count: Int) {
+    init(_ bytes: [UInt8], start: Int, count: Int) {
         for index in start..<(start + count) {
             value = value &* Self.factor &+ UInt64(bytes[index]) &+ 1
             if index > start { leaving = leaving &* Self.factor }

@@ -121,7 +121,7 @@ package struct Manifest: Hashable, Sendable {
             guard (1...UInt64(ContentSpecification.chunkBytesMax)).contains(size) else {
                 throw .invalid("chunk length")
             }
-            list.append(Chunk(id: id, byteCount: UInt32(size)))
+            list.append(Chunk(id: id, byteCount: UInt32(clamping: size)))
         }
         return File(
             path: path, isExecutable: flags == 1, chunks: list)

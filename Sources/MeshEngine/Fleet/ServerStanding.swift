@@ -46,8 +46,8 @@ package struct ServerStanding: Sendable {
     ///   - isRevoked: whether it was taken out; one that was never let in is no member either.
     ///   - overdue: linked nodes that leave a ping unanswered.
     package init(
-        name: String, site: String, _ member: Member?, _ exchange: Exchange?, _ peer: PeerStatus?,
-        _ reports: ReportBook, node: NodeID, isRevoked: Bool = false, overdue: Set<NodeID> = [],
+        name: String, site: String, _ member: Member?, _ exchange: Exchange?, peer: PeerStatus?,
+        reports: ReportBook, node: NodeID, isRevoked: Bool = false, overdue: Set<NodeID> = [],
         now: Instant
     ) {
         self.name = name

@@ -43,6 +43,8 @@ package enum CloseReason: Hashable, Sendable {
     case sync(SyncRefusal)
     /// The peer keeps sending what does not verify.
     case strikes(Forgery)
+    /// The connection has ended below the engine. The words are for the log.
+    case transport(String)
 
     /// Whether the peer is taken for gone: what waits for it is thrown away. The system would send
     /// it all once the line is back, though nobody listens, and the next link sends it again.
@@ -89,6 +91,7 @@ extension CloseReason: CustomStringConvertible {
         case .turnTooEarly: "a turn came before its summary"
         case .turnsTooMany: "too many turns at once"
         case .sync(let refusal): "the peer breaks the sync protocol: \(refusal)"
+        case .transport(let words): words
         case .strikes(let forgery): "the peer keeps sending \(forgery.rawValue) that do not verify"
         }
     }

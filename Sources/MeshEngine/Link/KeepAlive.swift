@@ -10,7 +10,7 @@ extension Engine {
     /// Closes a connection that is no link of this node, and says why: nothing is left of it that
     /// could say so when it ends.
     mutating func turnAway(_ id: LinkID, _ card: Certificate, reason: CloseReason) {
-        emit(.note(.linkEnded(with: card, "\(reason)"), id))
+        emit(.note(.linkEnded(with: card, reason), id))
         emit(.close(id, reason: reason))
     }
 

@@ -27,8 +27,12 @@ struct LinkState {
     var isToLeave = false
 
     /// Of each link one end asks: the one that dialled it.
-    var asking: Asking?
-    var answering: Answering?
+    private enum Role {
+        case asks(Asking)
+        case answers(Answering)
+    }
+
+    private var role: Role
     var wish = Wish()
     var coverage = Coverage()
     /// Whether the comparison that goes on began before the last write was taken, so that it is no
@@ -48,7 +52,17 @@ struct LinkState {
         since = now
         liveness = Liveness(now: now)
         credit = CreditWindow(limit: limits.bytesInFlight)
-        if origin.dialled == nil { answering = Answering() } else { asking = Asking(now: now) }
+        role = origin.dialled == nil ? .answers(Answering()) : .asks(Asking(now: now))
+    }
+
+    var asking: Asking? {
+        get { if case .asks(let asking) = role { asking } else { nil } }
+        set { if let newValue { role = .asks(newValue) } }
+    }
+
+    var answering: Answering? {
+        get { if case .answers(let answering) = role { answering } else { nil } }
+        set { if let newValue { role = .answers(newValue) } }
     }
 
     var node: NodeID { peer.certificate.node }

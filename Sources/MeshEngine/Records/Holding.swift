@@ -79,13 +79,17 @@ extension Engine {
         switch level {
         case .local: break
         case .site:
-            for id in near { send(id, .want(WantMessage(log, through, .receiver).encoded)) }
+            for id in near {
+                send(id, .want(WantMessage(log, through: through, .receiver).encoded))
+            }
         case .central:
             let central = centralLinks(log.scope)
-            for id in central { send(id, .want(WantMessage(log, through, .receiver).encoded)) }
+            for id in central {
+                send(id, .want(WantMessage(log, through: through, .receiver).encoded))
+            }
             // Whoever keeps the site's links asks for this node.
             guard central.isEmpty else { return }
-            for id in near { send(id, .want(WantMessage(log, through, .centre).encoded)) }
+            for id in near { send(id, .want(WantMessage(log, through: through, .centre).encoded)) }
         }
     }
 
@@ -174,7 +178,7 @@ extension Engine {
             guard testimony.relays.ask(want.log, through: want.through, by: id) else {
                 return counters.add(.wantOverLimit)
             }
-            let further = WantMessage(want.log, want.through, .receiver)
+            let further = WantMessage(want.log, through: want.through, .receiver)
             for central in centre { send(central, .want(further.encoded)) }
         }
     }

@@ -54,7 +54,7 @@ extension Engine {
         }
         if let refusal = outcome.refusal { refused(id, message, refusal: refusal, now: now) }
         guard outcome.refusal == nil, outcome.waits == nil else { return }
-        if !outcome.hasGap { know(message) }
+        if !outcome.hasGap { noteSeen(message) }
         if outcome.isDuplicate {
             counters.add(.commitsDuplicate)
             spare(id)

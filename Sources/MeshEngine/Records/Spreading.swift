@@ -54,7 +54,7 @@ extension Engine {
     }
 
     /// Remembers how far a log was heard.
-    mutating func know(_ message: CommitsMessage) {
+    mutating func noteSeen(_ message: CommitsMessage) {
         let log = LogName(scope: message.scope, author: message.author)
         if !heardLogs.note(log, through: message.through) { counters.add(.logsHeardOverLimit) }
     }

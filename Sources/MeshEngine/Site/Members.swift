@@ -8,7 +8,7 @@ package import MeshTrust
 
 extension Engine {
     /// A node that was kept is a member, here, away or gone.
-    mutating func know(_ known: KnownNode, _ now: Instant) {
+    mutating func addMember(_ known: KnownNode, _ now: Instant) {
         let node = known.certificate.node
         guard node != own.node else { return }
         if revoked[node] == nil { for card in known.earlier { _ = uses(card) } }

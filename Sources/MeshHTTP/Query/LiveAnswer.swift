@@ -6,6 +6,7 @@ internal import MeshCore
 internal import MeshIndex
 internal import MeshQuery
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 internal import NIOCore

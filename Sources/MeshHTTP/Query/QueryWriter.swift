@@ -7,6 +7,7 @@ internal import MeshCrypto
 internal import MeshIndex
 internal import MeshQuery
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 
 /// Writes the answer to a question.

@@ -357,7 +357,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         context.flush()
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         let (loop, writer) = (context.eventLoop, ResponseWriter(channel: context.channel))
-        stream = Task {
+        stream = Task(executorPreference: service.executor) {
             let isWhole: Bool
             do {
                 try await produce(writer)

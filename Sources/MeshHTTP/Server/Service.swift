@@ -62,6 +62,9 @@ struct Service: Sendable {
             logTail: configuration.logTail)
     }
 
+    /// Where answers are made that read the store.
+    var executor: any TaskExecutor { node.store.readers }
+
     private var servesContent: Bool {
         switch face {
         case .operators, .content: true
@@ -162,7 +165,7 @@ struct Service: Sendable {
                 reply { try result.get() }
             }
         case .later(let make):
-            Task {
+            Task(executorPreference: executor) {
                 do {
                     let response = try await make()
                     reply { response }

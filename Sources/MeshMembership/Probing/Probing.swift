@@ -73,7 +73,7 @@ extension Membership {
             number, target, purpose: purpose, timeout: health.patient(timeout), reaches: reaches,
             now: now)
         if reaches {
-            send(ProbeMessage(.ping, number, target.short), to: target)
+            send(ProbeMessage(.ping, number, target: target.short), to: target)
         } else {
             advance(number, now)
         }
@@ -108,8 +108,10 @@ extension Membership {
         // Where datagrams are blocked the link may still stand.
         if table[target]?.isLinked == true { effects.append(.ask(target)) }
         // The answer to a second ping may overtake the loss of the first.
-        send(ProbeMessage(.ping, number, target.short), to: target)
-        for node in relays { send(ProbeMessage(.pingRequest, number, target.short), to: node) }
+        send(ProbeMessage(.ping, number, target: target.short), to: target)
+        for node in relays {
+            send(ProbeMessage(.pingRequest, number, target: target.short), to: node)
+        }
     }
 
     private mutating func failed(_ question: Questions.Question, _ now: Instant) {
@@ -170,7 +172,7 @@ extension Membership {
     }
 
     private mutating func refuse(_ request: Requests.Request) {
-        send(ProbeMessage(.nack, request.number, request.target.short), to: request.asker)
+        send(ProbeMessage(.nack, request.number, target: request.target.short), to: request.asker)
     }
 }
 
@@ -200,11 +202,11 @@ extension Membership {
         switch message.kind {
         case .ping:
             guard message.target == own.short else { return count(.pingAstray) }
-            send(ProbeMessage(.ack, message.sequence, message.target), to: sender)
+            send(ProbeMessage(.ack, message.sequence, target: message.target), to: sender)
         case .pingRequest: probe(for: sender, message, now)
         case .ack:
             if let request = requests.answer(message.sequence, by: sender) {
-                let answer = ProbeMessage(.ack, request.number, request.target.short)
+                let answer = ProbeMessage(.ack, request.number, target: request.target.short)
                 send(answer, to: request.asker)
             } else {
                 succeeded(message.sequence, by: sender, now)
@@ -218,18 +220,18 @@ extension Membership {
             canProbe(member), !requests.isFull
         else {
             count(.requestRefused)
-            return send(ProbeMessage(.nack, message.sequence, message.target), to: asker)
+            return send(ProbeMessage(.nack, message.sequence, target: message.target), to: asker)
         }
         let number = freshNumber()
         requests.begin(
             number, target, for: asker, under: message.sequence, tuning: tuning, now: now)
-        send(ProbeMessage(.ping, number, target.short), to: target)
+        send(ProbeMessage(.ping, number, target: target.short), to: target)
     }
 
     /// Tells one member something, on its link or along with a ping.
     mutating func tell(_ rumour: Rumour, to node: NodeID) {
         if table[node]?.isLinked == true { return effects.append(.tell(node, [rumour])) }
-        send(ProbeMessage(.ping, freshNumber(), node.short), to: node, telling: rumour)
+        send(ProbeMessage(.ping, freshNumber(), target: node.short), to: node, telling: rumour)
     }
 
     mutating func send(_ message: ProbeMessage, to node: NodeID, telling rumour: Rumour? = nil) {

@@ -31,7 +31,7 @@ struct Questions: Sendable {
         /// Only the member itself was asked.
         case direct
         /// Others were asked too, and so many of them have said that they got no answer either.
-        case indirect(relays: Set<NodeID>, refusals: Int)
+        case indirect(relays: Set<NodeID>, silent: Set<NodeID>)
     }
 
     /// What is to be done about a question now.
@@ -78,13 +78,13 @@ struct Questions: Sendable {
         guard case .direct = question.phase, question.othersAt <= now,
             question.purpose != .awaiting
         else { return .wait }
-        open[number]?.phase = .indirect(relays: [], refusals: 0)
+        open[number]?.phase = .indirect(relays: [], silent: [])
         return .askOthers(question)
     }
 
     /// Others are asked to try.
     mutating func ask(_ relays: [NodeID], _ number: UInt32) {
-        open[number]?.phase = .indirect(relays: Set(relays), refusals: 0)
+        open[number]?.phase = .indirect(relays: Set(relays), silent: Set(relays))
     }
 
     /// Whom a question is about, if this node asked the sender about it.
@@ -99,10 +99,8 @@ struct Questions: Sendable {
 
     /// One that was asked to try got no answer either.
     mutating func refuse(_ number: UInt32, by sender: NodeID) {
-        guard case .indirect(let relays, let refusals)? = open[number]?.phase,
-            relays.contains(sender)
-        else { return }
-        open[number]?.phase = .indirect(relays: relays, refusals: refusals + 1)
+        guard case .indirect(let relays, let silent)? = open[number]?.phase else { return }
+        open[number]?.phase = .indirect(relays: relays, silent: silent.subtracting([sender]))
     }
 
     /// Nothing is asked about a member any more.
@@ -122,7 +120,7 @@ extension Questions.Question {
     /// How many of those did not even say that they got no answer: they point at this node, not at
     /// the target (Lifeguard, §IV-A).
     var silentRelays: Int {
-        guard case .indirect(let relays, let refusals) = phase else { return 0 }
-        return max(0, relays.count - refusals)
+        guard case .indirect(_, let silent) = phase else { return 0 }
+        return silent.count
     }
 }

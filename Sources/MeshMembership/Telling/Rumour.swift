@@ -154,7 +154,7 @@ package struct ProbeMessage: Hashable, Sendable {
     package var rumours: [Rumour]
 
     /// Fills in a message.
-    package init(_ kind: Kind, _ sequence: UInt32, _ target: ShortID, rumours: [Rumour] = []) {
+    package init(_ kind: Kind, _ sequence: UInt32, target: ShortID, rumours: [Rumour] = []) {
         self.kind = kind
         self.sequence = sequence
         self.target = target

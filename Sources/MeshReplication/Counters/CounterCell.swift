@@ -241,6 +241,7 @@ extension CounterCell.Entry {
         for (place, one) in zip((firstNamed + 1)..., recent)
         where place > unnamed && !theirs.contains(one) {
             rest.count += 1
+            // Bounded: a cell names at most 64 amounts, each below 2^53.
             rest.total += one.amount
             rest.recent.append(one)
         }

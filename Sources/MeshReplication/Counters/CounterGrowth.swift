@@ -52,6 +52,7 @@ extension CounterCell {
             entry = joined.entries.remove(at: place)
         }
         entry.count += 1
+        // Bounded: totals and amounts are below 2^53.
         entry.total += increment.amount
         entry.recent.append(increment)
         if let receiver { entry.transfer(receiver) }
@@ -166,6 +167,7 @@ extension CounterCell.Entry {
     fileprivate mutating func transfer(_ more: CounterCell.Transfer) {
         if let place = transfers.firstIndex(where: { $0.receiver == more.receiver }) {
             // Beyond what a counter holds the cell is none, and is not written.
+            // Bounded: both are below 2^53.
             transfers[place].amount += more.amount
         } else {
             transfers.append(more)

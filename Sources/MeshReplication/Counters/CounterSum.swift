@@ -80,6 +80,7 @@ extension CounterCell {
         for state in sorted.dropFirst() {
             guard var more = state.beyond(latest) else { continue }
             // Another stray may have been taken in the same history.
+            // Bounded: a cell names at most 64 amounts, each below 2^53.
             for one in more.recent where !strays.insert(one).inserted { more.total -= one.amount }
             all.append(more)
         }

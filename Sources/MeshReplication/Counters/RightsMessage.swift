@@ -36,7 +36,7 @@ package struct RightsMessage: Hashable, Sendable {
         guard (1...UInt64(CounterSpecification.amountMax)).contains(amount) else {
             throw .invalid("amount")
         }
-        self.amount = Int64(amount)
+        self.amount = Int64(clamping: amount)
         try reader.finish()
     }
 }

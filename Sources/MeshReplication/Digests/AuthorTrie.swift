@@ -5,16 +5,16 @@ internal import MeshCrypto
 
 /// A scope's digest: its logs in a trie by the hash of their authors' names.
 ///
-/// A scope that thirty thousand nodes write to is compared by descent, not by a list of its logs.
-/// The trie is kept: a log that changed costs the few nodes above it, and a copy costs nothing,
-/// since nodes are never changed.
+/// A scope that thirty thousand subtrees write to is compared by descent, not by a list of its
+/// logs. The trie is kept: a log that changed costs the few subtrees above it, and a copy costs
+/// nothing, since subtrees are never changed.
 package struct AuthorTrie: Sendable {
-    /// A node with at most this many logs lists them.
+    /// A subtree with at most this many logs lists them.
     package static let bucketMax = 32
-    /// Deepest node; two authors share this many nibbles of a hash only by chance of 2^-64.
+    /// Deepest subtree; two authors share this many nibbles of a hash only by chance of 2^-64.
     package static let depthMax = 16
 
-    /// The path to a node: nibbles from the root.
+    /// The path to a subtree: nibbles from the root.
     package struct Path: Hashable, Sendable {
         /// How many nibbles.
         package let depth: Int
@@ -56,14 +56,14 @@ package struct AuthorTrie: Sendable {
         }
     }
 
-    /// A node, never changed once it is made.
-    private final class Node: Sendable {
+    /// A subtree, never changed once it is made.
+    private final class Subtree: Sendable {
         let count: Int
         let hash: Digest
-        /// The logs of a bucket, in order; empty in an inner node.
+        /// The logs of a bucket, in order; empty in an inner subtree.
         let entries: [Entry]
-        /// The children of an inner node; empty in a bucket.
-        let children: [Node?]
+        /// The children of an inner subtree; empty in a bucket.
+        let children: [Subtree?]
 
         init(bucket entries: [Entry]) {
             count = entries.count
@@ -72,7 +72,7 @@ package struct AuthorTrie: Sendable {
             children = []
         }
 
-        init(inner children: [Node?], count: Int) {
+        init(inner children: [Subtree?], count: Int) {
             self.count = count
             entries = []
             self.children = children
@@ -84,7 +84,7 @@ package struct AuthorTrie: Sendable {
         var all: [Entry] { isBucket ? entries : children.flatMap { $0?.all ?? [] } }
     }
 
-    private var top: Node?
+    private var top: Subtree?
 
     /// A scope without logs.
     package init() {}
@@ -94,17 +94,19 @@ package struct AuthorTrie: Sendable {
         top = Self.build(states.map(Entry.init).sorted { $0.precedes($1) }[...], depth: 0)
     }
 
-    private static func build(_ entries: ArraySlice<Entry>, depth: Int) -> Node? {
+    private static func build(_ entries: ArraySlice<Entry>, depth: Int) -> Subtree? {
         if entries.isEmpty { return nil }
-        if entries.count <= bucketMax || depth >= depthMax { return Node(bucket: Array(entries)) }
-        var children = [Node?](repeating: nil, count: 16)
+        if entries.count <= bucketMax || depth >= depthMax {
+            return Subtree(bucket: Array(entries))
+        }
+        var children = [Subtree?](repeating: nil, count: 16)
         var rest = entries
         for nibble in 0..<16 {
             let part = rest.prefix { Self.nibble(of: $0.key, at: depth) == nibble }
             rest = rest.dropFirst(part.count)
             children[nibble] = build(part, depth: depth + 1)
         }
-        return Node(inner: children, count: entries.count)
+        return Subtree(inner: children, count: entries.count)
     }
 
     fileprivate static func key(of author: Author) -> UInt64 {
@@ -135,11 +137,11 @@ package struct AuthorTrie: Sendable {
     }
 
     private static func replacing(
-        _ node: Node?, _ author: Author, key: UInt64, by entry: Entry?, depth: Int
-    ) -> Node? {
-        guard let node else { return entry.map { Node(bucket: [$0]) } }
-        if node.isBucket {
-            var entries = node.entries.filter { $0.state.author != author }
+        _ subtree: Subtree?, _ author: Author, key: UInt64, by entry: Entry?, depth: Int
+    ) -> Subtree? {
+        guard let subtree else { return entry.map { Subtree(bucket: [$0]) } }
+        if subtree.isBucket {
+            var entries = subtree.entries.filter { $0.state.author != author }
             if let entry {
                 let place = entries.firstIndex { entry.precedes($0) } ?? entries.count
                 entries.insert(entry, at: place)
@@ -147,12 +149,12 @@ package struct AuthorTrie: Sendable {
             return build(entries[...], depth: depth)
         }
         let nibble = nibble(of: key, at: depth)
-        let old = node.children[nibble]
+        let old = subtree.children[nibble]
         let new = replacing(old, author, key: key, by: entry, depth: depth + 1)
-        var children = node.children
+        var children = subtree.children
         children[nibble] = new
-        let count = node.count - (old?.count ?? 0) + (new?.count ?? 0)
-        let changed = Node(inner: children, count: count)
+        let count = subtree.count - (old?.count ?? 0) + (new?.count ?? 0)
+        let changed = Subtree(inner: children, count: count)
         return count <= bucketMax ? build(changed.all[...], depth: depth) : changed
     }
 
@@ -161,54 +163,54 @@ package struct AuthorTrie: Sendable {
     /// What is known of a log; nil if nothing is.
     package func state(of author: Author) -> LogState? {
         let key = Self.key(of: author)
-        var node = top
+        var subtree = top
         var depth = 0
-        while let inner = node, !inner.isBucket {
-            node = inner.children[Self.nibble(of: key, at: depth)]
+        while let inner = subtree, !inner.isBucket {
+            subtree = inner.children[Self.nibble(of: key, at: depth)]
             depth += 1
         }
-        return node?.entries.first { $0.state.author == author }?.state
+        return subtree?.entries.first { $0.state.author == author }?.state
     }
 
     /// Every log, in the trie's order.
     package var states: [LogState] { states(under: .root) }
 
-    /// The logs below a node, in the trie's order.
+    /// The logs below a subtree, in the trie's order.
     package func states(under path: Path) -> [LogState] { entries(path).map(\.state) }
 
-    /// Whether a node lists its logs instead of having children.
+    /// Whether a subtree lists its logs instead of having children.
     package func isBucket(_ path: Path) -> Bool {
-        path.depth >= Self.depthMax || place(path).node?.isBucket ?? true
+        path.depth >= Self.depthMax || find(path).subtree?.isBucket ?? true
     }
 
-    /// The hash of a node; zero without logs.
+    /// The hash of a subtree; zero without logs.
     package func hash(_ path: Path) -> Digest {
-        let (node, isExact) = place(path)
-        guard let node else { return .zero }
-        return isExact ? node.hash : Self.hash(of: node.entries.filter { path.holds($0.key) })
+        let (subtree, isExact) = find(path)
+        guard let subtree else { return .zero }
+        return isExact ? subtree.hash : Self.hash(of: subtree.entries.filter { path.holds($0.key) })
     }
 
-    /// The hashes of a node's sixteen children.
+    /// The hashes of a subtree's sixteen children.
     package func children(_ path: Path) -> [Digest] { (0..<16).map { hash(path.child($0)) } }
 
     /// The digest of the scope: equal on two holders when they know the same of every log.
     package var root: Digest { top?.hash ?? .zero }
 
-    /// The node at a path, or the bucket above it in which its logs stand.
-    private func place(_ path: Path) -> (node: Node?, isExact: Bool) {
-        var node = top
+    /// The subtree at a path, or the bucket above it in which its logs stand.
+    private func find(_ path: Path) -> (subtree: Subtree?, isExact: Bool) {
+        var subtree = top
         for depth in 0..<path.depth {
-            guard let inner = node else { return (nil, true) }
+            guard let inner = subtree else { return (nil, true) }
             if inner.isBucket { return (inner, false) }
-            node = inner.children[Self.nibble(of: path.bits, at: depth)]
+            subtree = inner.children[Self.nibble(of: path.bits, at: depth)]
         }
-        return (node, true)
+        return (subtree, true)
     }
 
     private func entries(_ path: Path) -> [Entry] {
-        let (node, isExact) = place(path)
-        guard let node else { return [] }
-        return isExact ? node.all : node.entries.filter { path.holds($0.key) }
+        let (subtree, isExact) = find(path)
+        guard let subtree else { return [] }
+        return isExact ? subtree.all : subtree.entries.filter { path.holds($0.key) }
     }
 
     fileprivate static func hash(of entries: [Entry]) -> Digest {

@@ -20,7 +20,7 @@ package struct WantMessage: Hashable, Sendable {
     package let whose: Whose
 
     /// Asks.
-    package init(_ log: LogName, _ through: UInt64, _ whose: Whose) {
+    package init(_ log: LogName, through: UInt64, _ whose: Whose) {
         self.log = log
         self.through = through
         self.whose = whose

@@ -66,7 +66,7 @@ package struct Checkpoint: Hashable, Sendable {
         }
         for (scope, group) in groups {
             let count = Part.parts(for: group.count)
-            let parts = Dictionary(grouping: group) { Part.place(of: $0.author, among: count) }
+            let parts = Dictionary(grouping: group) { Part.index(of: $0.author, among: count) }
             short.rest[scope] = (0..<count).map { Part(of: parts[$0] ?? [], salt: salt) }
         }
         return short
@@ -88,7 +88,7 @@ package struct Checkpoint: Hashable, Sendable {
             for (log, told) in here where log.scope == scope {
                 let author = Self.short(log.author)
                 if logs[scope]?[author] == nil {
-                    groups[Part.place(of: author, among: parts.count)].append((author, told))
+                    groups[Part.index(of: author, among: parts.count)].append((author, told))
                 }
             }
             for (part, group) in zip(parts, groups) {

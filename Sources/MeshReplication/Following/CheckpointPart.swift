@@ -41,7 +41,7 @@ extension Checkpoint {
         }
 
         /// The part of a log by the first bits of its author's hash.
-        static func place(of author: UInt64, among parts: Int) -> Int {
+        static func index(of author: UInt64, among parts: Int) -> Int {
             // A power of two: one part is all.
             parts == 1 ? 0 : Int(author >> UInt64(64 - parts.trailingZeroBitCount))
         }

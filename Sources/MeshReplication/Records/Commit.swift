@@ -40,7 +40,7 @@ package struct Commit: Hashable, Sendable {
     }
 
     /// The sequences of the records that are here, in order.
-    package var sequences: [UInt64] { proof.presentOffsets.map { header.first + UInt64($0) } }
+    package var sequences: [UInt64] { proof.presentOffsets.map { header.sequence(at: $0) } }
 
     /// The commit with the records of both; nil if they are not parts of one, or malformed.
     package func uniting(_ other: Commit) -> Commit? {

@@ -58,6 +58,15 @@ package struct CommitHeader: Hashable, Sendable {
     /// The sequences of its records.
     package var range: ClosedRange<UInt64> { first...last }
 
+    /// The sequence of one of its records, which count from 0.
+    package func sequence(at offset: Int) -> UInt64 {
+        // Bounded: a header is decoded only if its last sequence is at most 2^62.
+        first + UInt64(offset)
+    }
+
+    /// Which of its records has a sequence. For another sequence it is the offset of no record.
+    package func offset(of sequence: UInt64) -> Int { Int(clamping: sequence &- first) }
+
     /// The log that it is part of.
     package var log: LogName { LogName(scope: scope, author: author) }
 

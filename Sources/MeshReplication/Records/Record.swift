@@ -117,7 +117,7 @@ struct AuthorTable {
     /// How many of the authors a reader has met.
     private var used = 0
 
-    mutating func place(of author: Author) -> Int {
+    mutating func index(of author: Author) -> Int {
         if let place = places[author] { return place }
         places[author] = authors.count
         authors.append(author)
@@ -135,7 +135,7 @@ struct AuthorTable {
         for _ in 0..<(try reader.count("authors", limit: SyncSpecification.authorsMax)) {
             let author = try reader.author()
             guard places[author] == nil else { throw .invalid("an author twice") }
-            _ = place(of: author)
+            _ = index(of: author)
         }
     }
 
@@ -167,7 +167,7 @@ extension Record {
         writer.append(bytes[..<front])
         writer.count(count)
         for _ in 0..<count {
-            writer.count(table.place(of: try reader.author()))
+            writer.count(table.index(of: try reader.author()))
             writer.varint(try reader.varint())
         }
         writer.append(bytes[reader.offset...])

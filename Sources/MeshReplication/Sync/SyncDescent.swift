@@ -5,20 +5,20 @@ internal import MeshCrypto
 
 extension SyncSession {
     mutating func compare(
-        nodes theirs: [SyncPart.NodeEntry], _ level: Int, of tag: UInt64, at place: Int,
+        subtrees theirs: [SyncPart.SubtreeEntry], _ level: Int, of tag: UInt64, at number: Int,
         _ records: some RecordIndex, outcome: inout Outcome
     ) throws {
-        let scope = try scope(place)
+        let scope = try scope(number)
         guard let state = try state(of: tag, in: scope, records) else { return }
         // The peer's log may have grown since the frontiers were compared: what lies beyond ours is
         // for the next round.
         guard level <= DigestTree.height(of: state.frontier) else { return }
         let last = DigestTree.last(at: level, of: state.frontier)
-        var nodes: [SyncPart.NodeEntry] = []
+        var subtrees: [SyncPart.SubtreeEntry] = []
         var leaves: [SyncPart.LeafEntry] = []
         var size = replyBytes
         for entry in theirs where entry.index <= last && size < SyncTuning.turnBytes {
-            let mine = try node(
+            let mine = try subtree(
                 state.author, in: scope, level: level, index: entry.index, records)
             for offset in 0..<16 where mine.children[offset] != entry.children[offset] {
                 let child = entry.index * DigestTree.fanOut + UInt64(offset)
@@ -27,24 +27,25 @@ extension SyncSession {
                     leaves.append(SyncPart.LeafEntry(leaf: child, bits: bits))
                     size += 20
                 } else {
-                    nodes.append(
-                        try node(state.author, in: scope, level: level - 1, index: child, records))
+                    subtrees.append(
+                        try subtree(
+                            state.author, in: scope, level: level - 1, index: child, records))
                     size += 110
                 }
             }
         }
-        if !nodes.isEmpty {
-            add(.nodes(scope: place, author: tag, level: level - 1, nodes), &outcome)
+        if !subtrees.isEmpty {
+            add(.subtrees(scope: number, author: tag, level: level - 1, subtrees), &outcome)
         }
-        if !leaves.isEmpty { add(.leaves(scope: place, author: tag, leaves), &outcome) }
+        if !leaves.isEmpty { add(.leaves(scope: number, author: tag, leaves), &outcome) }
     }
 
     /// What only we have we send, what only they have we ask for; the records decide what lives.
     mutating func compare(
-        leaves theirs: [SyncPart.LeafEntry], of tag: UInt64, at place: Int,
+        leaves theirs: [SyncPart.LeafEntry], of tag: UInt64, at number: Int,
         _ records: some RecordIndex, _ outcome: inout Outcome
     ) throws {
-        let scope = try scope(place)
+        let scope = try scope(number)
         guard let state = try state(of: tag, in: scope, records) else { return }
         let last = DigestTree.last(at: 0, of: state.frontier)
         var send: [SyncPart.LeafEntry] = []
@@ -64,6 +65,6 @@ extension SyncSession {
             }
         }
         if !send.isEmpty { outcome.streams.append(.dots(scope, state.author, send)) }
-        if !want.isEmpty { add(.wants(scope: place, author: tag, want), &outcome) }
+        if !want.isEmpty { add(.wants(scope: number, author: tag, want), &outcome) }
     }
 }

@@ -177,12 +177,12 @@ package struct SyncSession: Sendable {
                 authors: entries, path, isAnswer, at: scope, index: index, outcome: &outcome)
         case .branches(let scope, let path, let hashes):
             try compare(branches: hashes, path, at: scope, index, outcome: &outcome)
-        case .nodes(let scope, let author, let level, let entries):
-            try compare(nodes: entries, level, of: author, at: scope, index, outcome: &outcome)
+        case .subtrees(let scope, let author, let level, let entries):
+            try compare(subtrees: entries, level, of: author, at: scope, index, outcome: &outcome)
         case .leaves(let scope, let author, let entries):
             try compare(leaves: entries, of: author, at: scope, index, &outcome)
-        case .wants(let place, let author, let entries):
-            let scope = try scope(place)
+        case .wants(let number, let author, let entries):
+            let scope = try scope(number)
             if let state = try state(of: author, in: scope, index) {
                 let last = DigestTree.last(at: 0, of: state.frontier)
                 let here = entries.filter { $0.leaf <= last }
@@ -195,9 +195,9 @@ package struct SyncSession: Sendable {
         roots.map { SyncPart.ScopeEntry(scope: $0.scope, root: salt.short($0.root)) }
     }
 
-    func scope(_ place: Int) throws -> Scope {
-        guard place < shared.count else { throw SyncRefusal.unknownScope }
-        return shared[place]
+    func scope(_ number: Int) throws -> Scope {
+        guard number < shared.count else { throw SyncRefusal.unknownScope }
+        return shared[number]
     }
 
     /// The name of a log on this link, which later parts use.
@@ -252,13 +252,13 @@ extension SyncSession {
         shared = theirs.map(\.scope) + onlyMine.map(\.scope)
         if !onlyMine.isEmpty { add(.scopes(entries(onlyMine)), &outcome) }
         let myRoots = Dictionary(uniqueKeysWithValues: mine.map { ($0.scope, $0.root) })
-        for (place, entry) in theirs.enumerated() {
+        for (number, entry) in theirs.enumerated() {
             guard let root = myRoots[entry.scope] else {
-                add(describe(try trie(of: entry.scope, index), .root, at: place), &outcome)
+                add(describe(try trie(of: entry.scope, index), .root, at: number), &outcome)
                 continue
             }
             if salt.short(root) == entry.root { continue }
-            add(describe(try trie(of: entry.scope, index), .root, at: place), &outcome)
+            add(describe(try trie(of: entry.scope, index), .root, at: number), &outcome)
         }
         for (scope, _) in onlyMine {
             for state in try index.trie(of: scope).states {
@@ -269,13 +269,13 @@ extension SyncSession {
     }
 
     private mutating func describe(
-        _ trie: AuthorTrie, _ path: AuthorTrie.Path, at place: Int
+        _ trie: AuthorTrie, _ path: AuthorTrie.Path, at number: Int
     ) -> SyncPart {
         guard trie.isBucket(path) else {
-            return .branches(scope: place, path: path, trie.children(path).map(short))
+            return .branches(scope: number, path: path, trie.children(path).map(short))
         }
-        let entries = trie.states(under: path).map { entry($0, in: shared[place]) }
-        return .authors(scope: place, path: path, isAnswer: false, entries)
+        let entries = trie.states(under: path).map { entry($0, in: shared[number]) }
+        return .authors(scope: number, path: path, isAnswer: false, entries)
     }
 
     private mutating func entry(_ state: LogState, in scope: Scope) -> SyncPart.AuthorEntry {
@@ -287,10 +287,10 @@ extension SyncSession {
     func short(_ digest: Digest) -> UInt64 { digest == .zero ? 0 : salt.short(digest) }
 
     private mutating func compare(
-        branches theirs: [UInt64], _ path: AuthorTrie.Path, at place: Int,
+        branches theirs: [UInt64], _ path: AuthorTrie.Path, at number: Int,
         _ index: some RecordIndex, outcome: inout Outcome
     ) throws {
-        let scope = try scope(place)
+        let scope = try scope(number)
         guard path.depth < AuthorTrie.depthMax else { throw SyncRefusal.unexpected }
         let trie = try trie(of: scope, index)
         for (nibble, hash) in theirs.enumerated() {
@@ -301,7 +301,7 @@ extension SyncSession {
                     outcome.streams.append(.tail(scope, state.author, after: 0))
                 }
             } else {
-                add(describe(trie, child, at: place), &outcome)
+                add(describe(trie, child, at: number), &outcome)
             }
         }
     }
@@ -311,9 +311,9 @@ extension SyncSession {
     /// nothing.
     private mutating func compare(
         authors theirs: [SyncPart.AuthorEntry], _ path: AuthorTrie.Path, _ isAnswer: Bool,
-        at place: Int, index: some RecordIndex, outcome: inout Outcome
+        at number: Int, index: some RecordIndex, outcome: inout Outcome
     ) throws {
-        let scope = try scope(place)
+        let scope = try scope(number)
         let mine = try trie(of: scope, index).states(under: path)
         var unmet = Dictionary(theirs.map { ($0.tag, $0) }, uniquingKeysWith: { first, _ in first })
         var behind: [SyncPart.AuthorEntry] = []
@@ -325,6 +325,7 @@ extension SyncSession {
             if isAnswer, their == nil { continue }
             let frontier = their?.frontier ?? 0
             if frontier < state.frontier {
+                // Bounded: the lesser is subtracted, and the sum saturates.
                 outcome.theyLack.add(state.frontier - frontier)
                 if their?.isHeld == true {
                     outcome.held += 1
@@ -332,6 +333,7 @@ extension SyncSession {
                     outcome.streams.append(.tail(scope, state.author, after: frontier))
                 }
             } else if frontier > state.frontier {
+                // Bounded: as above.
                 outcome.weLack.add(frontier - state.frontier)
                 if own.isHeld { outcome.held += 1 } else { behind.append(own) }
             } else if their?.hash != own.hash, state.author.life.isSeal {
@@ -349,16 +351,16 @@ extension SyncSession {
         }
         if isAnswer { return }
         if !behind.isEmpty {
-            add(.authors(scope: place, path: path, isAnswer: true, behind), &outcome)
+            add(.authors(scope: number, path: path, isAnswer: true, behind), &outcome)
         }
         guard behind.isEmpty, !outcome.streams.contains(where: { $0.scope == scope }) else {
             return
         }
-        for state in damaged { try open(state, in: scope, at: place, index, outcome: &outcome) }
+        for state in damaged { try open(state, in: scope, at: number, index, outcome: &outcome) }
     }
 
     private mutating func open(
-        _ state: LogState, in scope: Scope, at place: Int, _ index: some RecordIndex,
+        _ state: LogState, in scope: Scope, at number: Int, _ index: some RecordIndex,
         outcome: inout Outcome
     ) throws {
         let level = DigestTree.height(of: state.frontier)
@@ -366,19 +368,19 @@ extension SyncSession {
         if level == 0 {
             let bits = try index.liveBits(of: state.author, in: scope, leaf: 0)
             add(
-                .leaves(scope: place, author: tag, [SyncPart.LeafEntry(leaf: 0, bits: bits)]),
+                .leaves(scope: number, author: tag, [SyncPart.LeafEntry(leaf: 0, bits: bits)]),
                 &outcome)
         } else {
-            let entry = try node(state.author, in: scope, level: level, index: 0, index)
-            add(.nodes(scope: place, author: tag, level: level, [entry]), &outcome)
+            let entry = try subtree(state.author, in: scope, level: level, index: 0, index)
+            add(.subtrees(scope: number, author: tag, level: level, [entry]), &outcome)
         }
     }
 
-    func node(
+    func subtree(
         _ author: Author, in scope: Scope, level: Int, index: UInt64, _ records: some RecordIndex
-    ) throws -> SyncPart.NodeEntry {
+    ) throws -> SyncPart.SubtreeEntry {
         let children = try records.children(of: author, in: scope, level: level, index: index)
-        return SyncPart.NodeEntry(index: index, children: children.map(short))
+        return SyncPart.SubtreeEntry(index: index, children: children.map(short))
     }
 }
 

@@ -42,15 +42,15 @@ package enum SyncPart: Hashable, Sendable {
     case summary([UInt8], SyncWindow)
     /// The summary is equal here; the bytes prove that the sender has computed it too.
     case inStep([UInt8])
-    /// The sender's scopes with their roots; later parts name a scope by its place in all such
+    /// The sender's scopes with their roots; later parts name a scope by its number in all such
     /// lists.
     case scopes([ScopeEntry])
-    /// The logs below a node of a scope's author trie.
+    /// The logs in a subtree of a scope's author trie.
     case authors(scope: Int, path: AuthorTrie.Path, isAnswer: Bool, [AuthorEntry])
-    /// The hashes of the sixteen children of a node of a scope's author trie.
+    /// The hashes of the sixteen children of a subtree of a scope's author trie.
     case branches(scope: Int, path: AuthorTrie.Path, [UInt64])
-    /// Hashes of the children of nodes of one author's tree.
-    case nodes(scope: Int, author: UInt64, level: Int, [NodeEntry])
+    /// Hashes of the children of subtrees of one author's tree.
+    case subtrees(scope: Int, author: UInt64, level: Int, [SubtreeEntry])
     /// The live sequences of leaves that differ.
     case leaves(scope: Int, author: UInt64, [LeafEntry])
     /// Sequences that the sender asks for.
@@ -71,8 +71,8 @@ package enum SyncPart: Hashable, Sendable {
         package let isHeld: Bool
     }
 
-    /// A node of an author's tree with the hashes of its children; zero where a child is empty.
-    package struct NodeEntry: Hashable, Sendable {
+    /// A subtree of an author's tree with the hashes of its children; zero where a child is empty.
+    package struct SubtreeEntry: Hashable, Sendable {
         package let index: UInt64
         package let children: [UInt64]
     }
@@ -107,7 +107,7 @@ extension SyncPart {
 
     private enum Tag: UInt8 {
         case summary = 1
-        case inStep, scopes, authors, branches, nodes, leaves, wants
+        case inStep, scopes, authors, branches, subtrees, leaves, wants
     }
 
     func encode(to writer: inout WireWriter) {
@@ -143,12 +143,12 @@ extension SyncPart {
             writer.count(scope)
             writer.path(path)
             for hash in hashes { writer.u48(hash) }
-        case .nodes(let scope, let author, let level, let entries):
-            writer.u8(Tag.nodes.rawValue)
+        case .subtrees(let scope, let author, let level, let entries):
+            writer.u8(Tag.subtrees.rawValue)
             writer.count(scope)
             writer.u48(author)
             writer.u8(UInt8(level))
-            encodeNodes(entries, to: &writer)
+            encodeSubtrees(entries, to: &writer)
         case .leaves(let scope, let author, let entries):
             Self.encodeLeaves(.leaves, scope, author: author, entries: entries, to: &writer)
         case .wants(let scope, let author, let entries):
@@ -156,7 +156,7 @@ extension SyncPart {
         }
     }
 
-    private func encodeNodes(_ entries: [NodeEntry], to writer: inout WireWriter) {
+    private func encodeSubtrees(_ entries: [SubtreeEntry], to writer: inout WireWriter) {
         writer.count(entries.count)
         var next: UInt64 = 0
         for entry in entries {
@@ -181,6 +181,7 @@ extension SyncPart {
         writer.count(entries.count)
         var next: UInt64 = 0
         for entry in entries {
+            // Bounded: entries ascend, also those that answer a decoded part.
             writer.varint(entry.leaf - next)
             next = entry.leaf + 1
             entry.bits.encode(to: &writer)
@@ -211,7 +212,7 @@ extension SyncPart {
             var hashes: [UInt64] = []
             for _ in 0..<16 { hashes.append(try reader.u48()) }
             self = .branches(scope: scope, path: path, hashes)
-        case .nodes: self = try Self.nodes(&reader)
+        case .subtrees: self = try Self.subtrees(&reader)
         case .leaves:
             self = .leaves(
                 scope: try reader.scopeIndex(), author: try reader.u48(), try Self.leaves(&reader))
@@ -240,14 +241,14 @@ extension SyncPart {
         return .authors(scope: scope, path: path, isAnswer: flag == 1, entries)
     }
 
-    private static func nodes(_ reader: inout WireReader) throws(WireError) -> SyncPart {
+    private static func subtrees(_ reader: inout WireReader) throws(WireError) -> SyncPart {
         let scope = try reader.scopeIndex()
         let author = try reader.u48()
         let level = Int(try reader.u8())
         guard (1...DigestTree.levelMax + 1).contains(level) else { throw .invalid("level") }
-        var entries: [NodeEntry] = []
+        var entries: [SubtreeEntry] = []
         var next: UInt64 = 0
-        for _ in 0..<(try reader.count("nodes", limit: SyncSpecification.entriesMax)) {
+        for _ in 0..<(try reader.count("subtrees", limit: SyncSpecification.entriesMax)) {
             let index = try reader.index(from: &next)
             let mask = try reader.u16()
             var children: [UInt64] = []
@@ -261,9 +262,9 @@ extension SyncPart {
                 guard hash != 0 else { throw .invalid("hash of a child") }
                 children.append(hash)
             }
-            entries.append(NodeEntry(index: index, children: children))
+            entries.append(SubtreeEntry(index: index, children: children))
         }
-        return .nodes(scope: scope, author: author, level: level, entries)
+        return .subtrees(scope: scope, author: author, level: level, entries)
     }
 
     private static func leaves(_ reader: inout WireReader) throws(WireError) -> [LeafEntry] {

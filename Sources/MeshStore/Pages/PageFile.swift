@@ -20,7 +20,7 @@ final class PageFile {
 
     /// Takes an open file over, and the memory that it lies in.
     init(
-        _ inner: UnsafeMutablePointer<sqlite3_file>, _ memory: UnsafeMutableRawPointer, _ kind: Kind
+        _ inner: UnsafeMutablePointer<sqlite3_file>, _ memory: UnsafeMutableRawPointer, kind: Kind
     ) {
         self.inner = inner
         self.memory = memory

@@ -120,7 +120,7 @@ private func open(
         memory.deallocate()
         return code
     }
-    let handle = PageFile(inner, memory, kind(name, flags))
+    let handle = PageFile(inner, memory, kind: kind(name, flags))
     let open = UnsafeMutableRawPointer(file).assumingMemoryBound(to: OpenFile.self)
     open.pointee.handle = Unmanaged.passRetained(handle).toOpaque()
     open.pointee.base.pMethods = UnsafePointer(bitPattern: PageLayer.methods)

@@ -61,7 +61,8 @@ package final class RuntimeFolder: MachineMemory {
         guard let epoch = try? reader.take(Self.epochByteCount),
             let position = try? reader.u64(), let written = try? reader.u64()
         else { return nil }
-        let mark = StartMark(epoch: epoch, position: position, written: written)
+        let mark = StartMark(
+            epoch: epoch, position: FeedPosition(column: position), written: written)
         return Self.encoded(mark) == bytes ? mark : nil
     }
 
@@ -76,7 +77,7 @@ package final class RuntimeFolder: MachineMemory {
     private static func encoded(_ mark: StartMark) -> [UInt8] {
         var writer = WireWriter()
         writer.append(mark.epoch)
-        writer.u64(mark.position)
+        writer.u64(mark.position.column)
         writer.u64(mark.written)
         return writer.bytes + Blake2b.hash(writer.bytes).array.prefix(sumByteCount)
     }

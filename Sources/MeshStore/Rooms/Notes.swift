@@ -34,19 +34,28 @@ package final class Notes: Sendable {
     /// Nil once the room is closed: GRDB reads through a null pointer then.
     private let queue: Mutex<DatabaseQueue?>
 
-    /// Opens or creates the room; what is there and no database any more is put aside.
-    package init(path: String) throws(StoreError) {
+    /// Opens or creates the room.
+    ///
+    /// - Parameter putAside: moves a file away that has rotted beyond use.
+    package init(
+        path: String, putAside: (String) throws -> Void = Notes.putAside
+    ) throws(StoreError) {
         do {
-            do { queue = Mutex(try Self.open(path)) } catch {
-                guard case .database(let code, _) = StoreError(error),
-                    [SQLITE_CORRUPT, SQLITE_NOTADB].contains(code & 0xff)
-                else { throw error }
-                try Self.putAside(path)
+            do { queue = Mutex(try Self.open(path)) } catch  where Self.isRot(error, of: path) {
+                try putAside(path)
                 queue = Mutex(try Self.open(path))
             }
         } catch {
             throw StoreError(error)
         }
+    }
+
+    /// Rot in the file's header or in the table's definition looks like other errors.
+    private static func isRot(_ error: any Error, of path: String) -> Bool {
+        guard case .database(let code, _) = StoreError(error) else { return false }
+        // A file that this user may not write is not rotten.
+        if code == SQLITE_READONLY { return access(path, W_OK) == 0 || errno == ENOENT }
+        return [SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_ERROR].contains(code & 0xff)
     }
 
     private static func open(_ path: String) throws -> DatabaseQueue {
@@ -62,6 +71,8 @@ package final class Notes: Sendable {
                         CREATE TABLE IF NOT EXISTS note(kind TEXT, name BLOB, value BLOB NOT NULL,
                         PRIMARY KEY(kind, name)) WITHOUT ROWID
                         """)
+                // Changes nothing, and fails where the table can't be written as it is defined.
+                try db.execute(sql: "INSERT INTO note SELECT kind, name, value FROM note WHERE 0")
             }
         } catch  where StoreError(error) == .diskFull {
             // What is there is read; what is not waits for room.
@@ -69,7 +80,8 @@ package final class Notes: Sendable {
         return queue
     }
 
-    private static func putAside(_ path: String) throws {
+    /// Renames a file, so that a person can still look at it.
+    package static func putAside(_ path: String) throws {
         let moved = path.withCString { old in
             (path + "-damaged").withCString { new in rename(old, new) }
         }

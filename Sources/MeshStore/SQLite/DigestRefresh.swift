@@ -18,7 +18,7 @@ struct DigestRefresh {
             (lhs.log, lhs.level, lhs.index) < (rhs.log, rhs.level, rhs.index)
         }
 
-        func sum(_ hash: Digest) -> UInt64 { Sums.node(log, level, place: index, hash: hash) }
+        func sum(_ hash: Digest) -> UInt64 { Sums.subtree(log, level, place: index, hash: hash) }
     }
 
     /// What a changed log is now; nil for one that is gone.
@@ -137,8 +137,8 @@ struct DigestRefresh {
         ]
         // A rotten index may lead to rows of another leaf.
         func offset(_ sequence: UInt64) -> UInt8? {
-            sequence >= first && sequence - first < DigestTree.leafSpan
-                ? UInt8(sequence - first) : nil
+            sequence &- first < DigestTree.leafSpan
+                ? UInt8(exactly: sequence &- first) : nil
         }
         var records: [(offset: UInt8, id: Digest)] = []
         try db.each(

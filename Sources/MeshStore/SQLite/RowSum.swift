@@ -122,7 +122,7 @@ enum Sums {
         return sum.value
     }
 
-    static func node(_ log: LogKey, _ level: Int, place: UInt64, hash: Digest) -> UInt64 {
+    static func subtree(_ log: LogKey, _ level: Int, place: UInt64, hash: Digest) -> UInt64 {
         var sum = RowSum()
         sum.add(log)
         sum.add(UInt64(level))

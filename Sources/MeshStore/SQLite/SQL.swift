@@ -121,9 +121,19 @@ extension Database {
             sqlite3_reset(statement)
             sqlite3_clear_bindings(statement)
         }
-        for (index, value) in values.enumerated() {
-            bind(value, Int32(index + 1), statement: statement)
+        // SQLite would allocate a copy of each value. They share one piece of memory instead, with
+        // a byte to spare, since a null pointer binds NULL.
+        let byteCount = values.reduce(1) { $0 + $1.byteCount }
+        try withUnsafeTemporaryAllocation(byteCount: byteCount, alignment: 1) { memory in
+            var free = memory
+            for index in values.indices {
+                values[index].bind(at: Int32(index + 1), of: statement, in: &free)
+            }
+            try step(statement, visit: visit)
         }
+    }
+
+    private func step(_ statement: OpaquePointer, visit: (SQLRow) throws -> Bool) throws {
         while true {
             let code = sqlite3_step(statement)
             if code == SQLITE_DONE { return }
@@ -131,29 +141,36 @@ extension Database {
             if try !visit(SQLRow(statement: statement)) { return }
         }
     }
+}
 
-    private func bind(_ value: SQLValue, _ index: Int32, statement: OpaquePointer) {
-        let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
-        switch value {
+extension SQLValue {
+    fileprivate var byteCount: Int {
+        switch self {
+        case .int, .null: 0
+        case .bytes(let bytes), .text(let bytes): bytes.count
+        case .bytes32: 32
+        }
+    }
+
+    /// - Parameter free: takes the bytes; it must last until the statement's last step.
+    fileprivate func bind(
+        at index: Int32, of statement: OpaquePointer, in free: inout UnsafeMutableRawBufferPointer
+    ) {
+        let start = free.baseAddress?.assumingMemoryBound(to: CChar.self)
+        func put(_ bytes: UnsafeRawBufferPointer) -> Int32 {
+            free.copyMemory(from: bytes)
+            free = UnsafeMutableRawBufferPointer(rebasing: free[bytes.count...])
+            return Int32(bytes.count)
+        }
+        switch self {
         case .int(let number): sqlite3_bind_int64(statement, index, number)
         case .bytes(let bytes):
-            if bytes.isEmpty {
-                sqlite3_bind_zeroblob(statement, index, 0)
-            } else {
-                sqlite3_bind_blob(statement, index, bytes, Int32(bytes.count), transient)
-            }
+            sqlite3_bind_blob(statement, index, start, bytes.withUnsafeBytes(put), nil)
         case .bytes32(let value):
-            value.withUnsafeBytes {
-                _ = sqlite3_bind_blob(statement, index, $0.baseAddress, 32, transient)
-            }
+            sqlite3_bind_blob(statement, index, start, value.withUnsafeBytes(put), nil)
         case .text(let bytes):
-            bytes.withUnsafeBufferPointer { buffer in
-                buffer.withMemoryRebound(to: CChar.self) {
-                    _ = sqlite3_bind_text(
-                        statement, index, $0.baseAddress, Int32(bytes.count), transient)
-                }
-            }
-        case .null: sqlite3_bind_null(statement, index)
+            sqlite3_bind_text(statement, index, start, bytes.withUnsafeBytes(put), nil)
+        case .null: break  // What is not bound is NULL.
         }
     }
 }

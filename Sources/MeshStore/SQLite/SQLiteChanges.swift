@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import GRDB
-internal import GRDBSQLite
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
@@ -15,12 +14,12 @@ final class SQLiteChanges {
     let trust: TrustDirectory
     let seal: RowSeal
     /// What is saved with each change.
-    private(set) var counters = StoredCounters()
-    /// The least position that a change of this transaction gets.
-    private var floor: UInt64 = 0
-    private(set) var dirty: DirtyLeaves
+    var counters = StoredCounters()
+    /// The time of this transaction, which positions follow.
+    private(set) var wall: UInt64 = 0
+    var dirty: DirtyLeaves
     /// What came to live and what went, of this transaction.
-    private var tally = Tally.Delta()
+    var tally = Tally.Delta()
     /// Records that cuts took away, since it was asked.
     private var cutCount = 0
     var losersDropped = 0
@@ -50,7 +49,17 @@ final class SQLiteChanges {
     }
 
     func apply(_ changes: [Change], _ db: Database) throws {
-        for change in changes { try apply(change, db) }
+        var records: [NewRecord] = []
+        for change in changes {
+            if case .insert(let record) = change {
+                records.append(record)
+                if records.count == Self.rowsAtOnce { try insert(&records, db) }
+            } else {
+                try insert(&records, db)
+                try apply(change, db)
+            }
+        }
+        try insert(&records, db)
     }
 
     /// Writes what a transaction has counted.
@@ -61,16 +70,14 @@ final class SQLiteChanges {
 
     func note(stamp: HybridTime) { counters.stamp = stamp }
 
-    /// Positions follow the clock, 1,024 a millisecond: a machine that was put back does not give
-    /// those again that a follower has gone past.
     func begin(wall: UInt64) {
-        floor = FeedPosition(at: wall).number
+        self.wall = wall
         tally = Tally.Delta()
     }
 
     private func apply(_ change: Change, _ db: Database) throws {
         switch change {
-        case .insert(let record): try insert(record, db)
+        case .insert: preconditionFailure("new records are inserted together")
         case .supersede(let log, let sequence, let by, let undo),
             .rekey(let log, let sequence, let by, let undo):
             try supersede(log, sequence, by: by, undo: undo, db: db)
@@ -123,7 +130,7 @@ final class SQLiteChanges {
         case .epoch(let name):
             try db.run("DELETE FROM epoch")
             try db.run(
-                "INSERT INTO epoch VALUES(?, ?)", .bytes(name), .sequence(counters.arrival))
+                "INSERT INTO epoch VALUES(?, ?, 0)", .bytes(name), .sequence(counters.arrival))
             try Meta.set(db, "epoch", value: name)
         }
     }
@@ -134,53 +141,11 @@ final class SQLiteChanges {
 
     // MARK: Records
 
-    private func insert(_ record: NewRecord, _ db: Database) throws {
-        let log = try caches.makeKey(db, record.log)
-        counters.advance(to: floor)
-        var place = RecordPlace(
-            log: log, sequence: record.sequence, id: record.id, merge: record.merge.rawValue,
-            gone: nil)
-        let bytes = seal.stored(record.bytes)
-        if let (by, undo) = record.superseded {
-            place.gone = (
-                counters.arrival, undo, try key(of: by, in: record.log.scope, db),
-                by.sequence
-            )
-            count(undo, rows: 1, bytes: bytes.count)
-        }
-        let arrival = counters.arrival
-        func write() throws -> Bool {
-            try db.run(
-                "INSERT OR IGNORE INTO record VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-                .sequence(arrival), .int(log.scope), .int(log.author),
-                .sequence(record.sequence), .text(record.key.utf8), .fixed(record.id),
-                .bytes(bytes), .int(Int64(place.merge)),
-                place.gone.map { .sequence($0.number) } ?? .null,
-                place.gone.map { .int($0.undo.number) } ?? .null,
-                place.gone.map { .int($0.by.author) } ?? .null,
-                place.gone.map { .sequence($0.sequence) } ?? .null, .bits(place.sum))
-            return db.changesCount > 0
-        }
-        if try !write() {
-            // A row that has rotted claims the place, or the number.
-            try remove(record.log, "sequence = ?", value: .sequence(record.sequence), db: db)
-            try discard(arrival, db)
-            guard try write() else {
-                throw StoreError.database(
-                    code: SQLITE_CORRUPT, message: "a record has no place that is free")
-            }
-        }
-        if place.gone == nil {
-            tally.add(log.scope)
-            try dirty.mark(log, record.sequence, db: db)
-        }
-    }
-
-    private func key(of dot: Dot, in scope: Scope, _ db: Database) throws -> LogKey {
+    func key(of dot: Dot, in scope: Scope, _ db: Database) throws -> LogKey {
         try caches.makeKey(db, LogName(scope: scope, author: dot.author))
     }
 
-    private func count(_ share: UndoShare, rows: Int, bytes: Int) {
+    func count(_ share: UndoShare, rows: Int, bytes: Int) {
         counters.add(rows: rows, bytes: bytes, to: share.undo)
         caches.undoShares?[share, default: UndoUsage()].rows += rows
         caches.undoShares?[share, default: UndoUsage()].bytes += bytes
@@ -232,7 +197,7 @@ final class SQLiteChanges {
         let key = try caches.makeKey(db, log)
         guard let row = try one(key, sequence, db: db) else { return }
         let successor = try self.key(of: by, in: log.scope, db)
-        counters.advance(to: floor)
+        counters.advance(at: wall)
         if let old = row.undo { count(old, rows: -1, bytes: -row.byteCount) }
         count(undo, rows: 1, bytes: row.byteCount)
         var place = RecordPlace(
@@ -254,7 +219,7 @@ final class SQLiteChanges {
         let key = try caches.makeKey(db, log)
         guard let row = try one(key, sequence, db: db), let undo = row.undo else { return }
         count(undo, rows: -1, bytes: -row.byteCount)
-        counters.advance(to: floor)
+        counters.advance(at: wall)
         let place = RecordPlace(
             log: key, sequence: sequence, id: row.id, merge: row.merge, gone: nil)
         try db.run(
@@ -278,7 +243,7 @@ final class SQLiteChanges {
 
     /// - Returns: how many rows went.
     @discardableResult
-    private func remove(
+    func remove(
         _ log: LogName, _ condition: String, value: SQLValue, db: Database
     ) throws -> Int {
         let key = try caches.makeKey(db, log)
@@ -299,7 +264,7 @@ final class SQLiteChanges {
     }
 
     private func tell(_ scope: Int64, _ key: [UInt8], db: Database) throws {
-        counters.advance(to: floor)
+        counters.advance(at: wall)
         try db.run(
             "INSERT OR REPLACE INTO notice VALUES(?, ?, ?)", .int(scope), .text(key),
             .sequence(counters.arrival))
@@ -331,7 +296,7 @@ final class SQLiteChanges {
         let snapshot = SQLiteSnapshot(db, caches: caches, trust: trust, seal: seal)
         place.merge = try snapshot.signedMerge(at: place)?.rawValue ?? place.merge
         // Whoever follows may have looked while its key did not show it.
-        counters.advance(to: floor)
+        counters.advance(at: wall)
         try db.run(
             """
             UPDATE record SET id = ?, key = ?, merge = ?, sum = ?,
@@ -342,7 +307,7 @@ final class SQLiteChanges {
         try dirty.mark(key, sequence, db: db)
     }
 
-    private func discard(_ number: UInt64, _ db: Database) throws {
+    func discard(_ number: UInt64, _ db: Database) throws {
         for row in try rows("arrival = ?", [.sequence(number)], db: db) { try noteGone(row, db) }
         try db.run("DELETE FROM record WHERE arrival = ?", .sequence(number))
     }

@@ -49,7 +49,19 @@ struct SQLiteFacts {
 
     private func addKeys(_ needs: Needs, _ facts: inout Facts) throws {
         facts.keys.reserveCapacity(needs.keys.count)
-        for name in needs.keys {
+        let all = Array(needs.keys)
+        for start in stride(from: 0, to: all.count, by: SQLiteSnapshot.keysAtOnce) {
+            let names = all[start...].prefix(SQLiteSnapshot.keysAtOnce)
+            if try snapshot.areAbsent(names) {
+                for name in names { facts.keys[name] = [] }
+            } else {
+                try addVersions(of: names, &facts)
+            }
+        }
+    }
+
+    private func addVersions(of names: ArraySlice<KeyName>, _ facts: inout Facts) throws {
+        for name in names {
             let versions = try snapshot.versions(of: name).map(\.held)
             facts.keys[name] = versions
             for version in versions {

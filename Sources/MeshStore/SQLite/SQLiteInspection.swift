@@ -44,7 +44,7 @@ struct SQLiteInspection {
     }
 
     /// Looks at the commits that a scrub walks next.
-    init(_ snapshot: SQLiteSnapshot, after place: ScrubPlace, limit: Int) throws {
+    init(_ snapshot: SQLiteSnapshot, after place: ScrubCursor, limit: Int) throws {
         let db = snapshot.db
         if place == .beginning {
             try findLogsWithoutCommits(snapshot)
@@ -267,7 +267,9 @@ struct SQLiteInspection {
         let leaves =
             DigestTree.leaf(of: part.range.lowerBound)...DigestTree.leaf(of: part.range.upperBound)
         for leaf in leaves
-        where try node(log, 0, index: leaf, db: db) != DigestRefresh.leafHash(db, log, leaf: leaf) {
+        where try subtree(log, 0, index: leaf, db: db)
+            != DigestRefresh.leafHash(db, log, leaf: leaf)
+        {
             return false
         }
         let frontier = try db.first(
@@ -283,14 +285,14 @@ struct SQLiteInspection {
             for index in indices {
                 let children = try DigestRefresh().children(db, log, level: level, index: index)
                 let hash = DigestTree.hash(index: index, children: children)
-                if try node(log, level, index: index, db: db) != hash { return false }
+                if try subtree(log, level, index: index, db: db) != hash { return false }
             }
         }
         return true
     }
 
     /// A stored node; nil if it has rotted.
-    private static func node(
+    private static func subtree(
         _ log: LogKey, _ level: Int, index: UInt64, db: Database
     ) throws -> Digest? {
         let row = try db.first(
@@ -298,6 +300,6 @@ struct SQLiteInspection {
             .int(log.scope), .int(log.author), .int(Int64(level)), .sequence(index)
         ) { (hash: $0.fixed(0) ?? Digest.zero, sum: $0.bits(1)) }
         guard let row else { return .zero }
-        return Sums.node(log, level, place: index, hash: row.hash) == row.sum ? row.hash : nil
+        return Sums.subtree(log, level, place: index, hash: row.hash) == row.sum ? row.hash : nil
     }
 }

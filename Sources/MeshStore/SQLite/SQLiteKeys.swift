@@ -11,7 +11,30 @@ extension SQLiteSnapshot {
         guard let scope = try caches.scopeID(db, key.scope) else { return [] }
         return try records(
             "WHERE scope = ? AND key = ? AND gone IS NULL", .int(scope), .text(key.key.utf8)
-        ).map { ($0.held, FeedPosition($0.arrival)) }
+        ).map { ($0.held, FeedPosition(column: $0.arrival)) }
+    }
+
+    /// Keys that one statement looks for.
+    static let keysAtOnce = 32
+
+    private static let findAny = """
+        SELECT 1 FROM (VALUES \(repeatElement("(?)", count: keysAtOnce).joined(separator: ",")))
+        CROSS JOIN record WHERE scope = ? AND key = column1 AND gone IS NULL LIMIT 1
+        """
+
+    /// Whether one look shows that nothing lives in any of `keysAtOnce` keys of a scope, as in an
+    /// import or among new orders. False for fewer keys, or for several scopes.
+    func areAbsent(_ names: ArraySlice<KeyName>) throws -> Bool {
+        guard names.count == Self.keysAtOnce, let scope = names.first?.scope,
+            names.allSatisfy({ $0.scope == scope })
+        else { return false }
+        guard let id = try caches.scopeID(db, scope) else { return true }
+        var isAbsent = true
+        try db.each(Self.findAny, list: names.map { .text($0.key.utf8) } + [.int(id)]) { _ in
+            isAbsent = false
+            return false
+        }
+        return isAbsent
     }
 
     func keys(
@@ -46,7 +69,7 @@ extension SQLiteSnapshot {
                 all.append((key, []))
             }
             if let one = try record(row) {
-                all[all.count - 1].versions.append((one.held, FeedPosition(one.arrival)))
+                all[all.count - 1].versions.append((one.held, FeedPosition(column: one.arrival)))
             }
             return true
         }

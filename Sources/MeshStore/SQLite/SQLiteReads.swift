@@ -4,7 +4,7 @@ internal import GRDB
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
-internal import MeshRules
+package import MeshRules
 internal import MeshTrust
 
 /// What readers ask of a snapshot besides records and commits.
@@ -71,7 +71,7 @@ extension SQLiteSnapshot {
         func read(_ sql: String, _ entry: (SQLRow) throws -> FeedEntry?) throws -> [FeedEntry] {
             var (count, last) = (0, UInt64(0))
             let entries = try db.rows(
-                sql, .sequence(position.number), .int(Int64(limit))
+                sql, .sequence(position.column), .int(Int64(limit))
             ) { row in
                 (count, last) = (count + 1, row.sequence(0))
                 return try entry(row)
@@ -86,7 +86,7 @@ extension SQLiteSnapshot {
             """
         ) { row in
             try record(row).map {
-                .came($0.log.scope, $0.held, at: FeedPosition($0.arrival))
+                .came($0.log.scope, $0.held, at: FeedPosition(column: $0.arrival))
             }
         }
         let went = try read(
@@ -97,9 +97,9 @@ extension SQLiteSnapshot {
         ) { row in
             guard let scope = Scope(row.text(1)), let key = try? RecordKey(validating: row.bytes(2))
             else { return nil }
-            return .went(KeyName(scope: scope, key: key), at: FeedPosition(row.sequence(0)))
+            return .went(KeyName(scope: scope, key: key), at: FeedPosition(column: row.sequence(0)))
         }
-        let end = FeedPosition(ends.min() ?? .max)
+        let end = FeedPosition(column: ends.min() ?? .max)
         return Array(
             (came + went).filter { $0.position <= end }.sorted { $0.position < $1.position }
                 .prefix(limit))
@@ -155,26 +155,31 @@ extension SQLiteSnapshot {
             SELECT min(arrival), count(*) FROM (SELECT arrival FROM record
             WHERE scope = ? AND author = ? AND sequence > ? AND gone IS NULL LIMIT ?)
             """, .int(key.scope), .int(key.author), .sequence(sequence), .int(Int64(limit))
-        ) { (position: $0.isNull(0) ? nil : FeedPosition($0.sequence(0)), count: Int($0.int(1))) }
+        ) {
+            (
+                position: $0.isNull(0) ? nil : FeedPosition(column: $0.sequence(0)),
+                count: Int($0.int(1))
+            )
+        }
         return found ?? (nil, 0)
     }
 
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
-        let epochs = try db.rows("SELECT name, start FROM epoch ORDER BY start") {
+        let epochs = try db.rows("SELECT name, start FROM epoch ORDER BY start, number") {
             (name: $0.bytes(0), start: $0.sequence(1))
         }
         guard let index = epochs.firstIndex(where: { $0.name == epoch }) else { return nil }
         // Whoever was told of what was lost with an epoch's end must look at everything anew.
         let end = try epochs[(index + 1)...].first?.start ?? StoredCounters.read(db).arrival
-        guard position.number <= end else { return nil }
-        let isBound = position.number == end || epochs.contains { $0.start == position.number }
+        guard position.column <= end else { return nil }
+        let isBound = position.column == end || epochs.contains { $0.start == position.column }
         return try isBound || isTrace(position) ? position : nil
     }
 
     /// Whether something stands at a position. Where nothing does it may be of a history that a
     /// machine has lost which was put back to an earlier moment.
     private func isTrace(_ position: FeedPosition) throws -> Bool {
-        let number = SQLValue.sequence(position.number)
+        let number = SQLValue.sequence(position.column)
         return try db.first(
             """
             WITH RECURSIVE share(number) AS (
@@ -330,7 +335,9 @@ struct StoredCounters {
     }
 
     /// One more position, not below a floor.
-    mutating func advance(to floor: UInt64) { arrival = max(arrival + 1, floor) }
+    mutating func advance(at wall: UInt64) {
+        arrival = FeedPosition(column: arrival).next(at: wall).column
+    }
 
     private mutating func fill(_ bytes: [UInt8]) {
         var reader = WireReader(bytes)

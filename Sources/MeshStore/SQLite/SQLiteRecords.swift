@@ -12,6 +12,10 @@ internal import Synchronization
 
 /// Records in SQLite: one writer, readers beside it, one process.
 package final class SQLiteRecords: RecordStore {
+    /// The data directory's lock keeps other processes out, so every commit passes here.
+    package let news = CommitNews()
+    /// Half of the pool's connections. The lanes of links and content need the others.
+    package let readers = Readers(count: 4)
     private let pool: DatabasePool
     private let ballast: Ballast
     private let watch: PageWatch
@@ -108,6 +112,7 @@ package final class SQLiteRecords: RecordStore {
             } catch {
                 result = .failure(StoreError(error))
             }
+            if case .success(let committed) = result { self.news.tell(committed, under: lease) }
             done(result)
         }
         if let queue { queue.async(execute: work) } else { work() }
@@ -171,14 +176,14 @@ package final class SQLiteRecords: RecordStore {
                     changes.counters.arrival != before || conclusion.epoch != nil
                 if hasChanged || !list.isEmpty { try changes.save(db) }
                 return Committed(
-                    conclusion: conclusion, feed: FeedPosition(changes.counters.arrival),
+                    conclusion: conclusion, feed: FeedPosition(column: changes.counters.arrival),
                     hasChanged: hasChanged, damage: damage)
             }
         }
     }
 
     package func inspect(
-        after place: ScrubPlace, limit: Int
+        after place: ScrubCursor, limit: Int
     ) throws -> (damage: Set<Damage>, isMended: Bool) {
         func look() throws -> SQLiteInspection {
             try pool.look { db in

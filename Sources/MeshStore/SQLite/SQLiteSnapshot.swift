@@ -210,7 +210,7 @@ final class SQLiteSnapshot: RecordSnapshot {
             return true
         }
         for offset in commit.proof.presentOffsets where missed == nil {
-            let sequence = commit.header.first + UInt64(offset)
+            let sequence = commit.header.sequence(at: offset)
             if rows[sequence] == nil, try !isHole(key, sequence) { missed = (key, sequence) }
         }
         return HeldCommit(
@@ -260,12 +260,12 @@ final class SQLiteSnapshot: RecordSnapshot {
     }
 
     func commits(
-        afterScrub place: ScrubPlace, limit: Int
-    ) throws -> (commits: [HeldCommit], next: ScrubPlace?) {
+        afterScrub place: ScrubCursor, limit: Int
+    ) throws -> (commits: [HeldCommit], next: ScrubCursor?) {
         guard place.numbers.count == 3 else { return ([], nil) }
         let (scope, author) = (Int64(clamping: place.numbers[0]), Int64(clamping: place.numbers[1]))
         var commits: [HeldCommit] = []
-        var walked: [ScrubPlace] = []
+        var walked: [ScrubCursor] = []
         var (records, isFull) = (0, false)
         try db.each(
             """
@@ -275,7 +275,8 @@ final class SQLiteSnapshot: RecordSnapshot {
             list: [.int(scope), .int(author), .sequence(place.numbers[2]), .int(Int64(limit))]
         ) { row in
             let key = LogKey(scope: row.int(7), author: row.int(8))
-            walked.append(ScrubPlace(numbers: [row.sequence(7), row.sequence(8), row.sequence(0)]))
+            walked.append(
+                ScrubCursor(numbers: [row.sequence(7), row.sequence(8), row.sequence(0)]))
             isFull = walked.count == limit
             guard let scope = try caches.scope(db, key.scope),
                 let author = try caches.author(db, key.author),

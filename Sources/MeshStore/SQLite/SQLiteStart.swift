@@ -14,7 +14,7 @@ enum SQLiteStart {
         let position = try StoredCounters.read(db).arrival
         return WriterLease(
             number: number &+ 1, start: start(try stored(db, position)),
-            feed: FeedPosition(position))
+            feed: FeedPosition(column: position))
     }
 
     private static func number(_ bytes: [UInt8]) -> UInt64 {
@@ -30,7 +30,8 @@ enum SQLiteStart {
         return StoredStart(
             node: node, life: life ?? Life(0),
             incarnation: Incarnation(try Meta.get(db, "incarnation").map(number) ?? 0),
-            epoch: isWhole ? try Meta.get(db, "epoch") ?? [] : [], position: position,
+            epoch: isWhole ? try Meta.get(db, "epoch") ?? [] : [],
+            position: FeedPosition(column: position),
             written: try life.map { try written(node, $0, db: db) } ?? 0)
     }
 
@@ -62,11 +63,13 @@ enum SQLiteStart {
         try db.run(
             """
             DELETE FROM epoch WHERE name NOT IN
-                (SELECT name FROM epoch ORDER BY start DESC, name LIMIT ?)
+                (SELECT name FROM epoch ORDER BY number DESC LIMIT ?)
             """, .int(Int64(StoreLimits.epochs - 1)))
+        // Epochs in which nothing happened begin where the next does, so a number orders them.
         try db.run(
-            "INSERT OR IGNORE INTO epoch VALUES(?, ?)", .bytes(lease.start.epoch),
-            .sequence(lease.feed.number))
+            "INSERT OR IGNORE INTO epoch SELECT ?, ?, coalesce(max(number), 0) + 1 FROM epoch",
+            .bytes(lease.start.epoch),
+            .sequence(lease.feed.column))
     }
 
     static func holds(_ lease: WriterLease, _ db: Database) throws -> Bool {

@@ -15,11 +15,12 @@ internal import MeshReplication
 /// changes in one transaction. `sum` is over the other columns of its row (`RowSum`).
 enum Schema {
     /// Counts changes of the layout; kept in `PRAGMA user_version`.
-    static let version = 11
+    static let version = 12
 
     static let tables = """
         CREATE TABLE meta(name TEXT PRIMARY KEY, value BLOB) WITHOUT ROWID;
-        CREATE TABLE epoch(name BLOB PRIMARY KEY, start INTEGER NOT NULL) WITHOUT ROWID;
+        CREATE TABLE epoch(name BLOB PRIMARY KEY, start INTEGER NOT NULL,
+            number INTEGER NOT NULL) WITHOUT ROWID;
         CREATE TABLE scope(id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, sum INTEGER NOT NULL);
         CREATE TABLE author(id INTEGER PRIMARY KEY, node BLOB NOT NULL, life INTEGER NOT NULL,
             sum INTEGER NOT NULL, UNIQUE(node, life));

@@ -35,7 +35,7 @@ enum StoredReceipts {
         mutating func take(_ receipt: Receipt) -> Bool {
             guard let next = Run(receipt), next.isNew == isNew,
                 next.first.author == first.author,
-                next.first.sequence == first.sequence + UInt64(count)
+                next.first.sequence == first.sequence &+ UInt64(count)
             else { return false }
             count += 1
             return true
@@ -82,6 +82,7 @@ enum StoredReceipts {
                 guard count <= CommitHeader.recordsMax,
                     first.sequence <= Dot.sequenceMax - UInt64(count)
                 else { throw .invalid("receipt") }
+                // Bounded: by the guard.
                 for place in first.sequence..<first.sequence + UInt64(count) {
                     let dot = Dot(author: first.author, sequence: place)
                     receipts.append(Receipt(dot: dot, live: [dot], isNew: isNew))

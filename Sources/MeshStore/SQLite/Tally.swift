@@ -22,8 +22,8 @@ enum Tally {
         /// Writes what changed, after the records were.
         mutating func save(_ db: Database) throws {
             for (scope, change) in live where change != 0 {
-                if let known = try Tally.stored(scope, db) {
-                    try Tally.write(scope, max(0, known &+ change), db: db)
+                if let known = try Tally.stored(scope, db), known &+ change >= 0 {
+                    try Tally.write(scope, known &+ change, db: db)
                 } else {
                     try Tally.write(scope, try Tally.counted(scope, db), db: db)
                 }

@@ -2,7 +2,6 @@
 
 package import MeshCore
 package import MeshReplication
-internal import MeshRules
 
 /// One version of a key as it is shown.
 package struct StoredVersion: Sendable {
@@ -13,7 +12,7 @@ package struct StoredVersion: Sendable {
     /// The position in this node's change feed.
     package let position: FeedPosition
     /// The merge kind of the policy under which it was written.
-    let merge: MergeKind
+    package let merge: MergeKind
 
     /// Whether it is shown before another of its key.
     func precedes(_ other: StoredVersion) -> Bool {
@@ -25,6 +24,11 @@ package struct StoredVersion: Sendable {
 }
 
 extension StoredVersion {
+    /// A version as a store holds it.
+    package init(_ held: HeldVersion, at position: FeedPosition) {
+        self.init(dot: held.dot, record: held.record, position: position, merge: held.merge)
+    }
+
     /// The same place with what is shown there.
     fileprivate func showing(
         _ kind: MeshReplication.Record.Kind, _ type: String, body: [UInt8],
@@ -156,13 +160,9 @@ package struct KeyState: Sendable {
         version.merge == .log ? shown(for: version) : versions.first ?? version
     }
 
-    init(_ key: RecordKey, held versions: [(held: HeldVersion, position: FeedPosition)]) {
-        self.init(
-            key,
-            versions.map { held, position in
-                StoredVersion(
-                    dot: held.dot, record: held.record, position: position, merge: held.merge)
-            })
+    /// What is shown of the live versions that a store holds.
+    package init(_ key: RecordKey, held versions: [(held: HeldVersion, position: FeedPosition)]) {
+        self.init(key, versions.map { StoredVersion($0.held, at: $0.position) })
     }
 
     /// Names the state: equal on two nodes that hold the same versions.

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Dispatch
+internal import Synchronization
+
+/// Writes small files in order, so that the engine's thread waits for no disk.
+final class FileLane: Sendable {
+    /// Most pieces of work that wait.
+    private static let waitingMax = 256
+
+    private let queue = DispatchQueue(label: "mesh.files")
+    private let waiting = Mutex(0)
+
+    /// - Returns: false where too much waits, and the work is dropped.
+    func add(_ work: @escaping @Sendable () -> Void) -> Bool {
+        waiting.withLock { count in
+            guard count < Self.waitingMax else { return false }
+            count += 1
+            queue.async {
+                work()
+                self.waiting.withLock { $0 -= 1 }
+            }
+            return true
+        }
+    }
+
+    /// Waits until all work is done.
+    func finish() async {
+        await withCheckedContinuation { continuation in queue.async { continuation.resume() } }
+    }
+}

@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+package import MeshReplication
+package import MeshTrust
+
+/// What a revocation would let stand of one log, by what a server holds of it.
+///
+/// A store shows it the log's commits in order until it `isDecided`, and then asks for the cut.
+package struct CutPlan {
+    private let log: LogName
+    private let frontier: UInt64
+    private let family: Family
+    private let since: UInt64?
+    private var through: UInt64
+    private var holdsRecords = false
+
+    /// Begins a plan; nil for a log whose records stand by signatures of their own.
+    ///
+    /// - Parameter since: the first commit with a record stamped at this time or later is cut off,
+    ///   with all that follows. In milliseconds since 1970.
+    package init?(of log: LogName, frontier: UInt64, family: Family, since: UInt64?) {
+        if DocumentAdmission.appliesTo(log.scope) { return nil }
+        (self.log, self.frontier, self.family, self.since) = (log, frontier, family, since)
+        through = frontier
+    }
+
+    /// Whether later commits change nothing.
+    package var isDecided: Bool { since == nil ? holdsRecords : through < frontier }
+
+    /// Takes the next commit, with the records that are held of it. Superseded ones count, since
+    /// the revocation may bring them back.
+    package mutating func add(_ header: CommitHeader, records: [Record]) {
+        if !records.isEmpty { holdsRecords = true }
+        if let since, records.contains(where: { $0.stamp.milliseconds >= since }) {
+            through = min(through, header.first - 1)
+        }
+    }
+
+    /// The cut, and the lists of commits that it names; nil where nobody needs the log.
+    package func cut(
+        of held: HeldHeaders, damage: Set<Damage>, in mesh: MeshID
+    ) -> (cut: Revocation.Cut, lists: [[UInt8]])? {
+        let life = log.author.life
+        guard holdsRecords || family.isReliedOn(life, isByTime: since != nil) else { return nil }
+        let lists = isComplete(held.chain, damage) ? lists(of: held, in: mesh) : []
+        let names = lists.map(Inventory.name)
+        return (Revocation.Cut(scope: log.scope, life: life, through: through, lists: names), lists)
+    }
+
+    /// Whether no commit that stands can be missing here. One can where something has rotted, or
+    /// where what is cut off may have replaced what never came.
+    private func isComplete(_ chain: [CommitHeader], _ damage: Set<Damage>) -> Bool {
+        guard let head = family.heads[log.author.life], head.firstHole == nil,
+            chain.first?.first == 1, !damage.contains(where: { $0.log == nil || $0.log == log })
+        else { return false }
+        let hasGap = zip(chain, chain.dropFirst()).contains { one, next in
+            one.last < through && next.first > one.last + 2
+        }
+        return through == frontier || !hasGap
+    }
+
+    /// A commit that was superseded before it came is known by the next one. It is listed, since
+    /// another server may keep it. So is what shows that a machine was put back.
+    private func lists(of held: HeldHeaders, in mesh: MeshID) -> [[UInt8]] {
+        var standing: [Digest] = []
+        for header in held.chain + held.evidence.map(\.header) {
+            if header.first <= through + 1, header.first > 1 { standing.append(header.previous) }
+            if header.last <= through { standing.append(header.id(in: mesh)) }
+        }
+        var seen: Set<Digest> = []
+        return Inventory.lists(of: standing.filter { seen.insert($0).inserted })
+    }
+}
+
+/// Every header that a server holds of one log.
+package struct HeldHeaders {
+    /// Those of its commits, in order.
+    package let commits: [CommitHeader]
+    private let end: CommitHeader?
+    fileprivate let evidence: [SignedHeader]
+
+    /// Takes those of commits in order, that of the log's end, and those kept as evidence.
+    package init(commits: [CommitHeader], end: CommitHeader?, evidence: [SignedHeader]) {
+        (self.commits, self.end, self.evidence) = (commits, end, evidence)
+    }
+
+    fileprivate var chain: [CommitHeader] { commits + [end].compactMap(\.self) }
+
+    /// What a revocation does not list; nil where it lists everything.
+    package func strays(by inventory: Inventory, in mesh: MeshID) -> Strays? {
+        func isStray(_ header: CommitHeader) -> Bool {
+            !DocumentAdmission.appliesTo(header.scope) && !inventory.lists(header.id(in: mesh))
+        }
+        let listed = evidence.filter { !isStray($0.header) }
+        guard chain.contains(where: isStray) || listed.count < evidence.count else { return nil }
+        return Strays(
+            commits: commits.filter(isStray), end: end.flatMap { isStray($0) ? $0 : nil },
+            evidence: listed.count == evidence.count ? nil : listed)
+    }
+}

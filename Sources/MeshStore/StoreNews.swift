@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+package import MeshReplication
+internal import MeshRules
+package import MeshTrust
+internal import Synchronization
+
+/// What follows from a commit for those who read.
+extension Store {
+    /// What others want to hear of the store.
+    package struct Observers: Sendable {
+        /// Commits of this node, durable, ready for peers.
+        package var committed: @Sendable ([CommitsMessage]) -> Void = { _ in }
+        /// Something changed.
+        package var changed: @Sendable (FeedNews) -> Void = { _ in }
+        /// Nodes were revoked; of their logs only what stands is left.
+        package var revoked: @Sendable ([Revocation]) -> Void = { _ in }
+        /// Records have rotted, and are missing: others may have them.
+        package var damaged: @Sendable () -> Void = {}
+        /// The disk failed; no further write will be acknowledged.
+        package var failed: @Sendable (StoreError) -> Void = { _ in }
+        /// Whether the present thread may wait for the disk. Debug builds ask at each read.
+        package var mayWait: @Sendable () -> Bool = { true }
+
+        /// Hears nothing until set.
+        package init() {}
+    }
+
+    /// Another holder of the lease has committed. Anything may have changed.
+    func hear(_ notice: CommitNews.Notice) {
+        forget(.unknown)
+        policyCache.withLock { $0.forget() }
+        counted.withLock { $0 = nil }
+        let all = (try? revocations()) ?? []
+        let revoked = present.withLock { present in
+            present.epoch = notice.epoch
+            defer { present.revoke(all) }
+            return all.filter {
+                !present.revoked.contains($0.node)
+                    || !present.revokedTickets.isSuperset(of: $0.serials)
+            }
+        }
+        if !revoked.isEmpty { observers.revoked(revoked) }
+        observers.changed(advance(to: notice.feed, touching: .unknown))
+    }
+
+    func advance(to position: FeedPosition, touching touched: TouchedKeys) -> FeedNews {
+        feedEnd.withLock { end in
+            defer { end = max(end, position) }
+            return FeedNews(
+                after: end, through: max(end, position), touchesMesh: touched.touchesMesh)
+        }
+    }
+
+    /// Forgets what is remembered of keys that have changed.
+    func forget(_ touched: TouchedKeys) {
+        keyCache.withLock { $0.forget(touched) }
+        lists.forget(touched)
+        if touched.areUnknown || touched.scopes.contains(tokenScope) {
+            tokenCache.withLock { $0 = nil }
+        }
+        if touched.areUnknown || touched.scopes.contains(statusScope) {
+            addressCache.withLock { $0 = nil }
+        }
+    }
+}

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+@testable import MeshStore
+import MeshTesting
+import Testing
+
+@Suite struct `The notes beside the records` {
+    @Test func `open whichever byte of their first page has rotted`() throws {
+        let mesh = try TestMesh()
+        defer { withExtendedLifetime(mesh) {} }
+        let file = URL(fileURLWithPath: mesh.directory + "/notes")
+        try Notes(path: file.path).close()
+        let good = try Data(contentsOf: file)
+        for offset in 0..<4096 where offset < 100 || good[offset] != 0 {
+            var bytes = good
+            bytes[offset] ^= 8
+            try bytes.write(to: file)
+            #expect(throws: Never.self, "byte \(offset)") {
+                try Notes(path: file.path).close()
+            }
+        }
+    }
+}

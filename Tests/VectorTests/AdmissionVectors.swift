@@ -1,0 +1,208 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+@Suite struct `The vectors of admission` {
+    @Test func `are answered as they say, and leave no record unless they are taken`() async throws
+    {
+        let (all, mesh) = (try Vector.all(), try TestMesh())
+        let vectors = all.filter { $0.format == "admission" }
+        for vector in vectors {
+            let store = try await server(mesh, given: all.filter { $0.name.contains("-given-") })
+            defer { store.close() }
+            let before = store.lastPosition
+            let outcome = try await store.take(CommitsMessage(decoding: vector.bytes))
+            #expect(Self.answer(outcome) == vector.expect, "\(vector.name)")
+            #expect((store.lastPosition > before) == (vector.expect == "ok"), "\(vector.name)")
+        }
+        for refusal in Refusal.allCases where refusal != .unavailable && refusal != .malformed {
+            #expect(vectors.contains { $0.expect == "refused \(refusal.rawValue)" }, "\(refusal)")
+        }
+    }
+
+    private func server(_ mesh: TestMesh, given: [Vector]) async throws -> Store {
+        let store = try mesh.dictionaryStore(
+            mesh.identity("judge", site: "hq", central: true, key: TestMesh.key(7, 7)))
+        for vector in given {
+            switch vector.format {
+            case "certificate": try store.keep(Certificate(decoding: vector.bytes, root: mesh.root))
+            case "revocation":
+                store.revoke(try Revocation(decoding: vector.bytes, root: mesh.root)) { _ in }
+            default:
+                let name = try PolicyDocument(decoding: vector.bytes, root: mesh.root).namespace
+                let write = Write(.put, try NamespacePolicy.key(of: name), body: vector.bytes)
+                _ = try await store.write(
+                    WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+            }
+        }
+        store.settle()
+        return store
+    }
+
+    private static func answer(_ outcome: IngestOutcome) -> String {
+        if let refusal = outcome.refusal { return "refused \(refusal.rawValue)" }
+        return switch outcome.waits {
+        case .policy: "waits policy"
+        case .place: "waits place"
+        case .revocation: "waits revocation"
+        case nil: outcome.hasGap ? "gap" : "ok"
+        }
+    }
+}
+
+/// One message for each row of the articles' tables that the rules answer. The answers are written
+/// here by hand, from the articles.
+struct AdmissionVectors {
+    private static let policies: [String: NamespacePolicy] = [
+        "menu": .menu, "orders": .orders, "prices": .prices,
+        "cards": NamespacePolicy(audience: .site, writers: .site, merge: .fields),
+        "stock": NamespacePolicy(audience: .site, writers: .site, merge: .counter),
+    ]
+
+    private let mesh: TestMesh
+    private var till: PeerWriter
+    private let centre: PeerWriter
+    private let prices = Scope("prices@site/s1")!
+
+    init() throws {
+        mesh = try TestMesh()
+        till = PeerWriter(mesh.identity("till"))
+        till.policies = Self.policies
+        centre = PeerWriter(mesh.identity("centre", site: "hq", central: true))
+    }
+
+    func write() throws {
+        let stolen = PeerWriter(mesh.identity("stolen"))
+        for card in [till, centre, stolen].map(\.identity.certificate) {
+            try give("certificate", card.ticket.node, card.encoded)
+        }
+        for (name, policy) in Self.policies {
+            try give("policy-document", name, mesh.define(name, policy).body)
+        }
+        let revocation = Revocation(
+            of: stolen.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            mesh: mesh.root.meshID)
+        try give("revocation", "stolen", revocation.encoded)
+        try add("revoked", "refused revoked", stolen.message(prices, [record()]))
+        try writeCommits()
+        try writeRecords()
+        try writeMerges()
+        try writeDocuments()
+    }
+
+    private func give(_ format: String, _ name: String, _ bytes: [UInt8]) throws {
+        try `The vectors`().good(
+            format, named: "given-\(name)", bytes, "Known to the server that judges admission-*.")
+    }
+
+    private func add(_ name: String, _ expect: String, _ message: CommitsMessage) throws {
+        try Vector(
+            name: "admission-\(name).txt", format: "admission", expect: expect,
+            bytes: message.encoded
+        ).write("Commits of \(message.scope), for a central server that knows only *-given-*.")
+    }
+
+    private func record(
+        _ kind: Record.Kind = .put, key: String = "tea", part: [UInt8] = [], seen: [Dot] = [],
+        body: some Sequence<UInt8> = [UInt8](), extensions: Extensions = .none
+    ) throws -> Record {
+        Record(
+            kind: kind, stamp: HybridTime(1), key: try RecordKey(key), part: part,
+            context: Context(seen), contentType: "", body: Array(body), extensions: extensions)
+    }
+
+    private func writeCommits() throws {
+        let (one, stranger) = ([try record()], PeerWriter(mesh.identity("stranger")))
+        try add("ok", "ok", till.message(prices, one))
+        try add("author-unknown", "refused author_unknown", stranger.message(prices, one))
+        try add("gap", "gap", till.message(prices, one, first: 2))
+        try add("fill-past-end", "gap", till.fill([till.commit(prices, one, first: 2)]))
+        var other = till
+        other.policies["prices"] = .orders
+        try add("policy-unknown", "waits policy", other.message(prices, one))
+        try add("audience", "refused wrong_audience", centre.message(Scope("prices@all")!, one))
+        try add("writers", "refused not_granted", till.message(Scope("menu@all")!, one))
+        try add("other-site", "refused not_granted", till.message(Scope("prices@site/s2")!, one))
+        try add("signature", "refused bad_signature", till.message(prices, one, key: mesh.enrol))
+        let good = till.commit(prices, one)
+        let forged = Commit(
+            header: good.header, signature: good.signature, proof: good.proof,
+            records: [try record(key: "soup").encoded])
+        try add("proof", "refused bad_signature", till.run([forged]))
+        let unknown = [Inheritance(life: Life(9), through: 1)]
+        try add("inherits-unknown", "waits place", till.message(prices, one, inherits: unknown))
+    }
+
+    private func writeRecords() throws {
+        for (name, expect, record) in try [
+            ("newer", "refused newer", record(extensions: Extensions([.init(tag: 99, bytes: [])]))),
+            ("context-own", "refused bad_context", record(seen: [till.dot(1)])),
+            ("context-unknown", "waits place", record(seen: [centre.dot(1)])),
+            ("stamp-1970", "ok", till.record("tea", stamp: 0)),
+            ("stamp-2100", "ok", till.record("tea", stamp: 4_102_444_800_000 << 16)),
+        ] {
+            try add(name, expect, till.message(prices, [record]))
+        }
+    }
+
+    private func writeMerges() throws {
+        func cell(_ life: Life) -> [UInt8] {
+            var entry = CounterCell.Entry(life: life)
+            (entry.count, entry.total) = (1, 5)
+            return CounterCell([entry]).encoded
+        }
+        let (own, seen) = (cell(till.author.life), [centre.dot(1)])
+        let deep = String(repeating: "[", count: 200) + String(repeating: "]", count: 200)
+        let cases: [(String, String, Record)] = try [
+            ("register-part", "prices", record(part: [97])),
+            ("log-ok", "orders", record()),
+            ("log-part", "orders", record(part: [97])),
+            ("log-delete", "orders", record(.delete)),
+            ("log-context", "orders", record(seen: seen)),
+            ("counter-ok", "stock", record(body: own)),
+            ("counter-delete", "stock", record(.delete)),
+            ("counter-part", "stock", record(part: [97], body: own)),
+            ("counter-context", "stock", record(seen: seen, body: own)),
+            ("counter-life", "stock", record(body: cell(Life(9)))),
+            ("fields-ok", "cards", record(part: [97], body: "1".utf8)),
+            ("fields-body", "cards", record(body: "1".utf8)),
+            ("fields-name", "cards", record(part: [0xff], body: "1".utf8)),
+            ("fields-json", "cards", record(part: [97], body: "{".utf8)),
+            ("fields-deep", "cards", record(part: [97], body: deep.utf8)),
+        ]
+        for (name, namespace, record) in cases {
+            let message = till.message(Scope(namespace: namespace, audience: .site("s1")), [record])
+            try add(name, name.hasSuffix("-ok") ? "ok" : "refused wrong_merge", message)
+        }
+    }
+
+    private func writeDocuments() throws {
+        let good = try mesh.define("club", .menu).body
+        let foreign = PolicyDocument(
+            of: "club", .menu, created: 1, key: mesh.revoke, mesh: mesh.root.meshID)
+        for (name, key, body) in [
+            ("ok", "club", good), ("malformed", "club", good + [0]),
+            ("key", "club", foreign.encoded), ("name", "other", good),
+        ] {
+            let records = [try record(key: "namespaces/\(key)", body: body)]
+            try add(
+                "policy-\(name)", name == "ok" ? "ok" : "refused bad_policy",
+                centre.message(NamespacePolicy.scope, records))
+        }
+        let lists = Inventory.scope(of: prices)
+        for (name, scope) in [
+            "release": Scope("_content@all")!, "revocation": Revocation.scope, "inventory": lists,
+        ] {
+            try add(name, "refused bad_\(name)", centre.message(scope, [record()]))
+        }
+        let list = try record(key: "\(Inventory.key(of: Inventory.name(of: [1])))", body: [1])
+        try add("inventory-unnamed", "waits revocation", centre.message(lists, [list]))
+    }
+}

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshCore
+import MeshDiscovery
+@testable import MeshHTTP
+import MeshRules
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+/// Cursors, and failures of the formats that have no file of their own here.
+enum FailureVectors {
+    static func cursorAgain(_ bytes: [UInt8]) throws -> [UInt8] {
+        do { return Array(try FeedCursor(String(decoding: bytes, as: UTF8.self)).text.utf8) } catch
+        {
+            throw WireError.invalid("cursor")
+        }
+    }
+
+    /// Writes them from the good ones, which must be there.
+    static func write(_ mesh: TestMesh) throws {
+        try writeCursors()
+        try writeBeacons(mesh)
+        for (fault, bytes, what): (String, [UInt8], String) in [
+            ("part", [9], "A part that there is not."),
+            ("window", [1, 2, 2] + repeatElement(0, count: 16), "The third of two windows."),
+            ("scopes", [3, 0x81, 0x20], "4,097 scopes."),
+            ("level", [6, 0, 7, 0, 0, 0, 0, 0, 0, 0], "Subtrees of level 0."),
+            ("entries", [7, 0, 7, 0, 0, 0, 0, 0, 0x81, 0x80, 4], "65,537 leaves."),
+            (
+                "index", [7, 0, 7, 0, 0, 0, 0, 0, 1] + repeatElement(0xff, count: 9) + [1, 0],
+                "A leaf past the last sequence."
+            ),
+        ] {
+            try RecordVectors.refused("turn", fault, bytes, what)
+        }
+        for (offset, field) in ["audience", "writers", "merge"].enumerated() {
+            try change("policy", field, at: offset, "An unknown value in the field '\(field)'.")
+        }
+        for format in ["root", "certificate", "revocation", "release"] {
+            try change(format, "signature", at: -2, "A changed bit in the last signature.")
+        }
+        try change("manifest", "version", at: 0, "A later layout.")
+        try change("content-message", "kind", at: 0, "A kind that there is not.")
+        try change("ticket", "changed", at: -40, "A character that was copied wrongly.")
+        let path = RecordVectors.replacing(
+            try good("manifest"), Array("bin/run".utf8), Array("../.run".utf8))
+        try RecordVectors.refused("manifest", "path", path, "A path that leaves its folder.")
+    }
+
+    private static func good(_ format: String) throws -> [UInt8] {
+        try #require(try Vector.all().first { $0.name == "\(format)-ok.txt" }).bytes
+    }
+
+    /// - Parameter offset: of the byte in which a bit flips; from the end if it is negative.
+    private static func change(_ format: String, _ fault: String, at offset: Int, _ what: String)
+        throws
+    {
+        var bytes = try good(format)
+        bytes[offset < 0 ? bytes.count + offset : offset] ^= 0x10
+        try RecordVectors.refused(format, fault, bytes, what)
+    }
+
+    private static func writeBeacons(_ mesh: TestMesh) throws {
+        for (field, offset) in ["magic": 0, "version": 4, "mesh": 6, "epoch": 14, "tag": -1] {
+            try change("beacon", field, at: offset, "Another \(field).")
+        }
+        try RecordVectors.refused(
+            "beacon", "long", good("beacon") + repeatElement(0, count: 173), "257 bytes.")
+        let portless = Beacon(
+            epoch: 1, node: TestMesh.bytes(8, 8), incarnation: Incarnation(1), port: 0, counter: 1)
+        try RecordVectors.refused(
+            "beacon", "port", portless.encoded(mesh: mesh.root.meshID, key: mesh.secret.beaconKey),
+            "Port 0 under a good tag.")
+    }
+
+    private static func writeCursors() throws {
+        let own = "0102030405060708-1740800000000000"
+        let carried = FeedCursor(
+            epoch: Array(1...8), .init(position: .beginning, checkpoint: try good("checkpoint")))
+        for (name, text) in ["own": own, "checkpoint": carried.text] {
+            try `The vectors`().good("cursor", named: name, Array(text.utf8), text)
+        }
+        for (fault, text) in [
+            "no-position": "0102030405060708", "epoch": "010203040506070g-1",
+            "position-high": "0102030405060708-18446744073709551616",
+            "position-negative": "0102030405060708--1",
+        ] {
+            try RecordVectors.refused("cursor", fault, Array(text.utf8), text)
+        }
+    }
+}
