@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The code's own rules, which the compiler does not hold: imports, banned calls, lengths, labels.
+"""The code's own rules, which the compiler does not hold: imports, banned calls, lengths, labels, arithmetic.
 
 Every finding is a line 'FILE:LINE: what'; any finding is exit 1.
 """
@@ -8,6 +8,8 @@ import pathlib
 import re
 import subprocess
 import sys
+
+import arithmetic
 
 TOP = pathlib.Path(__file__).resolve().parent.parent
 PURE = {
@@ -49,6 +51,10 @@ BANNED = re.compile(r"\btry!|\bas! |\bfatalError\(|@unchecked Sendable|\bTODO\b|
 FORCE = re.compile(r"[\w\)\]]!(?=[\s\.\)\],]|$)")
 FUNCTION = re.compile(r"^(\s*)(?:@\w+(?:\(.*\))?\s+)*(?:[\w\(\)]+\s+)*(?:func|init|deinit)\b")
 LINE_MAX, FUNCTION_MAX, FILE_MAX = 100, 70, 400
+
+OUTSIDE = arithmetic.fields(path.read_text() for path in TOP.glob("Sources/**/*.swift"))
+# Who stores positions of the feed. For all others they are opaque.
+ADAPTERS = re.compile(r"MeshStore/(SQLite/|Rooms/MachineMemory)|MeshRules/FeedPosition")
 
 findings = []
 
@@ -93,7 +99,7 @@ def check_lengths(path, lines):
 
 def check_labels(path, lines):
     text = "\n".join(map(code_of, lines))
-    for match in re.finditer(r"\bfunc (\w+)((?:(?!\bfunc )[^{])*)", text):
+    for match in re.finditer(r"(?:\bfunc |(?<![.\w])(?=init\b))(\w+)((?:(?!\bfunc |\binit\b)[^{])*)", text):
         if len(re.findall(r"\b_ \w+:", match[2])) > 2:
             find(path, text.count("\n", 0, match.start()) + 1, f"{match[1]} has more than two arguments without labels")
 
@@ -121,10 +127,15 @@ def check(path):
     target = relative.parts[1]
     check_imports(path, target, lines)
     check_labels(path, lines)
+    if target not in ("MeshSimulator", "MeshOracle"):
+        for number in arithmetic.unchecked(lines, OUTSIDE):
+            find(path, number, "arithmetic on a peer's number may trap; see tools/arithmetic.py")
     for number, line in enumerate(lines, 1):
         code = code_of(line)
         if BANNED.search(code):
             find(path, number, f"'{BANNED.search(code)[0].strip()}' is banned")
+        if re.search(r"FeedPosition\(column:|(?:[pP]osition|feed)\??\.column\b", code) and not ADAPTERS.search(str(relative)):
+            find(path, number, "a position of the feed is opaque outside the adapters of the port")
         if FORCE.search(code) and "import" not in code:
             find(path, number, "a force unwrap")
         if target in PURE and IMPURE.search(code):
