@@ -5,17 +5,32 @@
 Written from the articles RecordFormat, CommitFormat and TrustDocuments alone, on PyNaCl. Checks every certificate
 up to the root document, every commit's signature and Merkle proof, and prints what is proven. Exit 1 at the first
 thing that is not. With --mesh the root document must be that mesh's, else the file proves itself only.
+
+verify-export.py --vectors FOLDER reads the vectors of these formats, and must take and refuse what they say.
 """
+import collections
 import hashlib
 import json
+import pathlib
 import sys
 
 from nacl.exceptions import BadSignatureError
 from nacl.signing import VerifyKey
 
+Header = collections.namedtuple("Header", "scope node life first last root")
+
 
 class Refused(Exception):
     pass
+
+
+def require(condition, fault):
+    if not condition:
+        raise Refused(fault)
+
+
+def ascends(items):
+    return all(one < other for one, other in zip(items, items[1:]))
 
 
 class Reader:
@@ -82,36 +97,59 @@ def audience(reader):
     raise Refused("an unknown audience")
 
 
-def read_root(data):
-    reader = Reader(data)
-    body = reader.medium()
-    signatures = [(reader.number(1), reader.take(64)) for _ in range(reader.number(1))]
-    reader.finish()
-    fields = Reader(body)
-    fields.number(4)
-    name = fields.short().decode()
-    fields.number(8)
-    threshold = fields.number(1)
-    roots = [fields.take(32) for _ in range(fields.number(1))]
-    enrol = [fields.take(32) for _ in range(fields.number(1))]
-    signed = message("MESH1 root", bytes(32), body)
-    for index, signature in signatures:
-        verify(roots[index], signature, signed, "the root document")
-    if len({index for index, _ in signatures}) < max(1, threshold):
-        raise Refused("the root document has too few signatures")
-    return blake(signed), name, enrol
+class Root:
+    """A root document in all its versions, with the list of what stands of retired keys."""
+
+    def __init__(self, data, stands=b""):
+        self.mesh, self.version, self.ever = bytes(32), 0, set()
+        self.name = self.signers = self.hash = self.list_hash = None
+        reader = Reader(data)
+        while not self.version or reader.at < len(data):
+            self.read_version(reader)
+        require(not stands or blake(stands) == self.list_hash, "the list of what stands is not the root document's")
+        self.stands = {stands[at:at + 32] for at in range(0, len(stands), 32)}
+
+    def read_version(self, reader):
+        body = reader.medium()
+        fields = Reader(body)
+        version, name, _created, threshold = fields.number(4), fields.short().decode(), fields.number(8), fields.number(1)
+        roots, self.enrol, _revoke = ([fields.take(32) for _ in range(fields.number(1))] for _ in range(3))
+        signed = message("MESH1 root", self.mesh, body)
+        require(version == self.version + 1, "versions of the root document do not follow each other")
+        self.read_signatures(reader, signed, roots, threshold)
+        if version == 1:
+            require(fields.take(1) == b"\0", "an unknown field of the root document")
+            self.mesh = blake(signed)
+        else:
+            self.read_signatures(reader, signed, *self.signers)
+            require(fields.take(34) == b"\1\1" + self.hash and name == self.name, "a version of another root document")
+            self.list_hash = fields.take(32)
+        fields.finish()
+        self.version, self.name, self.signers, self.hash = version, name, (roots, threshold), blake(signed)
+        self.ever.update(self.enrol)
+
+    @staticmethod
+    def read_signatures(reader, signed, keys, threshold):
+        signatures = [(reader.number(1), reader.take(64)) for _ in range(reader.number(1))]
+        for index, signature in signatures:
+            verify(keys[index], signature, signed, "the root document")
+        require(len(dict(signatures)) >= max(1, threshold), "the root document has too few signatures")
+
+    def verify(self, key, signature, label, body, what):
+        """What an enrol key has signed: one of the newest version, or an earlier one if the list names it."""
+        is_listed = key in self.ever and blake(message(label, bytes(32), body)) in self.stands
+        require(key in self.enrol or is_listed, f"{what} is signed by a key that is unknown or retired")
+        verify(key, signature, message(label, self.mesh, body), what)
 
 
-def read_certificate(data, mesh, enrol):
+def read_certificate(data, root):
     reader = Reader(data)
     body, by_ticket, by_node = reader.medium(), reader.take(64), reader.take(64)
     fields = Reader(body)
     node, _link = fields.take(32), fields.take(32)
     ticket, enrol_key, by_enrol = fields.medium(), fields.take(32), fields.take(64)
     fields.finish()
-    if enrol_key not in enrol:
-        raise Refused("a ticket was issued by a key that the root document does not name")
-    verify(enrol_key, by_enrol, message("MESH1 ticket", mesh, ticket), "a ticket")
+    root.verify(enrol_key, by_enrol, "MESH1 ticket", ticket, "a ticket")
     fields = Reader(ticket)
     ticket_key, _serial = fields.take(32), fields.take(16)
     site, name, _central = fields.short().decode(), fields.short().decode(), fields.number(1)
@@ -119,13 +157,13 @@ def read_certificate(data, mesh, enrol):
         fields.short()
     for _ in range(fields.number(1)):
         fields.number(1), fields.short(), audience(fields)
-    signed = message("MESH1 nodecert", mesh, body)
+    signed = message("MESH1 nodecert", root.mesh, body)
     if fields.number(1):
         # The operator's word for it.
         fingerprint, key, by_operator = reader.medium(), reader.take(32), reader.take(64)
-        if fingerprint != blake(signed) or key not in enrol:
+        if fingerprint != blake(signed):
             raise Refused(f"{name}'s certificate has no approval of its own")
-        verify(key, by_operator, message("MESH1 approve", mesh, fingerprint), f"the approval of {name}")
+        root.verify(key, by_operator, "MESH1 approve", fingerprint, f"the approval of {name}")
     fields.finish()
     reader.finish()
     verify(ticket_key, by_ticket, signed, f"{name}'s certificate")
@@ -162,13 +200,34 @@ def expand(record, authors, used):
     return record[:front] + bytes(context) + record[reader.at:]
 
 
-def read_header(header, mesh):
+def read_extensions(reader):
+    tags = [(reader.number(1), reader.medium())[0] for _ in range(reader.number(1))]
+    require(len(tags) <= 16 and ascends(tags), "extensions that are too many or out of order")
+    require(all(tag >= 128 for tag in tags), "a field of a newer version that may not be passed over")
+
+
+def read_record(record):
+    reader = Reader(record)
+    kind, _stamp, key, _part = reader.number(1), reader.number(8), reader.medium(), reader.short()
+    context = [((reader.take(32), reader.number(8)), reader.varint()) for _ in range(reader.varint())]
+    media_type, body = reader.short(), reader.long()
+    read_extensions(reader)
+    reader.finish()
+    components = key.decode().split("/")
+    require(len(key) <= 512 and 0 not in key and len(components) <= 16 and not {"", ".", ".."} & set(components), "a bad key")
+    require(len(context) <= 4096 and ascends([life for life, _ in context]), "a context that is too long or out of order")
+    require(all(1 <= sequence <= 2**62 for _, sequence in context), "a context that names no place")
+    require(len(media_type) < 128 and all(32 <= byte < 127 for byte in media_type), "a bad media type")
+    require(kind == 1 and len(body) <= 65536 or kind == 2 and not body, "a bad kind or body")
+
+
+def read_header(header):
     """Everything that is signed of a commit; a life says in its first commit what it inherits."""
     fields = Reader(header)
     scope = fields.short().decode() + audience(fields)
     author, life = fields.take(32), fields.number(8)
     first, count = fields.number(8), fields.number(2)
-    previous, root, policy = fields.take(32), fields.take(32), fields.take(32)
+    previous, root, _policy = fields.take(32), fields.take(32), fields.take(32)
     inherits = [(fields.number(8), fields.varint()) for _ in range(fields.varint())]
     if inherits and first != 1 or (first == 1) != (previous == bytes(32)):
         raise Refused("a header that contradicts itself")
@@ -177,63 +236,126 @@ def read_header(header, mesh):
         raise Refused("a lineage that is too long, or holds a seal or a life twice")
     if life >> 48 == 0xFFFF and (first, count, root) != (1, 1, bytes(32)):
         raise Refused("a seal with records")
-    tags = []
-    for _ in range(fields.number(1)):
-        tags.append(fields.number(1))
-        fields.medium()
-    if any(tag < 128 for tag in tags):
-        raise Refused("a field of a newer version that may not be passed over")
+    require(1 <= count <= 1024 and 1 <= first <= 2**62 - count + 1, "sequences out of range")
+    require(all(1 <= through <= 2**62 for _, through in inherits), "a life of which no place is inherited")
+    read_extensions(fields)
     fields.finish()
-    return scope, author, first, count, root, policy
+    return Header(scope, author, life, first, first + count - 1, root)
 
 
-def read_commit(data, mesh, nodes):
-    reader = Reader(data)
-    authors = [reader.take(40) for _ in range(reader.varint())]
-    header, signature = reader.medium(), reader.take(64)
-    scope, author, first, count, root, _policy = read_header(header, mesh)
+def read_commits(reader, mesh, is_counted):
+    """A table of authors and the commits behind it, each as its header and the number of its records."""
+    authors, used = [reader.take(40) for _ in range(reader.varint())], [0]
+    commits = [read_commit(reader, mesh, authors, used) for _ in range(reader.varint() if is_counted else 1)]
+    reader.finish()
+    require(used[0] == len(authors), "an author that no context names")
+    return commits
+
+
+def read_commit(reader, mesh, authors, used):
+    signed, signature = reader.medium(), reader.take(64)
+    header = read_header(signed)
+    count = header.last - header.first + 1
     bits = reader.take((count + 7) // 8)
     present = [bits[i // 8] >> i % 8 & 1 == 1 for i in range(count)]
     hashes = [reader.take(32) for _ in range(reader.number(2))]
-    used = [0]
     records = [expand(reader.long(), authors, used) for _ in range(sum(present))]
-    reader.finish()
-    if used[0] != len(authors):
-        raise Refused("an author that no context names")
-    if author not in nodes:
-        raise Refused("a commit's author has no certificate in the file")
-    where = f"commit {first} of {nodes[author]} in {scope}"
-    verify(author, signature, message("MESH1 commit", mesh, header), where)
+    where = f"commit {header.first} of {header.node.hex()[:8]} in {header.scope}"
+    verify(header.node, signature, message("MESH1 commit", mesh, signed), where)
     ids = iter([blake(message("MESH1 record", mesh, record)) for record in records])
     rest = iter(hashes)
     try:
-        proven = root_of(present, ids, rest, 0, count) == root
+        proven = root_of(present, ids, rest, 0, count) == header.root
     except StopIteration:
         proven = False
     if not proven or next(ids, None) or next(rest, None):
         raise Refused(f"the records of {where} are not those that were signed")
-    return len(records)
+    for record in records:
+        read_record(record)
+    return header, len(records)
+
+
+def read_message(data, mesh):
+    reader = Reader(data)
+    log = reader.short().decode() + audience(reader), reader.take(32), reader.number(8)
+    after, through = reader.number(8), reader.number(8)
+    headers = [header for header, _ in read_commits(reader, mesh, is_counted=True)]
+    require({header[:3] for header in headers} == {log}, "no commit, or one of another log")
+    require(all(one.last < other.first for one, other in zip(headers, headers[1:])), "commits out of order")
+    if through != after:
+        require(after < headers[0].last and through == headers[-1].last, "a run that its commits do not span")
+        require(after > 0 or headers[0].first == 1, "a log without its first commit")
+
+
+def read_carried(data):
+    reader = Reader(data)
+    document, stands = reader.long(), reader.long()
+    reader.finish()
+    root = Root(document, stands)
+    require(root.list_hash in (None, blake(stands)), "the list of what stands is missing")
+    return root
+
+
+def check_vectors(folder):
+    vectors = {}
+    for path in sorted(pathlib.Path(folder).glob("*.txt")):
+        fields = dict(line.split(":", 1) for line in path.read_text().splitlines() if not line.startswith("#"))
+        vectors[path.stem] = fields["format"].strip(), fields["expect"].strip(), bytes.fromhex(fields["bytes"])
+    first, later = Root(vectors["root-ok"][2]), read_carried(vectors["root-carried-ok"][2])
+    readers = {
+        "record": read_record, "commit-header": read_header, "root": Root, "root-carried": read_carried,
+        "commits": lambda data: read_message(data, first.mesh),
+        "admission": lambda data: read_message(data, first.mesh),
+        "certificate": lambda data: read_certificate(data, first),
+        "certificate-later": lambda data: read_certificate(data, later),
+    }
+    count = wrong = 0
+    for name, (kind, expect, data) in vectors.items():
+        if kind not in readers:
+            continue
+        # The other questions of admission need a server's state.
+        if kind == "admission" and expect not in ("refused bad_signature", "refused newer"):
+            expect = "ok"
+        try:
+            readers[kind](data)
+            answer = "ok"
+        except (Refused, ValueError, IndexError) as error:
+            answer = f"refused {error}"
+        count += 1
+        if (answer == "ok") != (expect == "ok"):
+            print(f"{name}: {answer}; the vector says: {expect}")
+            wrong += 1
+    print(f"vectors: {count} read, {wrong} answered otherwise")
+    return 1 if wrong else 0
 
 
 def main():
+    if len(sys.argv) < 2:
+        return __doc__
+    if sys.argv[1] == "--vectors":
+        return check_vectors(sys.argv[2])
     wanted = sys.argv[3] if len(sys.argv) > 3 and sys.argv[2] == "--mesh" else None
-    mesh, enrol, nodes, commits, records = None, [], {}, 0, 0
+    mesh, root, nodes, commits, records = None, None, {}, 0, 0
     with open(sys.argv[1], encoding="utf-8") as file:
         for number, line in enumerate(file, 1):
             try:
                 entry = json.loads(line)
                 if entry["kind"] == "mesh":
-                    mesh, name, enrol = read_root(bytes.fromhex(entry["root"]))
+                    require(root is None, "a second root document")
+                    root = Root(bytes.fromhex(entry["root"]), bytes.fromhex(entry.get("stands", "")))
+                    mesh = root.mesh
                     if wanted and mesh.hex() != wanted:
                         raise Refused(f"the file is of the mesh {mesh.hex()}")
-                    print(f"mesh {name} {mesh.hex()}")
+                    print(f"mesh {root.name} {mesh.hex()}")
                 elif mesh is None:
                     raise Refused("the root document does not come first")
                 elif entry["kind"] == "certificate":
-                    node, title = read_certificate(bytes.fromhex(entry["bytes"]), mesh, enrol)
+                    node, title = read_certificate(bytes.fromhex(entry["bytes"]), root)
                     nodes[node] = title
                 elif entry["kind"] == "commit":
-                    records += read_commit(bytes.fromhex(entry["bytes"]), mesh, nodes)
+                    [(header, count)] = read_commits(Reader(bytes.fromhex(entry["bytes"])), mesh, is_counted=False)
+                    require(header.node in nodes, "a commit's author has no certificate in the file")
+                    records += count
                     commits += 1
                 else:
                     raise Refused("an unknown kind of line")
