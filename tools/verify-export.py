@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""verify-export.py FILE [--mesh ID]: verifies a file of 'meshctl export NS --signed' with nothing of this project.
+"""verify-export.py FILE [--mesh ID] [--root-version N]: verifies a file of 'meshctl export NS --signed' with nothing of this project.
 
 Written from the articles RecordFormat, CommitFormat and TrustDocuments alone, on PyNaCl. Checks every certificate
 up to the root document, every commit's signature and Merkle proof, and prints what is proven. Exit 1 at the first
 thing that is not. With --mesh the root document must be that mesh's, else the file proves itself only.
+After keys were rotated, give --root-version too: the holder of a retired key can leave the later versions out.
 
 verify-export.py --vectors FOLDER reads the vectors of these formats, and must take and refuse what they say.
 """
+import argparse
 import collections
 import hashlib
 import json
@@ -330,13 +332,16 @@ def check_vectors(folder):
 
 
 def main():
-    if len(sys.argv) < 2:
-        return __doc__
-    if sys.argv[1] == "--vectors":
-        return check_vectors(sys.argv[2])
-    wanted = sys.argv[3] if len(sys.argv) > 3 and sys.argv[2] == "--mesh" else None
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("path")
+    parser.add_argument("--mesh")
+    parser.add_argument("--root-version", type=int, default=1)
+    parser.add_argument("--vectors", action="store_true")
+    wanted = parser.parse_args()
+    if wanted.vectors:
+        return check_vectors(wanted.path)
     mesh, root, nodes, commits, records = None, None, {}, 0, 0
-    with open(sys.argv[1], encoding="utf-8") as file:
+    with open(wanted.path, encoding="utf-8") as file:
         for number, line in enumerate(file, 1):
             try:
                 entry = json.loads(line)
@@ -344,9 +349,10 @@ def main():
                     require(root is None, "a second root document")
                     root = Root(bytes.fromhex(entry["root"]), bytes.fromhex(entry.get("stands", "")))
                     mesh = root.mesh
-                    if wanted and mesh.hex() != wanted:
+                    require(root.version >= wanted.root_version, f"the root document ends at version {root.version}")
+                    if wanted.mesh not in (None, mesh.hex()):
                         raise Refused(f"the file is of the mesh {mesh.hex()}")
-                    print(f"mesh {root.name} {mesh.hex()}")
+                    print(f"mesh {root.name} {mesh.hex()}, root version {root.version}")
                 elif mesh is None:
                     raise Refused("the root document does not come first")
                 elif entry["kind"] == "certificate":
@@ -360,10 +366,10 @@ def main():
                 else:
                     raise Refused("an unknown kind of line")
             except (Refused, ValueError, KeyError, IndexError) as error:
-                print(f"{sys.argv[1]}:{number}: refused: {error}")
+                print(f"{wanted.path}:{number}: refused: {error}")
                 return 1
     if commits == 0:
-        print(f"{sys.argv[1]}: refused: it holds no commit")
+        print(f"{wanted.path}: refused: it holds no commit")
         return 1
     print(f"verified: {commits} commits, {records} records, {len(nodes)} authors")
     return 0

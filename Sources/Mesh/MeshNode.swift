@@ -173,7 +173,7 @@ public final class MeshNode: Sendable {
             tasks.addTask(executorPreference: store.readers) { await self.keepHouse() }
             if configuration.discovery { tasks.addTask { await self.refresh(beacons) } }
             if var shared = configuration.siteAddress.flatMap({ SharedAddress($0, of: self) }) {
-                tasks.addTask(executorPreference: store.readers) { await shared.share() }
+                tasks.addTask(executorPreference: Readers(count: 1)) { await shared.share() }
             }
             tasks.addTask { await ready(listening) }
             let (ending, end) = AsyncStream.makeStream(of: Void.self)

@@ -76,6 +76,10 @@ struct ChangeFeed {
                     // Much is new here, and none of it is for this client.
                     try await writer.write(ByteBuffer(string: isNDJSON ? "\n" : ":\n\n"))
                     lastTold = .now
+                } else {
+                    // Others wait for this thread.
+                    try Task.checkCancellation()
+                    await Task.yield()
                 }
             }
             bookmark = try routes.store.bookmark(at: position, of: filter.name, since: damage) {

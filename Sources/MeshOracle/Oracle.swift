@@ -181,6 +181,14 @@ public struct Oracle: Sendable {
         confused.insert(cell)
     }
 
+    /// An app deletes a whole object, and a field of it has rotted on its server. The values of
+    /// that field which the server once held may go with the object.
+    public mutating func deleteUnseen(_ cell: Cell, among held: Set<WriteID>) {
+        for id in byCell[cell] ?? [] where held.contains(id) && !writes[id].isDeletion {
+            writes[id].isForfeit = true
+        }
+    }
+
     /// A server that keeps to no rule has written to a cell as it liked.
     public mutating func spoil(_ cell: Cell) { spoiled.insert(cell) }
 

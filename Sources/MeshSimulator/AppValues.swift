@@ -119,6 +119,7 @@ extension Apps {
             let values = seen[cell] ?? []
             let isWanted = way > 0 && random.next() % 3 == 0
             let isGone = way < 3 ? !isWanted : random.next() % 6 == 0 && !isWanted
+            if way == 0, values.isEmpty { oracle.deleteUnseen(cell, among: node.heldBeforeRot) }
             guard isWanted || (isGone && !values.isEmpty) else { continue }
             let id = oracle.write(
                 cell, .register, isDeletion: !isWanted, saw: values, on: node.index)

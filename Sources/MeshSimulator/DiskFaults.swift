@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshOracle
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
@@ -67,6 +68,7 @@ extension Simulation {
         node.isRotten = true
         apps.hasRotten = true
         node.isSuspect = false
+        node.heldBeforeRot.formUnion(apps.oracle.held(on: node.index))
         // Whatever lies there is not held any more.
         lose(node, but: [])
     }

@@ -44,6 +44,24 @@ package enum Lie: String, CaseIterable, Sendable {
     case noise
 }
 
+/// The keys whose values name places that nobody wrote. Servers take such a value only where the
+/// node of that place has lied too, with two seals of one name.
+struct Inventions {
+    private var keys: [NodeID: [UInt64]] = [:]
+    private var sealers: Set<NodeID> = []
+
+    var admitted: [UInt64] { sealers.flatMap { keys[$0] ?? [] } }
+
+    mutating func note(_ lie: Lie, of key: UInt64, by liar: NodeID, about other: NodeID) {
+        switch lie {
+        case .future, .invention: keys[other, default: []].append(key)
+        case .inheritance: keys[liar, default: []].append(key)
+        case .seal: sealers.insert(liar)
+        default: break
+        }
+    }
+}
+
 extension Simulation {
     func tell(_ lie: Lie, from node: SimulatedNode) {
         guard node.isUp, let store = node.store else { return }
@@ -80,6 +98,8 @@ extension Simulation {
             for id in links(of: node) { send(node, id, message: .have(log, through: 1 << 30)) }
         case .noise: makeNoise(node)
         }
+        inventions.note(lie, of: key, by: node.id, about: honest.id)
+        for key in inventions.admitted { apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key))) }
     }
 
     private func links(of node: SimulatedNode) -> [LinkID] {

@@ -48,6 +48,8 @@ final class SimulatedNode {
     var isRetired = false
     /// Whether a bit of its database has flipped.
     var isRotten = false
+    /// What it held when bits flipped.
+    var heldBeforeRot: Set<Oracle.WriteID> = []
     /// Whether it was when its images were made.
     var isImageRotten = false
     var isSnapshotRotten = false

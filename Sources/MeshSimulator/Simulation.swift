@@ -51,6 +51,7 @@ package final class Simulation {
     private var events = EventQueue()
     var nodes: [SimulatedNode] = []
     var apps = Apps()
+    var inventions = Inventions()
     var acks = AckWatch()
     /// Where neighbours took writes a second time.
     var takenTwice: [Scope: Set<Dot>] = [:]

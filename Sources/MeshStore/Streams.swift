@@ -159,7 +159,9 @@ struct StreamReader {
         for one in page where bytes < SyncTuning.commitsBytes {
             last = one.number
             guard let message = one.message else { continue }
-            chunk.messages += try reminder(before: message) + [message]
+            let before = try reminder(before: message)
+            chunk.messages += before + [message]
+            bytes += before.reduce(0) { $0 + $1.encoded.count }
             bytes += message.commits.reduce(256) { $0 + $1.records.reduce(0) { $0 + $1.count } }
         }
         if !page.isEmpty { chunk.rest = .losers(of: node, after: last) }
@@ -181,9 +183,10 @@ struct StreamReader {
         guard ends.last?.header.last == end.frontier else { return [] }
         let run = CommitsMessage(
             scope: log.scope, author: log.author, after: 0, through: end.frontier, commits: ends)
-        var reader = StreamReader(snapshot: snapshot)
-        let places = loser.commits.flatMap { [$0.header.first, $0.header.last] }
-        return try [run] + reader.commits(log, Set(places).sorted(), keeping: []).messages
+        var needs = Needs()
+        needs.proofs[log] = loser.commits.map(\.header.range)
+        let winners = try snapshot.facts(needs).commits[log] ?? []
+        return [run] + winners.map { bare(log, $0.header, signature: $0.signature) }
     }
 
     func evidence(_ log: LogName) throws -> StreamChunk {

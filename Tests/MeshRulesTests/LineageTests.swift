@@ -201,6 +201,24 @@ extension Store {
         #expect(try late.logs(of: node, before: .max).count == 1)
     }
 
+    /// After two seals of one name, no place of their node is waited for.
+    @Test func `signs no place of its own future that a liar has named`() async throws {
+        let liar = PeerWriter(mesh.identity("liar"))
+        try await boot { till in
+            try till.keep(liar.identity.certificate)
+            for life in [Life(1), Life(2)] {
+                let commit = seal(life)
+                _ = try await till.take(
+                    life == Life(1) ? sealer.run([commit]) : sealer.fill([commit]))
+            }
+            let lie = try liar.record("tea", seen: [Dot(author: till.author, sequence: 1000)])
+            #expect(try await till.take(liar.message(prices, [lie])).stored == 1)
+            try await till.put(prices, "tea", "1")
+            try await till.put(prices, "soup", "2")
+        }
+        #expect(try centre.values(prices, "soup") == ["2"])
+    }
+
     /// Which of the two stands is decided by their hashes, so the liar draws until the second does.
     @Test func `holds up nobody by signing a seal twice`() async throws {
         let liar = PeerWriter(identity)

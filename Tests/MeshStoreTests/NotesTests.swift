@@ -6,6 +6,20 @@ import MeshTesting
 import Testing
 
 @Suite struct `The notes beside the records` {
+    @Test func `keep a deposit where rot lets them be read but not written`() throws {
+        let mesh = try TestMesh()
+        defer { withExtendedLifetime(mesh) {} }
+        let file = URL(fileURLWithPath: mesh.directory + "/notes")
+        try Notes(path: file.path).keep(.deposit, [1], value: [2])
+        var bytes = try Data(contentsOf: file)
+        // The version of the format that a writer must know.
+        bytes[18] ^= 8
+        try bytes.write(to: file)
+        let notes = try Notes(path: file.path)
+        try notes.keep(.deposit, [3], value: [4])
+        #expect(try notes.all(.deposit).map(\.value) == [[2], [4]])
+    }
+
     @Test func `open whichever byte of their first page has rotted`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }

@@ -165,7 +165,8 @@ struct Service: Sendable {
                 reply { try result.get() }
             }
         case .later(let make):
-            Task(executorPreference: executor) {
+            // Probes of health do not queue behind those who wait for the disk.
+            Task(executorPreference: admission.match.route.need == .anybody ? nil : executor) {
                 do {
                     let response = try await make()
                     reply { response }

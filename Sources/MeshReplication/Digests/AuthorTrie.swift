@@ -5,7 +5,7 @@ internal import MeshCrypto
 
 /// A scope's digest: its logs in a trie by the hash of their authors' names.
 ///
-/// A scope that thirty thousand subtrees write to is compared by descent, not by a list of its
+/// A scope that thirty thousand nodes write to is compared by descent, not by a list of its
 /// logs. The trie is kept: a log that changed costs the few subtrees above it, and a copy costs
 /// nothing, since subtrees are never changed.
 package struct AuthorTrie: Sendable {

@@ -135,7 +135,10 @@ package enum Merge {
         if write.merge == .counter { return .empty }
         let replaced = live.filter { write.mayReplace($0) }
         let seen = replaced.flatMap { $0.context.dots + [$0.dot] }
-        let context = Context(seen.filter { !lives.isBehind($0, dot) })
+        // A liar may have named a place of this life that is still to come. Whoever copied that
+        // would have his own log blocked.
+        let past = seen.filter { $0.author != dot.author || $0.sequence < dot.sequence }
+        let context = Context(past.filter { !lives.isBehind($0, dot) })
         return context.cut(keeping: Set(replaced.map(\.dot)))
     }
 }

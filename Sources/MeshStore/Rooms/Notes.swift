@@ -42,8 +42,7 @@ package final class Notes: Sendable {
     ) throws(StoreError) {
         do {
             do { queue = Mutex(try Self.open(path)) } catch  where Self.isRot(error, of: path) {
-                try putAside(path)
-                queue = Mutex(try Self.open(path))
+                queue = Mutex(try Self.renew(path, putAside))
             }
         } catch {
             throw StoreError(error)
@@ -56,6 +55,27 @@ package final class Notes: Sendable {
         // A file that this user may not write is not rotten.
         if code == SQLITE_READONLY { return access(path, W_OK) == 0 || errno == ENOENT }
         return [SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_ERROR].contains(code & 0xff)
+    }
+
+    /// Makes the file anew with every row that can still be read: deposits are more than hints.
+    private static func renew(_ path: String, _ putAside: (String) throws -> Void) throws
+        -> DatabaseQueue
+    {
+        var rows: [[SQLValue]] = []
+        try? DatabaseQueue(path: path).inDatabase { db in
+            try db.each("SELECT * FROM note") { row in
+                rows.append((0..<3).map(row.value))
+                return true
+            }
+        }
+        try putAside(path)
+        let queue = try open(path)
+        try queue.write { db in
+            for row in rows {
+                try db.each("INSERT OR IGNORE INTO note VALUES(?, ?, ?)", list: row) { _ in false }
+            }
+        }
+        return queue
     }
 
     private static func open(_ path: String) throws -> DatabaseQueue {

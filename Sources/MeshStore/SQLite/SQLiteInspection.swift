@@ -10,7 +10,7 @@ internal import MeshRules
 /// its digest trees, the commits beside the rows.
 ///
 /// Rot in one of these changes no row, so no sum shows it. A rotten entry of an index hides a
-/// record; a rotten place of a digest node makes two equal servers differ for ever.
+/// record; a rotten place of a subtree makes two equal servers differ for ever.
 struct SQLiteInspection {
     /// Entries of an index are missing, or lead elsewhere.
     private(set) var areIndexesWrong = false
@@ -254,7 +254,7 @@ struct SQLiteInspection {
 
     // MARK: Digests
 
-    /// Whether the leaves of a commit's records, and the nodes above them, are what the records
+    /// Whether the leaves of a commit's records, and the subtrees above them, are what the records
     /// and the levels below lead to.
     private static func isDigested(_ part: Part, _ db: Database) throws -> Bool {
         let log = part.key
@@ -291,7 +291,7 @@ struct SQLiteInspection {
         return true
     }
 
-    /// A stored node; nil if it has rotted.
+    /// A stored subtree; nil if it has rotted.
     private static func subtree(
         _ log: LogKey, _ level: Int, index: UInt64, db: Database
     ) throws -> Digest? {

@@ -14,7 +14,6 @@ internal import Synchronization
 package final class SQLiteRecords: RecordStore {
     /// The data directory's lock keeps other processes out, so every commit passes here.
     package let news = CommitNews()
-    /// Half of the pool's connections. The lanes of links and content need the others.
     package let readers = Readers(count: 4)
     private let pool: DatabasePool
     private let ballast: Ballast

@@ -68,7 +68,8 @@ enum Schema {
     /// What every connection is set to before it is used.
     static func configuration() -> Configuration {
         var configuration = Configuration()
-        configuration.maximumReaderCount = 8
+        // Four for tasks, four for long reads of the API, four for lanes and event loops.
+        configuration.maximumReaderCount = 12
         configuration.prepareDatabase { db in
             PageLayer.reserve(db.sqliteConnection)
             try db.execute(sql: "PRAGMA page_size = \(PageSum.pageByteCount)")
