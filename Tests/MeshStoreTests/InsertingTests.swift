@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTesting
+import Testing
+
+@Suite struct `Records that share a statement` {
+    @Test func `are all stored though a rotten row claims the place of one`() async throws {
+        let mesh = try TestMesh()
+        let (store, menu) = (try await mesh.centre(["menu": .menu]), Scope("menu@all")!)
+        try await store.put(menu, "first", "1")
+        try mesh.rot(store.identity, "UPDATE record SET sequence = 17 WHERE key = 'first'")
+        let keys = try (10..<50).map { try RecordKey("k\($0)") }
+        _ = try await store.write(WriteRequest(scope: menu, writes: keys.map { Write(.put, $0) }))
+        #expect(try store.list(menu, prefix: [], after: nil, limit: 100).map(\.key) == keys)
+        #expect(try store.liveCount(in: menu) == keys.count)
+    }
+}
