@@ -103,7 +103,14 @@ package final class Simulation {
         }
         // What was still to happen holds the run, and would keep its disks until the program ends.
         events = EventQueue()
-        for node in nodes { node.seeking = [:] }
+        for node in nodes {
+            node.seeking = [:]
+            // The two ends of a link hold each other, and with them their nodes.
+            node.engine = nil
+            (node.store, node.image, node.snapshot) = (nil, nil, nil)
+            node.ends = [:]
+            node.disk.wipe()
+        }
         report.failure = failure
         report.nodes = nodes.count
         report.acknowledged = apps.oracle.acknowledgedCount
