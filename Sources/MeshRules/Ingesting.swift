@@ -75,7 +75,11 @@ extension RecordTransaction {
         {
             // Headers alone say nothing that is missing here.
             outcome.hasGap = message.commits.contains { !$0.records.isEmpty } || message.isRun
-            witness(message, certificates, outcome: &outcome)
+            // A push from the middle of an unknown log proves nothing yet. Its first commit may
+            // never come, and only that says what a context which names this life has replaced.
+            if !message.isRun || head.provenTo > 0 {
+                witness(message, certificates, outcome: &outcome)
+            }
             return beginLifeIfLost(message, outcome)
         }
         let admitted = try judge(

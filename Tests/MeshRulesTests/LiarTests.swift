@@ -252,7 +252,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             // That the places exist is shown before their records come.
             for writer in writers {
                 let later = writer.commit(prices, [try writer.record("x")], first: 9)
-                #expect(try await store.take(writer.run([later])).hasGap)
+                #expect(try await store.take(writer.fill([later])).hasGap)
             }
             for offset in 0..<count {
                 let index = (first + offset) % count

@@ -201,6 +201,16 @@ extension Store {
         #expect(try late.logs(of: node, before: .max).count == 1)
     }
 
+    @Test func `has no write taken before it is known what that replaces`() async throws {
+        let lives = (1...3).map { PeerWriter(identity, life: $0) }
+        try centre.keep(identity.certificate)
+        _ = try await centre.take(lives[0].message(prices, [lives[0].record("tea", "old")]))
+        // The second life had inherited the first. Only a later push of it arrives.
+        _ = try await centre.take(lives[1].message(prices, [lives[1].record("tea")], first: 2))
+        let last = try lives[2].record("tea", "new", seen: [lives[1].dot(2)])
+        #expect(try await centre.take(lives[2].message(prices, [last])).waits != nil)
+    }
+
     /// After two seals of one name, no place of their node is waited for.
     @Test func `signs no place of its own future that a liar has named`() async throws {
         let liar = PeerWriter(mesh.identity("liar"))
