@@ -8,7 +8,7 @@ internal import MeshMembership
 internal import MeshTrust
 
 /// How a server is reached that is alive and not linked with this one.
-enum Relay: CustomStringConvertible {
+enum Detour: CustomStringConvertible {
     /// Through the server of this name, which says that it is there.
     case voucher(String)
     /// Along the rings of a large site.
@@ -16,7 +16,7 @@ enum Relay: CustomStringConvertible {
 
     init?(to member: Member?, names: [NodeID: String]) {
         guard let member, member.state == .alive else { return nil }
-        self = member.vouchers.compactMap { names[$0] }.min().map(Relay.voucher) ?? .neighbours
+        self = member.vouchers.compactMap { names[$0] }.min().map(Detour.voucher) ?? .neighbours
     }
 
     var description: String { if case .voucher(let name) = self { name } else { "neighbours" } }
@@ -54,20 +54,21 @@ enum Diagnosis {
     // MARK: Why
 
     /// Why a node is not linked.
-    static func whyUnlinked(_ line: PeerView, via relay: Relay?, tried: [AddressView]) -> WhyView {
+    static func whyUnlinked(_ line: PeerView, via detour: Detour?, tried: [AddressView]) -> WhyView
+    {
         if line.state == .left {
             return WhyView(
                 line.node, .left, detail: "it left the mesh, or another took its name and place")
         }
         var why: WhyView
         let failed = tried.filter { $0.failures > 0 }
-        if case .neighbours = relay {
+        if case .neighbours = detour {
             why = WhyView(
                 line.node, .relayed,
                 detail:
                     "it is there; in a site of so many servers each links with its neighbours only, and all comes along them",
                 next: "how far it is: on \(line.node), meshctl peers")
-        } else if case .voucher(let voucher) = relay {
+        } else if case .voucher(let voucher) = detour {
             why = WhyView(
                 line.node, .relayed,
                 detail: "it is reached through \(voucher), which is linked with it",

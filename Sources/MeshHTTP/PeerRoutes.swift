@@ -52,8 +52,8 @@ extension Routes {
             let node = certificate.node
             if node == self.node.certificate.node { return ownLine(certificate) }
             let member = members[node]
-            let relay = Relay(to: member, names: names)
-            return line(certificate, linked[node], member: member, snapshot: snapshot, via: relay)
+            let detour = Detour(to: member, names: names)
+            return line(certificate, linked[node], member: member, snapshot: snapshot, via: detour)
         }
     }
 
@@ -98,7 +98,7 @@ extension Routes {
 
     private func line(
         _ certificate: Certificate, _ peer: PeerStatus?, member: Member?,
-        snapshot: NodeSnapshot, via relay: Relay?
+        snapshot: NodeSnapshot, via detour: Detour?
     ) -> PeerView {
         let (now, exchange) = (snapshot.at, snapshot.exchanges[certificate.node])
         let standing = standing(certificate, member, peer: peer, snapshot: snapshot)
@@ -114,8 +114,8 @@ extension Routes {
         view.stateSeconds = standing.inStateFor?.seconds
         if let peer {
             view.path = "\(peer.origin.isLocal ? "lan" : "wan") \(peer.origin.remote)"
-        } else if let relay {
-            view.path = "via \(relay)"
+        } else if let detour {
+            view.path = "via \(detour)"
         }
         view.rttSeconds = (member?.roundTrip ?? peer?.roundTrip)?.seconds
         view.behind = standing.lack?.count
@@ -262,8 +262,8 @@ extension Routes {
         let peer = snapshot.peers.first { $0.certificate.node.description == line.id }
         guard peer != nil, line.state != .left else {
             let member = snapshot.members.first { $0.key.description == line.id }?.value
-            let relay = Relay(to: member, names: Self.names(of: try store.certificates()))
-            return Diagnosis.whyUnlinked(line, via: relay, tried: tried)
+            let detour = Detour(to: member, names: Self.names(of: try store.certificates()))
+            return Diagnosis.whyUnlinked(line, via: detour, tried: tried)
         }
         let shared = try store.scopes().filter {
             $0 != NamespacePolicy.scope && peer?.certificate.allows(.read, $0) == true

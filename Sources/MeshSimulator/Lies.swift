@@ -94,12 +94,12 @@ extension Simulation {
             spread(writer.prices(key), from: node)
         case .forgery: spread(writer.forgery(key), from: node)
         case .frontier:
-            let log = LogName(scope: Liar.scope, author: author)
+            let log = LogName(scope: Apps.notes, author: author)
             for id in links(of: node) { send(node, id, message: .have(log, through: 1 << 30)) }
         case .noise: makeNoise(node)
         }
         inventions.note(lie, of: key, by: node.id, about: honest.id)
-        for key in inventions.admitted { apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key))) }
+        for key in inventions.admitted { apps.oracle.spoil(Apps.cell(Apps.notes, Liar.key(key))) }
     }
 
     private func links(of node: SimulatedNode) -> [LinkID] {
@@ -116,7 +116,7 @@ extension Simulation {
     private func fork(_ node: SimulatedNode, _ writer: Liar) {
         let keys = (random.next() % 6, random.next() % 6)
         for key in [keys.0, keys.1] {
-            apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key)))
+            apps.oracle.spoil(Apps.cell(Apps.notes, Liar.key(key)))
         }
         let (one, other) = (writer.notes(keys.0), writer.notes(keys.1))
         for (place, id) in links(of: node).enumerated() {
@@ -127,7 +127,7 @@ extension Simulation {
 
     /// Three lives write one key. One seal lists them backwards, the other leaves the last out.
     private func sealTwice(_ node: SimulatedNode, _ store: Store, key: UInt64) {
-        apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key)))
+        apps.oracle.spoil(Apps.cell(Apps.notes, Liar.key(key)))
         var lineage: [Inheritance] = []
         for _ in 0..<3 {
             let life = Life(drawn: random.next())
@@ -145,14 +145,14 @@ extension Simulation {
     private func backdate(_ accomplice: SimulatedNode, _ store: Store, key: UInt64) {
         for revocation in signedRevocations {
             guard
-                let cut = revocation.cuts.first(where: { $0.scope == Liar.scope && !$0.life.isSeal }
+                let cut = revocation.cuts.first(where: { $0.scope == Apps.notes && !$0.life.isSeal }
                 ),
                 let victim = nodes.first(where: { $0.id == revocation.node }),
                 !cut.lists.isEmpty,
                 nodes.allSatisfy({ $0.id == victim.id || !$0.isUp || Self.knows(cut, $0) }),
                 let writer = Liar(victim, store, life: cut.life)
             else { continue }
-            let seen = (try? store.get(Liar.key(key), in: Liar.scope))?.versions.map(\.dot) ?? []
+            let seen = (try? store.get(Liar.key(key), in: Apps.notes))?.versions.map(\.dot) ?? []
             let place = 1 + random.next() % cut.through
             spread(writer.notes(key, seen: seen.sorted(), first: place)?.asFill, from: accomplice)
             mark(.backdated)
@@ -169,7 +169,7 @@ extension Simulation {
 
     /// Places have numbers, so what is signed first can name what is signed later.
     private func circle(_ node: SimulatedNode, _ store: Store, key: UInt64) {
-        apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key)))
+        apps.oracle.spoil(Apps.cell(Apps.notes, Liar.key(key)))
         let writers = (0..<2 + Int(random.next() % 2)).compactMap { _ in
             Liar(node, store, life: Life(drawn: random.next()))
         }
@@ -187,7 +187,7 @@ extension Simulation {
 
     /// Each life is well signed, and none has seen another.
     private func crowd(_ node: SimulatedNode, _ store: Store, key: UInt64) {
-        apps.oracle.spoil(Apps.cell(Liar.scope, Liar.key(key)))
+        apps.oracle.spoil(Apps.cell(Apps.notes, Liar.key(key)))
         for _ in 0..<230 {
             spread(Liar(node, store, life: Life(drawn: random.next()))?.notes(key), from: node)
         }
@@ -219,8 +219,6 @@ extension CommitsMessage {
 
 /// Signs with a server's key in a life that its store knows nothing of.
 private struct Liar {
-    static let scope = Scope(namespace: "notes", audience: .all)
-
     private let node: SimulatedNode
     let author: Author
     private let policies: [String: PolicyID]
@@ -267,21 +265,21 @@ private struct Liar {
     ) -> CommitsMessage? {
         guard let known = policies["notes"] else { return nil }
         return message(
-            Self.scope, record(key, seen), first: first,
+            Apps.notes, record(key, seen), first: first,
             policy: policy.map { PolicyID($0) } ?? known, inherits: inherits)
     }
 
     func seal(_ lineage: [Inheritance]) -> CommitsMessage? {
         guard let policy = policies["notes"] else { return nil }
         let header = CommitHeader(
-            scope: Self.scope, author: author, first: 1, count: 1, previous: .zero, root: .zero,
+            scope: Apps.notes, author: author, first: 1, count: 1, previous: .zero, root: .zero,
             policy: policy, inherits: lineage)
         let commit = Commit(
             header: header,
             signature: node.identity.nodeKey.sign(header.encoded, for: .commit, in: mesh),
             proof: CommitProof(noneOf: header), records: [])
         return CommitsMessage(
-            scope: Self.scope, author: author, after: 0, through: 1, commits: [commit])
+            scope: Apps.notes, author: author, after: 0, through: 1, commits: [commit])
     }
 
     func prices(_ key: UInt64) -> CommitsMessage? {

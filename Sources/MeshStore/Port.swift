@@ -13,7 +13,7 @@ package import MeshTrust
 /// `SQLiteRecords` is what servers run; the tests compare it with one that is a few dictionaries.
 ///
 /// `perform` answers later. The other calls wait for the database, so tasks make them on `readers`
-/// and lanes on their own threads. Debug builds check that the engine's thread makes none.
+/// and lanes on their own threads. Debug builds check that the engine's thread does not read.
 package protocol RecordStore: Sendable {
     /// Tells of every commit that changed something, whoever made it.
     var news: CommitNews { get }
