@@ -55,7 +55,7 @@ LINE_MAX, FUNCTION_MAX, FILE_MAX = 100, 70, 400
 
 OUTSIDE = arithmetic.fields(path.read_text() for path in TOP.glob("Sources/**/*.swift"))
 # Who stores positions of the feed. For all others they are opaque.
-ADAPTERS = re.compile(r"MeshStore/(SQLite/|Rooms/MachineMemory)|MeshRules/FeedPosition")
+ADAPTERS = re.compile(r"MeshStore/(SQLite/|Rooms/MachineMemory)|MeshRules/Read/FeedPosition")
 
 findings = []
 
