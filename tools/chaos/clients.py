@@ -1,0 +1,194 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Clients that retry each write at the next server, under the same Idempotency-Key, until it is acknowledged."""
+
+import http.client
+import json
+import threading
+import time
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from itertools import count
+from random import Random
+
+from .checker import Violation, Write
+from .cluster import HTTP_PORT
+from .workload import Request, documents, sales
+
+SELLERS_PER_SERVER = 4
+TIMEOUT_SECONDS = 1.0
+GIVE_UP_SECONDS = 120.0
+EDIT_PAUSE_SECONDS = 0.1
+ABANDONED = 0.01
+"""The share of attempts whose response is lost, so that the retry races the first attempt."""
+
+
+class Clients:
+    """The client threads, their history, and the controls that faults need."""
+
+    def __init__(self, servers: Sequence[str], token: str, seed: int) -> None:
+        self.servers = servers
+        self.token = token
+        self.history: list[Write] = []
+        self.violations: list[Violation] = []
+        self.sales = 0
+        self.retried = 0
+        self.unconfirmed_sales = Counter[str]()
+        """Per server, the sales that it committed without the requested copies (202)."""
+        self.always_replicate = False
+        """Whether the clients that normally accept `ack=local` ask for `site:2` too."""
+        self.expect_duplicates = False
+        self.round = 0
+        """Clients return to their own server when this changes."""
+        self.gave_up = threading.Event()
+        self._state = threading.Condition()
+        self._busy = 0
+        self._suspended = False
+        self._stopped = False
+        random = Random(seed)
+        for home in range(len(servers)):
+            for number in range(SELLERS_PER_SERVER):
+                requests = sales(f"pos{home}.{number}", Random(random.random()), replicated=number % 2 == 0)
+                self._spawn(Session(self, home, Random(random.random())), requests, pause=0)
+            for namespace in ("carts", "tabs"):
+                requests = documents(f"{namespace}{home}", namespace, Random(random.random()))
+                self._spawn(Session(self, home, Random(random.random())), requests, pause=EDIT_PAUSE_SECONDS)
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """No request is in progress during the block."""
+        with self._state:
+            self._suspended = True
+            self._state.wait_for(lambda: self._busy == 0)
+        try:
+            yield
+        finally:
+            with self._state:
+                self._suspended = False
+                self._state.notify_all()
+
+    def stop(self) -> None:
+        """Finish the requests in progress and start no more."""
+        with self.suspended():
+            self._stopped = True
+
+    def note_unconfirmed_sale(self, server: str) -> None:
+        with self._state:
+            self.unconfirmed_sales[server] += 1
+
+    def _spawn(self, session: "Session", requests: Iterator[Request], pause: float) -> None:
+        threading.Thread(target=self._run, args=(session, requests, pause), daemon=True).start()
+
+    def _run(self, session: "Session", requests: Iterator[Request], pause: float) -> None:
+        for request in requests:
+            with self._state:
+                self._state.wait_for(lambda: not self._suspended)
+                if self._stopped:
+                    return
+                self._busy += 1
+                tolerant = self.expect_duplicates
+            failure: Violation | None = Violation("crashed", request.write.id, "the client failed")
+            try:
+                failure = session.perform(request)
+            finally:
+                self._record(request, session.sent, tolerant, failure)
+            if failure:
+                return
+            if pause:
+                time.sleep(pause)
+
+    def _record(self, request: Request, sent: int, tolerant: bool, failure: Violation | None) -> None:
+        with self._state:
+            self.history.append(replace(request.write, acknowledged=not failure, copies=sent if tolerant else 1))
+            self.sales += request.is_sale and not failure
+            self.retried += sent > 1
+            if failure:
+                self.violations.append(failure)
+                self.gave_up.set()
+            self._busy -= 1
+            if self._busy == 0:
+                self._state.notify_all()
+
+
+class Session:
+    """One client's persistent connection. It stays with a server until that server fails it."""
+
+    def __init__(self, clients: Clients, home: int, random: Random) -> None:
+        self.sent = 0
+        """How often the latest request was sent."""
+        self._clients = clients
+        self._home = home
+        self._random = random
+        self._round = clients.round
+        self._server = home
+        self._connection = http.client.HTTPConnection(clients.servers[home], HTTP_PORT, TIMEOUT_SECONDS)
+        self._has_last_write = False
+
+    def perform(self, request: Request) -> Violation | None:
+        """Return None once the request is acknowledged, or the reason for giving up."""
+        self.sent = 0
+        if self._round != self._clients.round and self._server != self._home:
+            self._connect(self._home, TIMEOUT_SECONDS)
+        self._round = self._clients.round
+        deadline = time.monotonic() + GIVE_UP_SECONDS
+        for attempt in count(1):
+            server = self._clients.servers[self._server]
+            try:
+                status, body = self._attempt(request)
+            except (OSError, http.client.HTTPException) as error:
+                status, body = 0, repr(error).encode()
+            outcome = f"{request.method} {request.path} at {server}: {status or ''} {body.decode()}"
+            if status in (200, 201):
+                self._has_last_write = True
+                return None
+            # 202 means committed on too few servers. Like a timeout, it is no acknowledgement.
+            if status == 202 and request.is_sale:
+                self._clients.note_unconfirmed_sale(server)
+            if 400 <= status < 500 and json.loads(body)["code"] not in ("unknown_namespace", "too_slow"):
+                self._clients.violations.append(Violation("refused", request.write.id, outcome))
+            if time.monotonic() > deadline:
+                break
+            # Back off after each pass over the servers, so that an overloaded machine catches up.
+            passes = min(attempt // len(self._clients.servers), 8)
+            time.sleep(0.05 * passes)
+            self._connect((self._server + 1) % len(self._clients.servers), TIMEOUT_SECONDS * (1 + passes))
+        return Violation("unavailable", request.write.id, f"gave up after {GIVE_UP_SECONDS:.0f} s; last: {outcome}")
+
+    def _connect(self, server: int, timeout: float) -> None:
+        self._connection.close()
+        self._connection = http.client.HTTPConnection(self._clients.servers[server], HTTP_PORT, timeout)
+        self._server = server
+        self._has_last_write = False
+
+    def _attempt(self, request: Request) -> tuple[int, bytes]:
+        """Status 0 means that there was no response."""
+        headers = {"Authorization": f"Bearer {self._clients.token}"}
+        # A write at a server that lacks the previous one would be a real conflict, so the client reads first.
+        if request.replaces and not self._has_last_write:
+            self._connection.request("GET", f"{request.path}?siblings=all", headers=headers)
+            if not _is_caught_up(self._connection.getresponse(), request):
+                return 0, b"the server lacks the previous write"
+        ack = "site:2" if request.replicated or self._clients.always_replicate else "local"
+        headers |= {"Idempotency-Key": request.write.id, "Content-Type": request.content_type}
+        self.sent += 1
+        self._connection.request(request.method, f"{request.path}?ack={ack}&wait=500ms", request.body, headers)
+        if self._random.random() < ABANDONED:
+            return 0, b"abandoned"
+        response = self._connection.getresponse()
+        return response.status, response.read()
+
+
+def _is_caught_up(response: http.client.HTTPResponse, request: Request) -> bool:
+    """Whether a key's versions include the write that the request replaces, or an earlier attempt of the request."""
+    body = response.read()
+    (result,) = request.write.sets.values()
+    if response.status != 200:
+        return result is None and response.status == 404 and "ETag" in response.headers
+    members: list[tuple[str, object]] = []
+    for version in json.loads(body)["records"]:
+        if version["deleted"]:
+            return result is None
+        if text := version["text"]:
+            members += [(version["field"], json.loads(text))] if "field" in version else json.loads(text).items()
+    return any(all(member in members for member in value.items()) for value in (request.replaces, result) if value)

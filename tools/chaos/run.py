@@ -1,0 +1,145 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One run: rounds of faults under load, then healing and the verdict."""
+
+import signal
+import time
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from random import Random
+
+from harness import eventually
+
+from .checker import Snapshot, Violation, check
+from .clients import TIMEOUT_SECONDS, Clients
+from .cluster import Cluster, Host, wait_for_equal_digests
+from .faults import CENTRE_FAULTS, SITE_FAULTS, Injection
+
+TRIES = 4
+"""How often a kind of fault may miss before the run fails for it."""
+HEAL_SECONDS = 180
+UPGRADE_FAULTS = ("pause", "kill", "partition", "cable")
+
+
+def _deck(kinds: Sequence[str], random: Random) -> Iterator[str]:
+    """Every kind once in random order, again and again."""
+    while kinds:
+        yield from random.sample(kinds, len(kinds))
+
+
+class Run:
+    def __init__(self, cluster: Cluster, sales: int, seed: int, kinds: Collection[str]) -> None:
+        self.cluster = cluster
+        self.clients = Clients([host.ip for host in cluster.site], cluster.token, seed)
+        self.effective = Counter[str]()
+        self._tried = Counter[str]()
+        self._violations: list[Violation] = []
+        self._sales = sales
+        self._kinds = kinds
+        self._random = Random(seed)
+        self._began = time.monotonic()
+
+    @property
+    def ineffective(self) -> list[str]:
+        return [kind for kind in self._kinds if not self.effective[kind]]
+
+    def perform(self, upgrade_to: Path | None) -> list[Violation]:
+        try:
+            if upgrade_to:
+                self._upgrade(upgrade_to)
+            self._inject_faults()
+        except (AssertionError, OSError) as error:
+            self._violations.append(Violation("unavailable", "cluster", str(error)))
+        self.clients.stop()
+        self._say("healing")
+        snapshots = self._read_servers()
+        return self._violations + self.clients.violations + check(self.clients.history, snapshots)
+
+    def _upgrade(self, programs: Path) -> None:
+        """Upgrade one server per round. Until the last is done a retry may count twice, as in the old release."""
+        self.clients.expect_duplicates = True
+        faults = _deck([kind for kind in UPGRADE_FAULTS if kind in self._kinds], self._random)
+        for host in self._random.sample(self.cluster.hosts, len(self.cluster.hosts)):
+            self._round(next(faults, None), None)
+            host.stop()
+            host.programs = programs
+            host.start()
+            self._say(f"upgraded {host.name}")
+        with self.clients.suspended():
+            assert wait_for_equal_digests(self.cluster.hosts, HEAL_SECONDS), "no convergence after the upgrade"
+            self.clients.expect_duplicates = False
+
+    def _inject_faults(self) -> None:
+        site = _deck([kind for kind in SITE_FAULTS if kind in self._kinds], self._random)
+        centre = _deck([kind for kind in CENTRE_FAULTS if kind in self._kinds], self._random)
+        while not self.clients.gave_up.is_set():
+            missing = [kind for kind in self.ineffective if self._tried[kind] < TRIES]
+            if self.clients.sales < self._sales:
+                self._round(next(site, None), next(centre, None) if self._random.random() < 0.6 else None)
+            elif missing:
+                at_site = next((kind for kind in missing if kind in SITE_FAULTS), None)
+                self._round(at_site, next((kind for kind in missing if kind in CENTRE_FAULTS), None))
+            else:
+                return
+
+    def _round(self, at_site: str | None, at_centre: str | None) -> None:
+        random = Random(self._random.random())
+        self.clients.round += 1
+        self._wait(sales=30, seconds=1)
+        injections = {
+            kind: Injection(self.cluster, self.clients, random, host)
+            for kind, host in ((at_centre, self.cluster.centre), (at_site, random.choice(self.cluster.site)))
+            if kind
+        }
+        seconds = TIMEOUT_SECONDS * random.uniform(2, 4)
+        with ExitStack() as faults:
+            for kind, injection in injections.items():
+                faults.enter_context((SITE_FAULTS | CENTRE_FAULTS)[kind](injection))
+            self._wait(sales=max(200, self._sales // 10) if at_site == "outage" else 100, seconds=seconds)
+        for kind, injection in injections.items():
+            self._tried[kind] += 1
+            self.effective[kind] += injection.took_effect
+            detail = f" ({injection.detail})" if injection.detail else ""
+            self._say(f"{kind} {injection.host.name}{detail}{'' if injection.took_effect else ': no effect'}")
+        for host in self.cluster.hosts:
+            self._restart_if_ended(host)
+
+    def _wait(self, sales: int, seconds: float) -> None:
+        goal, end = self.clients.sales + sales, time.monotonic() + seconds
+        while (self.clients.sales < goal or time.monotonic() < end) and not self.clients.gave_up.wait(0.05):
+            pass
+
+    def _restart_if_ended(self, host: Host) -> None:
+        if (status := host.process.poll()) is not None:
+            self._violations.append(
+                Violation("crashed", host.log.name, f"exit {status}: {host.log.read_text()[-500:]}")
+            )
+            host.start()
+
+    def _read_servers(self) -> dict[str, Snapshot]:
+        running = [host for host in self.cluster.hosts if host.process.poll() is None]
+        for host in self.cluster.hosts:
+            if host in running:
+                host.process.send_signal(signal.SIGCONT)
+            else:
+                self._violations.append(Violation("unavailable", host.name, "not running at the end"))
+        snapshots: dict[str, Snapshot] = {}
+        # Reading can uncover damage and start a rebuild. The servers are then read again.
+        for _ in range(TRIES):
+            converged = wait_for_equal_digests(running, HEAL_SECONDS)
+            rebuilds = [host.log.read_text().count("database_corrupt") for host in running]
+            for host in running:
+                try:
+                    snapshots[host.name] = eventually(host.snapshot, f"{host.name} to list its records")
+                except AssertionError as error:
+                    self._violations.append(Violation("unavailable", host.name, str(error)))
+            if not converged:
+                self._violations.append(Violation("diverged", "digests", f"still differ after {HEAL_SECONDS} s"))
+                break
+            if rebuilds == [host.log.read_text().count("database_corrupt") for host in running]:
+                break
+        return snapshots
+
+    def _say(self, text: str) -> None:
+        print(f"[{time.monotonic() - self._began:4.0f} s, {self.clients.sales:6} sales] {text}", flush=True)
