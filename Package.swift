@@ -67,14 +67,23 @@ let package = Package(
         // Judges what servers show from what apps did alone; shares nothing with what it judges.
         target("MeshOracle"),
         // Above the line: async, sockets, disks, clocks.
+        target("MeshProcess"),
+        target("MeshIdentity", ["MeshCore", "MeshCrypto", "MeshTrust"]),
         target(
             "MeshStore",
             [
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshContent",
-                "MeshRules",
+                "MeshRules", "MeshIdentity",
+            ]),
+        target(
+            "MeshSQLite",
+            [
+                "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules",
+                "MeshIdentity", "MeshStore",
                 .product(name: "GRDB", package: "GRDB.swift"),
                 .product(name: "GRDBSQLite", package: "GRDB.swift"),
             ]),
+        target("MeshContentStore", ["MeshCore", "MeshCrypto", "MeshContent", "MeshStore"]),
         target(
             "MeshTransport",
             [
@@ -85,6 +94,7 @@ let package = Package(
         target(
             "Mesh",
             [
+                "MeshIdentity", "MeshProcess", "MeshSQLite", "MeshContentStore",
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication", "MeshLink",
                 "MeshDiscovery", "MeshMembership", "MeshContent", "MeshEngine", "MeshStore",
                 "MeshTransport",
@@ -95,6 +105,7 @@ let package = Package(
         target(
             "MeshSimulator",
             [
+                "MeshSQLite",
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication", "MeshLink",
                 "MeshDiscovery", "MeshMembership", "MeshEngine", "MeshStore", "MeshOracle", "Mesh",
                 .product(name: "GRDBSQLite", package: "GRDB.swift"),
@@ -109,6 +120,7 @@ let package = Package(
         target(
             "MeshSchema4",
             [
+                "MeshSQLite",
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules",
                 "MeshContent", "MeshStore",
                 .product(name: "GRDB", package: "GRDB.swift"),
@@ -145,6 +157,7 @@ let package = Package(
         .executableTarget(
             name: "meshd",
             dependencies: [
+                "MeshIdentity", "MeshProcess", "MeshSQLite",
                 "Mesh", "MeshHTTP", "MeshStore", "MeshCore", "MeshCrypto", "MeshTrust",
                 "MeshReplication", "MeshRules", "MeshSetup", "MeshTLS", "MeshClient",
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -157,6 +170,7 @@ let package = Package(
         .executableTarget(
             name: "meshctl",
             dependencies: [
+                "MeshIdentity", "MeshProcess",
                 "MeshClient", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
                 "MeshContent", "MeshStore", "MeshQuery", "MeshSetup", "MeshSchema4",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
@@ -165,6 +179,7 @@ let package = Package(
         .executableTarget(
             name: "meshbench",
             dependencies: [
+                "MeshSQLite",
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules",
                 "MeshContent", "MeshLink", "MeshDiscovery", "MeshMembership", "MeshEngine",
                 "MeshStore", "MeshTransport", "Mesh",
@@ -190,6 +205,7 @@ let package = Package(
         .target(
             name: "MeshTesting",
             dependencies: [
+                "MeshSQLite",
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules", "MeshStore",
                 .product(name: "GRDBSQLite", package: "GRDB.swift"),
             ],
@@ -219,6 +235,7 @@ let package = Package(
         .testTarget(
             name: "MeshStoreTests",
             dependencies: [
+                "MeshSQLite", "MeshContentStore",
                 "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
                 "MeshRules",
                 "MeshStore",
@@ -227,6 +244,7 @@ let package = Package(
         .testTarget(
             name: "MeshRulesTests",
             dependencies: [
+                "MeshSQLite",
                 "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
                 "MeshRules", "MeshStore", "MeshOracle",
             ],

@@ -29,9 +29,17 @@ PURE = {
         "MeshMembership",
     },
 }
+ABOVE_STORAGE = {"NIOCore", "NIOPosix", "MeshEngine", "MeshLink", "MeshDiscovery", "MeshMembership", "Logging"}
+DATABASE = {"GRDB", "GRDBSQLite"}
+# Only these files may name the SQLite backend.
+CHOOSES_BACKEND = re.compile(r"Sources/(Mesh/DefaultStorage|meshd/|MeshSimulator/|MeshSchema4/)")
 # Above the line a target may import the system; these are what it may not.
 FORBIDDEN = {
-    "MeshStore": {"NIOCore", "NIOPosix", "MeshEngine", "MeshLink", "MeshDiscovery", "MeshMembership", "Logging"},
+    "MeshProcess": ABOVE_STORAGE | DATABASE | {"MeshStore"},
+    "MeshIdentity": ABOVE_STORAGE | DATABASE | {"MeshStore", "MeshReplication", "MeshRules"},
+    "MeshStore": ABOVE_STORAGE | DATABASE,
+    "MeshSQLite": ABOVE_STORAGE,
+    "MeshContentStore": ABOVE_STORAGE | DATABASE,
     "MeshTransport": {"GRDB", "MeshStore", "MeshReplication", "MeshEngine", "MeshDiscovery", "MeshMembership"},
     "MeshIndex": {"NIOCore", "Mesh", "MeshEngine", "Logging"},
     "Mesh": {"ArgumentParser", "GRDB"},
@@ -55,7 +63,7 @@ LINE_MAX, FUNCTION_MAX, FILE_MAX = 100, 70, 400
 
 OUTSIDE = arithmetic.fields(path.read_text() for path in TOP.glob("Sources/**/*.swift"))
 # Who stores positions of the feed. For all others they are opaque.
-ADAPTERS = re.compile(r"MeshStore/(SQLite/|Rooms/MachineMemory)|MeshRules/Read/FeedPosition")
+ADAPTERS = re.compile(r"MeshSQLite/Records/|MeshStore/MachineMemory|MeshRules/Read/FeedPosition")
 
 findings = []
 
@@ -78,6 +86,8 @@ def check_imports(path, target, lines):
         name = match[1]
         if target in PURE and name not in PURE[target]:
             find(path, number, f"{target} is below the line and may not import {name}")
+        if name == "MeshSQLite" and not CHOOSES_BACKEND.search(str(path)):
+            find(path, number, "use the interfaces of MeshStore instead of MeshSQLite")
         if name in FORBIDDEN.get(target, ()):
             find(path, number, f"{target} may not import {name}")
 

@@ -2,17 +2,19 @@
 
 internal import Foundation
 internal import MeshCrypto
-internal import MeshStore
+package import MeshStore
 
 /// Finds what would keep a node from opening its files. It runs beside a live server.
 package enum DirectoryCheck {
     /// Checks a joined data directory.
     ///
     /// - Parameter readsKeys: false if only the service manager can supply the node's keys.
-    package static func check(_ configuration: MeshConfiguration, readsKeys: Bool) throws {
+    package static func check(
+        _ configuration: MeshConfiguration, backend: some StorageBackend, readsKeys: Bool
+    ) throws {
         try Sodium.start()
         let directory = configuration.directory
-        try directory.checkDatabase()
+        try backend.checkSchema(in: directory)
         if readsKeys { _ = try directory.identity() }
         try MeshNode.check(configuration)
         _ = try directory.sealing()

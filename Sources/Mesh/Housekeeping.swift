@@ -3,6 +3,7 @@
 internal import Glibc
 internal import MeshEngine
 package import MeshMembership
+internal import MeshProcess
 internal import MeshReplication
 internal import MeshStore
 
@@ -40,7 +41,7 @@ extension MeshNode {
             switch memory.next(written: store.writtenCount) {
             case .nothing: break
             case .forget: store.forgetPages()
-            case .giveBack: store.giveBackMemory()
+            case .giveBack: Allocator.giveBack()
             }
         }
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import MeshCore
-package import MeshStore
+package import MeshIdentity
 
 /// How a node runs; who it is lies in its data directory.
 public struct MeshConfiguration: Sendable {

@@ -13,7 +13,7 @@ internal import MeshTransport
 package import MeshTrust
 internal import NIOCore
 internal import NIOPosix
-public import Logging
+package import Logging
 internal import Synchronization
 
 /// A server of the mesh: the shell around the engine, with real sockets, disk and clock.
@@ -34,7 +34,7 @@ public final class MeshNode: Sendable {
     package let configuration: MeshConfiguration
     /// The records on disk.
     package let store: Store
-    let storage: RecoveringStore
+    let storage: any NodeStorage
     /// Where the node tells what it does.
     package let logger: Logger
     let group: MultiThreadedEventLoopGroup
@@ -64,15 +64,12 @@ public final class MeshNode: Sendable {
     /// Writes that wait for rights to take from counters.
     let seeking = Mutex(WaitingWrites<Bool>())
 
-    /// Opens the data directory of a joined node; nothing is on the network yet.
-    ///
-    /// - Parameter key: of sealed records, from `Unlocking`.
-    /// - Throws: why the directory cannot be used: not joined, in use, a newer schema, another
-    ///   node's, sealed.
-    public init(
-        _ configuration: MeshConfiguration, key: UnlockedKey? = nil, logger: Logger
+    /// Opens the data directory of a joined node, with its records in `backend`.
+    package init(
+        _ configuration: MeshConfiguration, backend: some StorageBackend, key: UnlockedKey?,
+        logger: Logger
     ) throws {
-        storage = try RecoveringStore.open(configuration, key: key, logger: logger)
+        storage = try backend.open(configuration, key: key, logger: logger)
         store = storage.store
         self.configuration = configuration
         self.logger = logger

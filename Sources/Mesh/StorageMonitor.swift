@@ -16,14 +16,14 @@ struct StorageMonitor {
 
     let node: MeshNode
 
-    static func log(_ event: RecoveringStore.Event, to logger: Logger) {
+    static func log(_ event: StorageEvent, to logger: Logger) {
         switch event {
-        case .started(let corruption):
+        case .rebuildStarted(let corruption):
             logger.log(.databaseCorrupt, "Rebuilding the database: \(corruption.cause)")
-        case .finished(let report):
+        case .rebuildFinished(let salvaged):
             logger.log(
                 .databaseRebuilt, "The database was rebuilt",
-                metadata: ["records.salvaged": "\(report.salvagedRecords)"])
+                metadata: ["records.salvaged": "\(salvaged)"])
         }
     }
 
@@ -33,8 +33,7 @@ struct StorageMonitor {
         var transactions = node.store.writtenCount
         var nextRecount = ContinuousClock.now
         while (try? await Task.sleep(for: Self.interval, tolerance: Self.interval / 4)) != nil {
-            storage.probeDisk()
-            if transactions == node.store.writtenCount { storage.checkpoint() }
+            storage.maintain(isIdle: transactions == node.store.writtenCount)
             transactions = node.store.writtenCount
             if restartIfCorrupt() { return }
             storage.journal.dismissIfRemoved()

@@ -6,14 +6,14 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshStore
 
-extension RecoveringStore {
+extension StorageBackend {
     /// Checks and locks a node's data directory, then opens its store.
-    static func open(
+    func open(
         _ configuration: MeshConfiguration, key: UnlockedKey?, logger: Logger
-    ) throws -> RecoveringStore {
+    ) throws -> any NodeStorage {
         try Sodium.start()
         let directory = configuration.directory
-        try directory.checkDatabase()
+        try checkSchema(in: directory)
         let identity = try directory.identity()
         try MeshNode.check(configuration)
         if try directory.sealing() != key.map({ .under($0.seal.name) }) ?? .none {
@@ -28,10 +28,9 @@ extension RecoveringStore {
                 "The runtime directory is not in memory, not this server's alone, or in use",
                 metadata: ["folder": "\(folder)"])
         }
-        return try open(
-            path: directory.database, identity: identity, lock: lock, seal: key?.seal,
-            machine: machine,
-            wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) },
-            notify: { StorageMonitor.log($0, to: logger) })
+        let request = StorageRequest(
+            directory: directory, identity: identity, lock: lock, seal: key?.seal, machine: machine,
+            wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
+        return try open(request) { StorageMonitor.log($0, to: logger) }
     }
 }

@@ -31,7 +31,7 @@ extension MeshNode {
     /// - Throws: where the files cannot be written.
     package func adopt(_ root: RootDocument) throws -> Bool {
         try renewal.withLock { renewal in
-            guard try configuration.directory.adopt(root) else { return false }
+            guard try changingFiles({ try $0.adopt(root) }) else { return false }
             renewal = .now
             logger.log(
                 .rootChanged, "The mesh's keys have changed; this server begins anew",
@@ -48,7 +48,7 @@ extension MeshNode {
     /// - Throws: where the files cannot be written.
     func adopt(_ change: SecretDocument, _ when: Renewal = .now) throws -> Bool {
         try renewal.withLock { renewal in
-            guard try configuration.directory.adopt(change, root: store.identity.root) else {
+            guard try changingFiles({ try $0.adopt(change, root: store.identity.root) }) else {
                 return false
             }
             if renewal != .now { renewal = when }
@@ -56,6 +56,13 @@ extension MeshNode {
                 .secretChanged, "The mesh's secret has changed; this server begins anew",
                 metadata: ["secret.epoch": "\(change.secret.epoch)"])
             return true
+        }
+    }
+
+    /// Reports a failure of the data directory as a storage error.
+    private func changingFiles(_ change: (DataDirectory) throws -> Bool) throws -> Bool {
+        do { return try change(configuration.directory) } catch let error as DirectoryError {
+            throw StoreError(error)
         }
     }
 

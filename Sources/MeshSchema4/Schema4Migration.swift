@@ -3,6 +3,7 @@
 internal import Foundation
 internal import MeshCore
 package import MeshCrypto
+internal import MeshSQLite
 internal import MeshStore
 package import MeshTrust
 

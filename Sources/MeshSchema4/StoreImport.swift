@@ -21,7 +21,7 @@ struct StoreImport {
         let servers = try source.certificates() + [store.identity.certificate]
         let translation = Translation(servers: servers, keys: keys)
         for server in servers { try store.keep(server) }
-        for kind in [Notes.Kind.address, .departure] {
+        for kind in [NoteKind.address, .departure] {
             for (node, value) in try source.hints(from: kind.rawValue) {
                 try store.notes.keep(kind, node, value: value)
             }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import GRDBSQLite
+internal import MeshSQLite
 internal import MeshStore
 internal import Synchronization
 

@@ -7,6 +7,7 @@ internal import MeshLink
 internal import MeshReplication
 internal import MeshOracle
 internal import MeshRules
+internal import MeshSQLite
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -152,7 +153,7 @@ final class SimulatedNode {
         let trust = TrustDirectory(root: identity.root, own: identity.certificate)
         let store = try Store(
             records: try SQLiteRecords(path: path, trust: trust, hasThread: false),
-            notes: try Notes(path: path + "-notes") { _ in disk.delete("mesh.sqlite-notes") },
+            notes: try SQLiteNotes(path: path + "-notes") { _ in disk.delete("mesh.sqlite-notes") },
             identity: identity, lock: nil,
             random: { count in
                 entropy.withLock { entropy in

@@ -39,25 +39,11 @@ package protocol RecordStore: Sendable {
     /// Reads one state with digests that are up to date.
     func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T
 
-    /// Looks whether what the store derives from its records agrees with the commits that a scrub
-    /// walks next, and makes anew what does not.
-    ///
-    /// - Returns: what only a peer can mend, and whether anything was made anew.
-    func inspect(
-        after cursor: ScrubCursor, limit: Int
-    ) throws -> (damage: Set<Damage>, isMended: Bool)
-
     /// Keeps a certificate that was verified.
     func keep(_ certificate: Certificate) throws
 
     /// Does what a transaction has left for later, once those who waited for it are answered.
     func catchUp() throws
-
-    /// Forgets pages that were read and are not in use; nobody waits for it.
-    func forgetPages()
-
-    /// How many pages of its files were met that are not what was written there.
-    var rottenPageCount: Int { get }
 
     /// Ends, in good order.
     func close()
@@ -66,12 +52,23 @@ package protocol RecordStore: Sendable {
 extension RecordStore {
     /// Leaves nothing for later.
     package func catchUp() {}
+}
 
-    /// Remembers none.
-    package func forgetPages() {}
+/// Upkeep of a record store that owns its database files. A database server does this itself.
+package protocol PageMaintenance: Sendable {
+    /// Looks whether what the store derives from its records agrees with the commits that a scrub
+    /// walks next, and makes anew what does not.
+    ///
+    /// - Returns: what only a peer can mend, and whether anything was made anew.
+    func inspect(
+        after cursor: ScrubCursor, limit: Int
+    ) throws -> (damage: Set<Damage>, isMended: Bool)
 
-    /// Has no files of its own.
-    package var rottenPageCount: Int { 0 }
+    /// Forgets pages that were read and are not in use; nobody waits for it.
+    func forgetPages()
+
+    /// How many pages of its files were met that are not what was written there.
+    var rottenPageCount: Int { get }
 }
 
 /// The right to write, until another takes it.
@@ -119,6 +116,13 @@ package enum FeedEntry: Sendable {
     case came(Scope, HeldVersion, at: FeedPosition)
     /// Records of a key went and nothing came: by a cut, a fork or damage.
     case went(KeyName, at: FeedPosition)
+
+    /// Where the feed tells of it.
+    package var position: FeedPosition {
+        switch self {
+        case .came(_, _, let position), .went(_, let position): position
+        }
+    }
 }
 
 /// A stored record with its bytes, verified as it was read.

@@ -53,7 +53,7 @@ package struct FeedNews: Sendable {
 
 extension Store {
     /// Reads a consistent snapshot; what it finds rotten is taken out and fetched again.
-    func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
+    package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         assert(observers.mayWait(), "the engine's thread reads no disk")
         let (result, damage) = try records.read { snapshot in
             (try body(snapshot), snapshot.damage)
@@ -285,7 +285,7 @@ extension Store {
     package func certificates(of node: NodeID) throws -> [Certificate] {
         let kept = try keptCertificates(of: node)
         let others = unkept.withLock { $0.filter { $0.node == node } }
-        return others.isEmpty ? kept : TrustDirectory.newestFirst(kept + others)
+        return others.isEmpty ? kept : Certificate.newestFirst(kept + others)
     }
 
     private func keptCertificates(of node: NodeID) throws -> [Certificate] {
@@ -359,5 +359,14 @@ extension Store {
     /// Those, and those of nodes that the root document has taken out: for commands that hold keys.
     package func shownCertificates() throws -> [Certificate] {
         try read { try $0.certificates() + $0.retiredCertificates() }
+    }
+}
+
+extension Certificate {
+    /// Removes duplicates and orders by descending ticket serial.
+    package static func newestFirst(_ list: [Certificate]) -> [Certificate] {
+        var seen: Set<[UInt8]> = []
+        return list.filter { seen.insert($0.encoded).inserted }
+            .sorted { $1.ticket.serial.lexicographicallyPrecedes($0.ticket.serial) }
     }
 }

@@ -108,8 +108,13 @@ extension Store {
         }
     }
 
+    /// Applies the revocations among the replicated records again, after a rebuild.
+    package func reapplyRevocations() {
+        submit(.judgeAnew(retired: [], revocations: replicatedRevocations()))
+    }
+
     /// The valid revocations among the replicated records.
-    func replicatedRevocations() -> [Revocation] {
+    private func replicatedRevocations() -> [Revocation] {
         documents(in: Revocation.scope).compactMap { record in
             try? Revocation(decoding: record.record.body, root: identity.root)
         }.filter(\.stands)

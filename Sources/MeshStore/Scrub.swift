@@ -18,17 +18,16 @@ package struct ScrubStep: Sendable {
 }
 
 extension Store {
+    private var pages: (any PageMaintenance)? { records as? any PageMaintenance }
+
     /// How many pages were met that are not what was written there.
-    package var rottenPageCount: Int { records.rottenPageCount }
+    package var rottenPageCount: Int { pages?.rottenPageCount ?? 0 }
 
     /// How many transactions there were since the start.
     package var writtenCount: Int { statistics.transactions.load(ordering: .relaxed) }
 
     /// Forgets pages of the database that are remembered from a busy time; nobody waits for it.
-    package func forgetPages() { records.forgetPages() }
-
-    /// Gives memory back to the system that nobody uses any more.
-    package func giveBackMemory() { Allocator.giveBack() }
+    package func forgetPages() { pages?.forgetPages() }
 
     /// Where the last process stopped to scrub.
     package var scrubCursor: ScrubCursor {
@@ -53,7 +52,7 @@ extension Store {
     package func scrub(after cursor: ScrubCursor, limit: Int = 64) throws -> ScrubStep {
         if cursor == .beginning { compareCertificates() }
         let mesh = identity.root.meshID
-        var (damage, isMended) = try records.inspect(after: cursor, limit: limit)
+        var (damage, isMended) = try pages?.inspect(after: cursor, limit: limit) ?? ([], false)
         let step = try records.read { snapshot in
             var bytes = 0
             let (commits, next) = try snapshot.commits(afterScrub: cursor, limit: limit)
@@ -78,7 +77,7 @@ extension Store {
 
     /// Certificates lie in two files: what has rotted in one is written anew from the other. Of a
     /// server that is gone no other may have one, and nobody new takes its records without.
-    func compareCertificates() {
+    package func compareCertificates() {
         func named(_ list: [[UInt8]]) -> [Digest: [UInt8]] {
             Dictionary(list.map { (Blake2b.hash($0), $0) }, uniquingKeysWith: { one, _ in one })
         }

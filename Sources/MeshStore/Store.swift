@@ -3,6 +3,8 @@
 internal import Dispatch
 package import MeshCore
 package import MeshCrypto
+// A store acts for one identity, so its users need that module too.
+@_exported public import MeshIdentity
 package import MeshReplication
 package import MeshRules
 internal import MeshTrust
@@ -31,7 +33,7 @@ package final class Store: Sendable {
     let wall: @Sendable () -> UInt64
     let records: any RecordStore
     /// What is kept beside the records.
-    package let notes: Notes
+    package let notes: any NoteStore
     /// Keys that are kept for other servers.
     package let deposits: Deposits
     /// The seal of this server's records; nil where they lie as they are.
@@ -65,32 +67,16 @@ package final class Store: Sendable {
     /// Counters for metrics.
     package let statistics = StoreStatistics()
 
-    /// Opens or creates the store of a joined node in SQLite.
+    /// Opens the store of a joined node, wherever its records are kept.
     ///
     /// - Parameters:
-    ///   - path: of the database; what is kept beside the records lies next to it.
     ///   - random: bytes by chance, as many as asked for.
     ///   - wallMilliseconds: the wall clock, for stamps.
     ///   - machine: where a process leaves its mark for the next one; nil if nowhere.
     ///   - memory: see `StartDecision`.
     ///   - seal: under which records lie in their rows; nil for none.
-    package convenience init(
-        path: String, identity: DataDirectory.Identity, lock: DataDirectory.Lock?,
-        seal: StorageSeal? = nil,
-        random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
-        wallMilliseconds: @escaping @Sendable () -> UInt64,
-        machine: (any MachineMemory)? = nil, memory: StoredStart? = nil
-    ) throws(StoreError) {
-        let trust = TrustDirectory(root: identity.root, own: identity.certificate)
-        try self.init(
-            records: try SQLiteRecords(path: path, trust: trust, seal: seal),
-            notes: try Notes(path: path + "-notes"), identity: identity, lock: lock, seal: seal,
-            random: random, wallMilliseconds: wallMilliseconds, machine: machine, memory: memory)
-    }
-
-    /// Opens the store of a joined node, wherever its records are kept.
     package init(
-        records: any RecordStore, notes: Notes, identity: DataDirectory.Identity,
+        records: any RecordStore, notes: any NoteStore, identity: DataDirectory.Identity,
         lock: DataDirectory.Lock?, seal: StorageSeal? = nil,
         random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
         wallMilliseconds: @escaping @Sendable () -> UInt64,
@@ -222,7 +208,7 @@ package final class Store: Sendable {
     }
 
     /// Has what was found rotten taken out, and fetched again.
-    func quarantine(_ damage: Set<Damage>) {
+    package func quarantine(_ damage: Set<Damage>) {
         if damage.isEmpty { return }
         statistics.noteDamage()
         submit(.damaged(damage))

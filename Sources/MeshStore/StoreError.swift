@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
+internal import MeshIdentity
 package import MeshRules
 
 /// Why the store could not do what was asked. Nothing was changed unless the case says so.
 package enum StoreError: Error, Hashable {
-    /// SQLite failed; no further write may be acknowledged on this handle.
+    /// The database failed; no further write may be acknowledged on this handle.
     case database(code: Int32, message: String)
     /// The disk is full; the transaction was rolled back, reads go on.
     case diskFull
@@ -58,6 +59,16 @@ package enum StoreError: Error, Hashable {
 }
 
 extension StoreError {
+    /// Converts any error. Adapters translate the errors of their database before throwing.
+    package init(_ error: any Error) {
+        switch error {
+        case let error as StoreError: self = error
+        case DirectoryError.inUse(let pid): self = .inUse(pid: pid)
+        case DirectoryError.unusable(let reason): self = .unusable(reason)
+        default: self = .database(code: 1, message: "\(error)")
+        }
+    }
+
     /// A write that the rules refuse.
     init(_ refusal: WriteRefusal) {
         switch refusal {
@@ -83,7 +94,7 @@ extension StoreError: CustomStringConvertible {
     /// What happened, for a person.
     package var description: String {
         switch self {
-        case .database(let code, let message): "SQLite error \(code): \(message)"
+        case .database(let code, let message): "database error \(code): \(message)"
         case .diskFull: "the disk is full"
         case .newerSchema(let found, let known):
             "the data was written by a newer version (schema \(found)); this one knows schema \(known): install that version again, or replace this server (meshctl replace)"
@@ -93,7 +104,7 @@ extension StoreError: CustomStringConvertible {
             "the data was written by an unreleased version (schema \(found)); this program knows schema \(known): move the data directory aside and join with a new ticket"
         case .leaseLost: "another process has taken the database over"
         case .otherNode: "the database belongs to another node than the key in this directory"
-        case .inUse(let pid): "the data directory is in use by process \(pid)"
+        case .inUse(let pid): DirectoryError.inUse(pid: pid).description
         case .unusable(let why): why
         case .unknownNamespace(let name): "no namespace '\(name)' is known here"
         case .notGranted(let scope):

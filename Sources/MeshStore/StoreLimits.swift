@@ -10,9 +10,9 @@ package enum StoreLimits {
     /// Most jobs that wait for the writer; more are refused.
     static let jobsWaiting = 8192
     /// Certificates, names and families of logs kept in memory.
-    static let cached = 20_000
+    package static let cached = 20_000
     /// Idempotency keys that are remembered.
-    static let idempotencyKeys = 100_000
+    package static let idempotencyKeys = 100_000
     /// Sequences that one read for a peer looks up at most.
     static let dotsPerRead = 4096
     /// Headers that prove places of other logs, along with one read for a peer: as many as one
@@ -23,7 +23,7 @@ package enum StoreLimits {
     /// Commits that lost their place, which one read for their author looks at.
     static let losersPerRead = 16
     /// Records after which a step of the scrub ends, whatever commits it has read.
-    static let recordsPerScrub = 256
+    package static let recordsPerScrub = 256
     /// Logs of one scope of which a follower can carry the places to another server.
     static let logsFollowed = 4096
     /// Logs that a checkpoint names where all are too many.
@@ -38,11 +38,11 @@ package enum StoreLimits {
     /// Bytes of values after which a page of changes with the states of its keys ends.
     static let pageBytes = 1 << 20
     /// Changed leaves above which the digests are brought up to date in the background.
-    static let dirtyLeaves = 512
+    package static let dirtyLeaves = 512
     /// Pages that are known to have rotted; more are met anew each time that they are read.
-    static let rottenPages = 4096
+    package static let rottenPages = 4096
     /// How often one thing is done anew because a rotten page was met.
-    static let looksAtPages = 4
+    package static let looksAtPages = 4
     /// Tokens of a site that count at a time.
     static let tokens = 4096
     /// Tokens that were ever made for a site, and are looked at.
@@ -50,13 +50,13 @@ package enum StoreLimits {
     /// Questions of other servers that are looked at, at a time.
     static let inquiries = 16
     /// Starts after which whoever has followed the feed since begins anew.
-    static let epochs = 1024
+    package static let epochs = 1024
     /// Certificates that wait for room on the disk.
     static let certificatesUnkept = 256
     /// Notes of each kind in the room beside the records.
-    static let notes = 100_000
+    package static let notes = 100_000
     /// Most notes that are read of one name's beginning.
-    static let notesOfOne = 64
+    package static let notesOfOne = 64
     /// Servers of which it is kept what would stand, until they are revoked.
     static let plansKept = 64
 }

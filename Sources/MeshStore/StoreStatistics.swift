@@ -9,7 +9,7 @@ package final class StoreStatistics: Sendable {
     package let refusedJobs = Atomic<Int>(0)
     package let isDiskFull = Atomic<Bool>(false)
     /// Whether the last probe found no space. A write into the preallocated log may still succeed.
-    let isOutOfSpace = Atomic<Bool>(false)
+    package let isOutOfSpace = Atomic<Bool>(false)
     /// How often something rotten was met.
     package let damageMet = Atomic<Int>(0)
     private let lastDamage = Mutex<ContinuousClock.Instant?>(nil)

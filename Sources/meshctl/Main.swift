@@ -4,8 +4,8 @@ import ArgumentParser
 import Foundation
 import Glibc
 import MeshClient
+import MeshProcess
 import MeshSetup
-import MeshStore
 
 /// The operator's hand.
 @main

@@ -2,8 +2,8 @@
 
 import Foundation
 import MeshCrypto
+import MeshIdentity
 import MeshSetup
-import MeshStore
 import MeshTrust
 
 /// The setting `join.ticket`: enrols a server at its first start, as a container needs.

@@ -4,7 +4,7 @@ import Foundation
 import Logging
 import Mesh
 import MeshCore
-import MeshStore
+import MeshProcess
 import Synchronization
 
 /// From which level on lines are written: one for all, and others for some parts.

@@ -3,6 +3,7 @@
 import ArgumentParser
 import Foundation
 import Mesh
+import MeshProcess
 import MeshSetup
 import MeshStore
 

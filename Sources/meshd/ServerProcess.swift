@@ -4,6 +4,8 @@ import Foundation
 import Logging
 import Mesh
 import MeshHTTP
+import MeshProcess
+import MeshSQLite
 import MeshSetup
 import MeshStore
 import ServiceLifecycle
@@ -53,7 +55,7 @@ struct ServerProcess {
                 "meshd: locked; waits for another server that keeps the key\n".utf8)
             Supervisor.tellLocked()
         }
-        let node = try MeshNode(settings.mesh, key: key, logger: logger)
+        let node = try MeshNode(settings.mesh, backend: SQLiteBackend(), key: key, logger: logger)
         var configuration = settings.api
         configuration.logTail = { LogTail.all }
         let api = APIServer(node: node, configuration: configuration, logger: logger)

@@ -5,6 +5,7 @@ import MeshCore
 import MeshCrypto
 import MeshReplication
 import MeshRules
+import MeshSQLite
 import MeshStore
 import MeshTesting
 import MeshTrust
@@ -35,7 +36,8 @@ extension Store {
         let path = mesh.path(identity)
         let trust = TrustDirectory(root: mesh.root, own: identity.certificate)
         let till = try Store(
-            records: SQLiteRecords(path: path, trust: trust), notes: Notes(path: path + "-notes"),
+            records: SQLiteRecords(path: path, trust: trust),
+            notes: SQLiteNotes(path: path + "-notes"),
             identity: identity, lock: nil, wallMilliseconds: { 1_700_000_000_000 }, lineageLives: 4)
         defer { till.close() }
         #expect(try await till.reconcile(with: centre) != nil)

@@ -5,6 +5,7 @@ import MeshCore
 import MeshCrypto
 import MeshReplication
 import MeshRules
+import MeshSQLite
 import MeshStore
 import MeshTesting
 import MeshTrust

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshCrypto
+import MeshSQLite
 import MeshStore
 import MeshTesting
 
@@ -27,7 +28,7 @@ enum StoreKind: String, CaseIterable, Sendable {
     ) throws -> Store {
         try Store(
             records: shared ?? records(mesh, identity),
-            notes: Notes(path: mesh.path(identity) + "-notes"), identity: identity, lock: nil,
+            notes: SQLiteNotes(path: mesh.path(identity) + "-notes"), identity: identity, lock: nil,
             seal: seal, wallMilliseconds: { 1_700_000_000_000 })
     }
 }

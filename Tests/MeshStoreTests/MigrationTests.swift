@@ -4,6 +4,7 @@ import Foundation
 import MeshCore
 import MeshReplication
 import MeshRules
+import MeshSQLite
 import MeshStore
 import MeshTesting
 import Synchronization
@@ -35,7 +36,7 @@ import Testing
         let trust = TrustDirectory(root: identity.root, own: identity.certificate)
         return try Store(
             records: SQLiteRecords(path: path, trust: trust, history: SchemaHistory(migrations)),
-            notes: Notes(path: path + "-notes"), identity: identity, lock: nil,
+            notes: SQLiteNotes(path: path + "-notes"), identity: identity, lock: nil,
             wallMilliseconds: { 1_800_000_000_000 })
     }
 

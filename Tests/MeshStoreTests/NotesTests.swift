@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
-@testable import MeshStore
+@testable import MeshSQLite
+import MeshStore
 import MeshTesting
 import Testing
 
@@ -10,12 +11,12 @@ import Testing
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
-        try Notes(path: file.path).keep(.deposit, [1], value: [2])
+        try SQLiteNotes(path: file.path).keep(.deposit, [1], value: [2])
         var bytes = try Data(contentsOf: file)
         // The version of the format that a writer must know.
         bytes[18] ^= 8
         try bytes.write(to: file)
-        let notes = try Notes(path: file.path)
+        let notes = try SQLiteNotes(path: file.path)
         try notes.keep(.deposit, [3], value: [4])
         #expect(try notes.all(.deposit).map(\.value) == [[2], [4]])
     }
@@ -24,14 +25,14 @@ import Testing
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
         let file = URL(fileURLWithPath: mesh.directory + "/notes")
-        try Notes(path: file.path).close()
+        try SQLiteNotes(path: file.path).close()
         let good = try Data(contentsOf: file)
         for offset in 0..<4096 where offset < 100 || good[offset] != 0 {
             var bytes = good
             bytes[offset] ^= 8
             try bytes.write(to: file)
             #expect(throws: Never.self, "byte \(offset)") {
-                try Notes(path: file.path).close()
+                try SQLiteNotes(path: file.path).close()
             }
         }
     }

@@ -3,9 +3,10 @@
 import MeshCore
 import MeshReplication
 import MeshRules
+import MeshStore
 import Testing
 
-@testable import MeshStore
+@testable import MeshSQLite
 
 @Suite struct `Receipts on disk` {
     private func author(_ number: UInt8) throws -> Author {

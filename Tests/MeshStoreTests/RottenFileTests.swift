@@ -112,7 +112,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
         let directory = DataDirectory(mesh.directory + "/d")
         let certificate = try directory.join(ticket(mesh))
         #expect(try directory.identity().certificate == certificate)
-        #expect(throws: StoreError.self) { try directory.join(ticket(mesh)) }
+        #expect(throws: DirectoryError.self) { try directory.join(ticket(mesh)) }
     }
 
     @Test func `with a key that others may read is refused`() throws {
@@ -120,7 +120,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
         let directory = DataDirectory(mesh.directory + "/d")
         _ = try directory.join(ticket(mesh))
         chmod(mesh.directory + "/d/node.key", 0o644)
-        #expect(throws: StoreError.self) { try directory.identity() }
+        #expect(throws: DirectoryError.self) { try directory.identity() }
     }
 
     @Test func `whose key is missing never gets another identity in silence`() throws {
@@ -128,20 +128,20 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
         let directory = DataDirectory(mesh.directory + "/d")
         _ = try directory.join(ticket(mesh))
         try FileManager.default.removeItem(atPath: mesh.directory + "/d/node.key")
-        #expect(throws: StoreError.self) { try directory.identity() }
-        #expect(throws: StoreError.self) { try directory.join(ticket(mesh)) }
+        #expect(throws: DirectoryError.self) { try directory.identity() }
+        #expect(throws: DirectoryError.self) { try directory.join(ticket(mesh)) }
     }
 
     @Test func `is used by one process, whose number a second is told`() throws {
         let mesh = try TestMesh()
         let directory = DataDirectory(mesh.directory)
         let lock = try directory.lock()
-        #expect(throws: StoreError.inUse(pid: "\(getpid())")) { try directory.lock() }
+        #expect(throws: DirectoryError.inUse(pid: "\(getpid())")) { try directory.lock() }
         withExtendedLifetime(lock) {}
     }
 
     @Test(.enabled(if: FileManager.default.fileExists(atPath: "/dev/shm")))
     func `in memory is refused`() throws {
-        #expect(throws: StoreError.self) { try DataDirectory("/dev/shm").checkFileSystem() }
+        #expect(throws: DirectoryError.self) { try DataDirectory("/dev/shm").checkFileSystem() }
     }
 }

@@ -4,10 +4,11 @@ import Foundation
 import MeshContent
 import MeshCore
 import MeshCrypto
+import MeshStore
 import MeshTesting
 import Testing
 
-@testable import MeshStore
+@testable import MeshContentStore
 
 @Suite struct `The shelf of releases` {
     private let root = NSTemporaryDirectory() + "mesh-shelf-\(UUID().uuidString)"

@@ -4,6 +4,7 @@ internal import MeshCore
 internal import MeshCrypto
 package import MeshReplication
 package import MeshRules
+internal import MeshSQLite
 package import MeshStore
 package import MeshTrust
 internal import Synchronization
@@ -144,11 +145,6 @@ package final class DictionaryRecords: RecordStore {
         try body(DictionarySnapshot(state.withLock { $0 }, root))
     }
 
-    /// Dictionaries derive nothing.
-    package func inspect(
-        after place: ScrubCursor, limit: Int
-    ) throws -> (damage: Set<Damage>, isMended: Bool) { ([], false) }
-
     package func keep(_ certificate: Certificate) throws {
         state.withLock { state in
             var list = state.certificates[certificate.node] ?? []
@@ -268,7 +264,7 @@ extension TestMesh {
     ) throws -> Store {
         try Store(
             records: records ?? DictionaryRecords(root: root),
-            notes: Notes(path: path(identity) + "-notes"),
+            notes: SQLiteNotes(path: path(identity) + "-notes"),
             identity: identity, lock: nil,
             wallMilliseconds: { 1_700_000_000_000 })
     }

@@ -6,6 +6,7 @@ package import MeshCore
 package import MeshCrypto
 package import MeshReplication
 package import MeshRules
+internal import MeshSQLite
 package import MeshStore
 package import MeshTrust
 

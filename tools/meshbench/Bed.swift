@@ -4,6 +4,7 @@ import Foundation
 import MeshCore
 import MeshCrypto
 import MeshReplication
+import MeshSQLite
 import MeshStore
 import MeshTrust
 

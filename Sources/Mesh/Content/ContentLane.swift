@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
-
 internal import Dispatch
 internal import Foundation
 internal import Logging
 package import MeshContent
+internal import MeshContentStore
 internal import MeshCore
 internal import MeshEngine
 internal import MeshMembership

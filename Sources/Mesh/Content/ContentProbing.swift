@@ -4,6 +4,7 @@ internal import Dispatch
 internal import Glibc
 internal import Logging
 internal import MeshContent
+internal import MeshContentStore
 internal import MeshStore
 
 /// A site's own word on a release: its probe is made, made again after a restart, and heeded.

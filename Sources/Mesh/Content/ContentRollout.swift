@@ -4,6 +4,7 @@ internal import Foundation
 internal import Glibc
 internal import Logging
 internal import MeshContent
+internal import MeshContentStore
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication

@@ -2,6 +2,7 @@
 
 internal import Logging
 internal import MeshContent
+internal import MeshContentStore
 internal import MeshCore
 internal import MeshStore
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshContent
+internal import MeshContentStore
 package import MeshCore
 internal import MeshReplication
 internal import MeshRules

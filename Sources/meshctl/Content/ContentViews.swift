@@ -5,7 +5,7 @@ import Foundation
 import MeshClient
 import MeshContent
 import MeshCore
-import MeshStore
+import MeshProcess
 
 /// What the views of content share: which channels, and how they are printed.
 struct ContentLook: ParsableArguments {

@@ -3,8 +3,8 @@
 import ArgumentParser
 import Foundation
 import MeshCore
+import MeshIdentity
 import MeshSetup
-import MeshStore
 import MeshTrust
 
 /// Creates a mesh and its first central server.

@@ -5,9 +5,9 @@ import Foundation
 import Glibc
 import MeshCore
 import MeshCrypto
+import MeshIdentity
 import MeshReplication
 import MeshSetup
-import MeshStore
 import MeshTrust
 
 /// Making a mesh: done once, on a machine that is kept safe.
@@ -84,7 +84,7 @@ struct Join: ParsableCommand {
             bytes = Array(FileHandle.standardInput.readDataToEndOfFile())
         } else {
             do { bytes = try DataDirectory.readSecret(ticket, isBrought: true) } catch let error
-                as StoreError
+                as DirectoryError
             {
                 throw Failure("\(error)")
             }
@@ -95,7 +95,9 @@ struct Join: ParsableCommand {
         }
         let certificate = try useUp {
             let directory = DataDirectory(directory)
-            do { return try directory.join(file, isSealed: sealed) } catch let error as StoreError {
+            do { return try directory.join(file, isSealed: sealed) } catch let error
+                as DirectoryError
+            {
                 throw Failure("\(error)")
             }
         }

@@ -4,6 +4,7 @@ import ArgumentParser
 import Foundation
 import MeshCore
 import MeshCrypto
+import MeshIdentity
 import MeshSchema4
 import MeshSetup
 import MeshStore
@@ -38,7 +39,7 @@ struct Migrate: AsyncParsableCommand {
                 throw error
             }
             try await asOwner { try migration.cleanUp() }
-        } catch let error as StoreError {
+        } catch  where error is StoreError || error is DirectoryError {
             throw Failure("\(error)")
         }
     }

@@ -2,8 +2,8 @@
 
 import ArgumentParser
 import Foundation
+import MeshIdentity
 import MeshSetup
-import MeshStore
 import MeshTrust
 
 /// Tickets for a fleet.

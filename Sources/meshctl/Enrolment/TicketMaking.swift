@@ -3,9 +3,9 @@
 import Foundation
 import MeshCore
 import MeshCrypto
+import MeshIdentity
 import MeshReplication
 import MeshSetup
-import MeshStore
 import MeshTrust
 
 extension KeyFolder {

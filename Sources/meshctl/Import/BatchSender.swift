@@ -4,7 +4,7 @@ import Foundation
 import MeshClient
 import MeshCore
 import MeshCrypto
-import MeshStore
+import MeshProcess
 
 /// Rows that are sent together.
 struct RowBatch {

@@ -3,7 +3,7 @@
 import ArgumentParser
 import Foundation
 import MeshClient
-import MeshStore
+import MeshIdentity
 
 /// Which namespace's part of which site is meant.
 struct Place: ParsableArguments {

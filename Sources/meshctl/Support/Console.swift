@@ -5,7 +5,7 @@ import Foundation
 import Glibc
 import MeshClient
 import MeshCore
-import MeshStore
+import MeshProcess
 
 /// How a command prints.
 struct Output: ParsableArguments {

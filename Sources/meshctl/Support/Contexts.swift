@@ -4,7 +4,7 @@ import ArgumentParser
 import Foundation
 import Glibc
 import MeshAPI
-import MeshStore
+import MeshIdentity
 
 /// The servers that an operator asks, each by a name.
 struct Contexts: Codable {

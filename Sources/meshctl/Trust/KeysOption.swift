@@ -2,8 +2,8 @@
 
 import ArgumentParser
 import Foundation
+import MeshIdentity
 import MeshSetup
-import MeshStore
 
 /// The key directory of a command that signs.
 struct KeysOption: ParsableArguments {

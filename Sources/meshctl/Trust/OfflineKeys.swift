@@ -3,7 +3,7 @@
 import Foundation
 import MeshClient
 import MeshCore
-import MeshStore
+import MeshProcess
 import MeshTrust
 
 /// What commands that hold keys believe: what the mesh's keys have signed, and of a server's other

@@ -4,7 +4,8 @@ import Foundation
 import Glibc
 import MeshCore
 import MeshCrypto
-import MeshStore
+import MeshIdentity
+import MeshProcess
 internal import Synchronization
 
 /// The passphrase of a folder of keys: asked for at the terminal, or read from a file.

@@ -3,7 +3,7 @@
 import ArgumentParser
 import Foundation
 import MeshCore
-import MeshStore
+import MeshIdentity
 import MeshTrust
 
 struct SiteCommand: AsyncParsableCommand {

@@ -2,9 +2,10 @@
 
 import Foundation
 import Mesh
+import MeshIdentity
+import MeshProcess
 import MeshReplication
 import MeshSetup
-import MeshStore
 
 /// `meshd --dev`: a throwaway mesh on loopback.
 struct DevMesh {

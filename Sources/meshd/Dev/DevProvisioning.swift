@@ -5,6 +5,7 @@ import MeshCore
 import MeshCrypto
 import MeshReplication
 import MeshRules
+import MeshSQLite
 import MeshSetup
 import MeshStore
 import MeshTrust

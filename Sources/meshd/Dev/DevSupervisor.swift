@@ -2,8 +2,8 @@
 
 import Foundation
 import MeshClient
+import MeshProcess
 import MeshSetup
-import MeshStore
 import UnixSignals
 
 /// Runs each node of a development mesh in its own process, so that one can be killed.

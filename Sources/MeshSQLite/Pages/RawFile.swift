@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import MeshStore
+
+/// A read-only descriptor for inspecting database files without SQLite.
+///
+/// Closing any descriptor of a file drops the process's POSIX locks on it, so an instance must not
+/// be released while SQLite has the same file open in this process.
+final class RawFile: Sendable {
+    let path: String
+    private let descriptor: Int32
+
+    /// Returns nil if the file does not exist.
+    init?(_ path: String) throws(StoreError) {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else {
+            if errno == ENOENT || errno == ENOTDIR { return nil }
+            throw .system("read", path)
+        }
+        self.path = path
+        self.descriptor = descriptor
+    }
+
+    deinit { close(descriptor) }
+
+    var size: Int { max(0, lseek(descriptor, 0, SEEK_END)) }
+
+    /// Whether `path` still names this file.
+    var isAtPath: Bool {
+        var (opened, named) = (stat(), stat())
+        guard fstat(descriptor, &opened) == 0, stat(path, &named) == 0 else { return false }
+        return (opened.st_dev, opened.st_ino) == (named.st_dev, named.st_ino)
+    }
+
+    /// Reads `count` bytes. Bytes past the end of the file or in a bad sector read as zeros.
+    func read(_ count: Int, at offset: Int) throws(StoreError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: count)
+        guard pread(descriptor, &bytes, count, offset) >= 0 || errno == EIO else {
+            throw .system("read", path)
+        }
+        return bytes
+    }
+}
+
+extension StoreError {
+    /// The failure of the last system call.
+    static func system(_ verb: String, _ path: String) -> StoreError {
+        .unusable("cannot \(verb) \(path): \(String(cString: strerror(errno)))")
+    }
+}
+
+extension [UInt8] {
+    /// An unsigned big-endian integer, as used throughout SQLite's file format.
+    func bigEndian(at offset: Int, width: Int = 4) -> Int {
+        self[offset..<offset + width].reduce(0) { $0 << 8 | Int($1) }
+    }
+}

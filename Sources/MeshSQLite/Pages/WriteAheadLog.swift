@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshStore
+
+/// Reads a write-ahead log without SQLite, including the frames behind a corrupt one.
+///
+/// A frame's checksum continues from the value stored in the previous frame, so each frame can be
+/// verified on its own. See "Database File Format", section 4, at sqlite.org.
+struct WriteAheadLog {
+    struct Frame {
+        /// Position in the log, from 0.
+        let index: Int
+        let page: Int
+        /// The database size in pages if this frame ends a transaction, otherwise 0.
+        let commitSize: Int
+    }
+
+    private static let headerSize = 32
+    private static let frameHeaderSize = 24
+    private static let frameSize = frameHeaderSize + PageSum.pageByteCount
+
+    private let file: RawFile
+    private let isBigEndian: Bool
+    let isHeaderIntact: Bool
+    /// Distinguishes current frames from those written before the log was last reset.
+    private(set) var salt: [UInt8]
+    /// Every frame with the current salt, committed or not, in order.
+    private(set) var frames: [Frame] = []
+
+    /// Returns nil if the database has no log.
+    init?(ofDatabase path: String) throws(StoreError) {
+        guard let file = try RawFile(path + "-wal") else { return nil }
+        self.file = file
+        let header = try file.read(Self.headerSize, at: 0)
+        var sum: (UInt32, UInt32) = (0, 0)
+        let claimsBigEndian = header[3] & 1 == 1
+        header[..<24].withUnsafeBytes { LogFrames.add($0, to: &sum, isBig: claimsBigEndian) }
+        isHeaderIntact = header[0] != 0 && sum == Self.checksum(in: header, at: 24)
+        isBigEndian = isHeaderIntact ? claimsBigEndian : 1.bigEndian == 1
+        salt = isHeaderIntact ? Array(header[16..<24]) : []
+        for index in 0..<max(0, (file.size - Self.headerSize) / Self.frameSize) {
+            let bytes = try file.read(Self.frameHeaderSize, at: Self.offset(of: index))
+            let frame = Frame(
+                index: index, page: bytes.bigEndian(at: 0), commitSize: bytes.bigEndian(at: 4))
+            guard frame.page > 0 else { continue }
+            if salt.isEmpty, try isIntact(frame) { salt = Array(bytes[8..<16]) }
+            if salt[...] == bytes[8..<16] { frames.append(frame) }
+        }
+    }
+
+    /// The frames up to the last one that ends a transaction.
+    var committed: ArraySlice<Frame> {
+        frames.lastIndex { $0.commitSize > 0 }.map { frames[...$0] } ?? []
+    }
+
+    func content(of frame: Frame) throws(StoreError) -> [UInt8] {
+        try file.read(
+            PageSum.pageByteCount, at: Self.offset(of: frame.index) + Self.frameHeaderSize)
+    }
+
+    func isIntact(_ frame: Frame) throws(StoreError) -> Bool {
+        let previous = frame.index == 0 ? 24 : Self.offset(of: frame.index - 1) + 16
+        var sum = Self.checksum(in: try file.read(8, at: previous), at: 0)
+        let bytes = try file.read(Self.frameSize, at: Self.offset(of: frame.index))
+        for part in [bytes[..<8], bytes[Self.frameHeaderSize...]] {
+            part.withUnsafeBytes { LogFrames.add($0, to: &sum, isBig: isBigEndian) }
+        }
+        return sum == Self.checksum(in: bytes, at: 16)
+    }
+
+    private static func offset(of index: Int) -> Int { headerSize + index * frameSize }
+
+    private static func checksum(in bytes: [UInt8], at offset: Int) -> (UInt32, UInt32) {
+        (UInt32(bytes.bigEndian(at: offset)), UInt32(bytes.bigEndian(at: offset + 4)))
+    }
+}

@@ -1,0 +1,360 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Applies changes of the rules, and what follows from them mechanically: positions of the feed,
+/// marks of changed digest leaves, sums over rows, counts of what is kept.
+final class SQLiteChanges {
+    let caches = SQLiteCaches()
+    let trust: TrustDirectory
+    let seal: RowSeal
+    /// What is saved with each change.
+    var counters = StoredCounters()
+    /// The time of this transaction, which positions follow.
+    private(set) var wall: UInt64 = 0
+    var dirty: DirtyLeaves
+    /// What came to live and what went, of this transaction.
+    var tally = Tally.Delta()
+    /// Records that cuts took away, since it was asked.
+    private var cutCount = 0
+    var losersDropped = 0
+
+    init(_ counters: StoredCounters, dirty: Int, trust: TrustDirectory, seal: RowSeal) {
+        self.counters = counters
+        self.seal = seal
+        self.trust = trust
+        self.dirty = DirtyLeaves(count: dirty)
+    }
+
+    /// Forgets what a rollback has undone, or what was mended beside it.
+    func forget(_ counters: StoredCounters) {
+        caches.forget()
+        trust.forgetRevocations()
+        self.counters = counters
+        dirty.forget()
+    }
+
+    /// The digests are up to date.
+    func forgetDirty() { dirty.clear() }
+
+    /// Keeps what is remembered between transactions within its limits.
+    func trim() {
+        caches.trim()
+        dirty.trim()
+    }
+
+    func apply(_ changes: [Change], _ db: Database) throws {
+        var records: [NewRecord] = []
+        for change in changes {
+            if case .insert(let record) = change {
+                records.append(record)
+                if records.count == Self.rowsAtOnce { try insert(&records, db) }
+            } else {
+                try insert(&records, db)
+                try apply(change, db)
+            }
+        }
+        try insert(&records, db)
+    }
+
+    /// Writes what a transaction has counted.
+    func save(_ db: Database) throws {
+        try tally.save(db)
+        try counters.save(db)
+    }
+
+    func note(stamp: HybridTime) { counters.stamp = stamp }
+
+    func begin(wall: UInt64) {
+        self.wall = wall
+        tally = Tally.Delta()
+    }
+
+    private func apply(_ change: Change, _ db: Database) throws {
+        switch change {
+        case .insert: preconditionFailure("new records are inserted together")
+        case .supersede(let log, let sequence, let by, let undo),
+            .rekey(let log, let sequence, let by, let undo):
+            try supersede(log, sequence, by: by, undo: undo, db: db)
+        case .revive(let log, let sequence): try revive(log, sequence, db: db)
+        case .remove(let log, let sequence):
+            try remove(log, "sequence = ?", value: .sequence(sequence), db: db)
+        case .removePast(let log, let first): try removePast(log, first, db: db)
+        case .commit(let header, let signature, let proof, let parity):
+            let key = try caches.makeKey(db, header.log)
+            try SQLiteMending.write(
+                header, signature, proof: proof, parity: parity, of: key, db: db)
+            if header.first == 1, !header.inherits.isEmpty { forgetFamily(header.log) }
+        case .removeCommit(let log, let first):
+            let key = try caches.makeKey(db, log)
+            try db.run(
+                "DELETE FROM batch WHERE scope = ? AND author = ? AND first = ?", .int(key.scope),
+                .int(key.author), .sequence(first))
+            if first == 1 { forgetFamily(log) }
+        case .head(let log, let head, let header, let signature):
+            try set(log, head, header: header, signature: signature, db: db)
+        case .removeLog(let log):
+            let key = try caches.makeKey(db, log)
+            for table in ["log", "beginning", "evidence"] {
+                try db.run(
+                    "DELETE FROM \(table) WHERE scope = ? AND author = ?", .int(key.scope),
+                    .int(key.author))
+            }
+            try dirty.mark(key, 1, db: db)
+            forgetFamily(log)
+        case .mend(let log, let sequence, let id): try mend(log, sequence, id: id, db: db)
+        case .hole(let log, _), .doubt(let log, _), .filled(let log, _):
+            try note(change, db)
+            forgetFamily(log)
+        case .discard(let number): try discard(number, db)
+        case .notice(let name):
+            try tell(try caches.makeScope(db, name.scope), name.key.utf8, db: db)
+        case .evidence(let log, let headers): try keepEvidence(log, headers, db: db)
+        case .forgetEvidence(let log): try forgetEvidence(log, db)
+        case .loser(let name, let node, let message): try keepLoser(name, of: node, message, db: db)
+        case .revocation(let revocation):
+            try db.run(
+                "INSERT OR REPLACE INTO revocation VALUES(?, ?)",
+                .fixed(Blake2b.hash(revocation.encoded)), .bytes(revocation.encoded))
+            trust.forgetRevocations()
+        case .answer(let name, let answer): try remember(name, answer, db: db)
+        case .life(let life):
+            var writer = WireWriter()
+            writer.u64(life.value)
+            try Meta.set(db, "life", value: writer.bytes)
+        case .epoch(let name):
+            try db.run("DELETE FROM epoch")
+            try db.run(
+                "INSERT INTO epoch VALUES(?, ?, 0)", .bytes(name), .sequence(counters.arrival))
+            try Meta.set(db, "epoch", value: name)
+        }
+    }
+
+    func forgetFamily(_ log: LogName) {
+        caches.families[FamilyName(scope: log.scope, node: log.author.node)] = nil
+    }
+
+    // MARK: Records
+
+    func key(of dot: Dot, in scope: Scope, _ db: Database) throws -> LogKey {
+        try caches.makeKey(db, LogName(scope: scope, author: dot.author))
+    }
+
+    func count(_ share: UndoShare, rows: Int, bytes: Int) {
+        counters.add(rows: rows, bytes: bytes, to: share.undo)
+        caches.undoShares?[share, default: UndoUsage()].rows += rows
+        caches.undoShares?[share, default: UndoUsage()].bytes += bytes
+    }
+
+    private struct Row {
+        let arrival: UInt64
+        let sequence: UInt64
+        let key: [UInt8]
+        let byteCount: Int
+        let undo: UndoShare?
+        let id: Digest
+        let merge: UInt8
+        let scope: Int64
+        let author: Int64
+    }
+
+    private func rows(_ condition: String, _ values: [SQLValue], db: Database) throws -> [Row] {
+        var all: [Row] = []
+        try db.each(
+            """
+            SELECT arrival, sequence, key, length(bytes), gone, undo, id, merge, scope, author
+            FROM record WHERE \(condition)
+            """, list: values
+        ) { row in
+            all.append(
+                Row(
+                    arrival: row.sequence(0), sequence: row.sequence(1), key: row.bytes(2),
+                    byteCount: Int(row.int(3)),
+                    undo: row.isNull(4)
+                        ? nil : UndoShare(number: row.int(5)),
+                    id: row.fixed(6) ?? .zero, merge: UInt8(truncatingIfNeeded: row.int(7)),
+                    scope: row.int(8), author: row.int(9)))
+            return true
+        }
+        return all
+    }
+
+    private func one(_ log: LogKey, _ sequence: UInt64, db: Database) throws -> Row? {
+        try rows(
+            "scope = ? AND author = ? AND sequence = ?",
+            [.int(log.scope), .int(log.author), .sequence(sequence)], db: db
+        ).first
+    }
+
+    private func supersede(
+        _ log: LogName, _ sequence: UInt64, by: Dot, undo: UndoShare, db: Database
+    ) throws {
+        let key = try caches.makeKey(db, log)
+        guard let row = try one(key, sequence, db: db) else { return }
+        let successor = try self.key(of: by, in: log.scope, db)
+        counters.advance(at: wall)
+        if let old = row.undo { count(old, rows: -1, bytes: -row.byteCount) }
+        count(undo, rows: 1, bytes: row.byteCount)
+        var place = RecordPlace(
+            log: key, sequence: sequence, id: row.id, merge: row.merge, gone: nil)
+        place.gone = (counters.arrival, undo, successor, by.sequence)
+        try db.run(
+            """
+            UPDATE record SET gone = ?, undo = ?, by_author = ?, by_sequence = ?, sum = ?
+            WHERE arrival = ?
+            """, .sequence(counters.arrival), .int(undo.number), .int(successor.author),
+            .sequence(by.sequence), .bits(place.sum), .sequence(row.arrival))
+        if row.undo == nil {
+            tally.remove(row.scope)
+            try dirty.mark(key, sequence, db: db)
+        }
+    }
+
+    private func revive(_ log: LogName, _ sequence: UInt64, db: Database) throws {
+        let key = try caches.makeKey(db, log)
+        guard let row = try one(key, sequence, db: db), let undo = row.undo else { return }
+        count(undo, rows: -1, bytes: -row.byteCount)
+        counters.advance(at: wall)
+        let place = RecordPlace(
+            log: key, sequence: sequence, id: row.id, merge: row.merge, gone: nil)
+        try db.run(
+            """
+            UPDATE record SET arrival = ?, gone = NULL, undo = NULL, by_author = NULL,
+            by_sequence = NULL, sum = ? WHERE arrival = ?
+            """, .sequence(counters.arrival), .bits(place.sum), .sequence(row.arrival))
+        tally.add(row.scope)
+        try dirty.mark(key, sequence, db: db)
+    }
+
+    func takeCutCount() -> Int {
+        defer { cutCount = 0 }
+        return cutCount
+    }
+
+    func takeLosersDropped() -> Int {
+        defer { losersDropped = 0 }
+        return losersDropped
+    }
+
+    /// - Returns: how many rows went.
+    @discardableResult
+    func remove(
+        _ log: LogName, _ condition: String, value: SQLValue, db: Database
+    ) throws -> Int {
+        let key = try caches.makeKey(db, log)
+        let condition = "scope = ? AND author = ? AND \(condition)"
+        let values: [SQLValue] = [.int(key.scope), .int(key.author), value]
+        let gone = try rows(condition, values, db: db)
+        for row in gone { try noteGone(row, db) }
+        try db.each("DELETE FROM record WHERE \(condition)", list: values) { _ in false }
+        return gone.count
+    }
+
+    /// Tells followers of the feed that a key changed, and marks the leaf.
+    private func noteGone(_ row: Row, _ db: Database) throws {
+        if let undo = row.undo { return count(undo, rows: -1, bytes: -row.byteCount) }
+        tally.remove(row.scope)
+        try tell(row.scope, row.key, db: db)
+        try dirty.mark(LogKey(scope: row.scope, author: row.author), row.sequence, db: db)
+    }
+
+    private func tell(_ scope: Int64, _ key: [UInt8], db: Database) throws {
+        counters.advance(at: wall)
+        try db.run(
+            "INSERT OR REPLACE INTO notice VALUES(?, ?, ?)", .int(scope), .text(key),
+            .sequence(counters.arrival))
+    }
+
+    private func removePast(_ log: LogName, _ first: UInt64, db: Database) throws {
+        cutCount += try remove(log, "sequence >= ?", value: .sequence(first), db: db)
+        let key = try caches.makeKey(db, log)
+        for (table, column) in [("damage", "sequence"), ("batch", "first")] {
+            try db.run(
+                "DELETE FROM \(table) WHERE scope = ? AND author = ? AND \(column) >= ?",
+                .int(key.scope), .int(key.author), .sequence(first))
+        }
+        forgetFamily(log)
+    }
+
+    private func mend(_ log: LogName, _ sequence: UInt64, id: Digest, db: Database) throws {
+        let key = try caches.makeKey(db, log)
+        let found = try db.first(
+            """
+            SELECT \(SQLiteSnapshot.recordColumns) FROM record
+            WHERE scope = ? AND author = ? AND sequence = ?
+            """, .int(key.scope), .int(key.author), .sequence(sequence)
+        ) { row -> (place: RecordPlace, key: RecordKey)? in
+            guard let record = try? Record(decoding: seal.opened(row.bytes(6))) else { return nil }
+            return (SQLiteSnapshot.place(row, id: id), record.key)
+        }
+        guard case (var place, let name)? = found.flatMap(\.self) else { return }
+        let snapshot = SQLiteSnapshot(db, caches: caches, trust: trust, seal: seal)
+        place.merge = try snapshot.signedMerge(at: place)?.rawValue ?? place.merge
+        // Whoever follows may have looked while its key did not show it.
+        counters.advance(at: wall)
+        try db.run(
+            """
+            UPDATE record SET id = ?, key = ?, merge = ?, sum = ?,
+            arrival = CASE WHEN gone IS NULL THEN ? ELSE arrival END
+            WHERE scope = ? AND author = ? AND sequence = ?
+            """, .fixed(id), .text(name.utf8), .int(Int64(place.merge)), .bits(place.sum),
+            .sequence(counters.arrival), .int(key.scope), .int(key.author), .sequence(sequence))
+        try dirty.mark(key, sequence, db: db)
+    }
+
+    func discard(_ number: UInt64, _ db: Database) throws {
+        for row in try rows("arrival = ?", [.sequence(number)], db: db) { try noteGone(row, db) }
+        try db.run("DELETE FROM record WHERE arrival = ?", .sequence(number))
+    }
+
+    // MARK: Commits and logs
+
+    private func set(
+        _ log: LogName, _ head: LogHead, header: CommitHeader, signature: Signature,
+        db: Database
+    ) throws {
+        let key = try caches.makeKey(db, log)
+        let bytes = header.encoded
+        let sum = Sums.log(
+            key, head.frontier, header: bytes, signature: signature.bytes, head: head.id)
+        try db.run(
+            "INSERT OR REPLACE INTO log VALUES(?, ?, ?, ?, ?, ?, ?)", .int(key.scope),
+            .int(key.author), .sequence(head.frontier), .bytes(bytes), .bytes(signature.bytes),
+            .fixed(head.id), .bits(sum))
+        let name = FamilyName(scope: log.scope, node: log.author.node)
+        // The one log that moved, as most do, costs no look at the others.
+        if caches.families[name]?.heads[log.author.life] != nil {
+            caches.families[name]?.set(log.author.life, head)
+        } else {
+            caches.families[name] = nil
+        }
+        // The root at a new height must be computed even where no leaf changed.
+        try dirty.mark(key, head.frontier, db: db)
+    }
+
+    private func note(_ change: Change, _ db: Database) throws {
+        switch change {
+        case .hole(let log, let sequence):
+            let key = try caches.makeKey(db, log)
+            try db.run(
+                "INSERT OR IGNORE INTO damage VALUES(?, ?, ?)", .int(key.scope), .int(key.author),
+                .sequence(sequence))
+            try dirty.mark(key, sequence, db: db)
+        case .doubt(let log, let range):
+            let key = try caches.makeKey(db, log)
+            try SQLiteMending.doubt(key, range, db: db)
+            try dirty.mark(key, range, db: db)
+        case .filled(let log, let range):
+            let key = try caches.makeKey(db, log)
+            try SQLiteMending.fill(key, range, db: db)
+            try dirty.mark(key, range, db: db)
+        default: preconditionFailure("only what concerns holes comes here")
+        }
+    }
+}

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// The digests of all scopes as a comparison reads them: the tries in memory, with what the disk
+/// had no room for.
+struct SQLiteDigests {
+    private(set) var scopes: [Int64: ComparedLogs] = [:]
+    /// Nodes of trees that could not be stored.
+    var unsaved = DigestRefresh()
+    private(set) var areBuilt = false
+
+    /// Reads every log, once a process.
+    mutating func build(_ db: Database) throws {
+        var states: [Int64: [LogState]] = [:]
+        var doubtful: [LogKey] = []
+        try db.each(
+            """
+            SELECT log.scope, log.author, node, life, frontier, root, root.sum,
+            frontier, header, signature, head, log.sum FROM log
+            JOIN author ON author.id = log.author
+            LEFT JOIN root ON root.scope = log.scope AND root.author = log.author
+            """
+        ) { row in
+            let key = LogKey(scope: row.int(0), author: row.int(1))
+            // What a rotten row says is shown to nobody: the peer tells it again.
+            guard let node: NodeID = row.fixed(2), Sums.isLog(key, row, from: 7) else {
+                return true
+            }
+            let root: Digest? = row.fixed(5)
+            if root.map({ Sums.root(key, $0) }) != row.bits(6) { doubtful.append(key) }
+            let author = Author(node: node, life: Life(row.bits(3)))
+            states[key.scope, default: []].append(
+                LogState(author: author, frontier: row.sequence(4), root: root ?? .zero))
+            return true
+        }
+        scopes = states.mapValues { ComparedLogs($0) }
+        for (scope, logs) in states where logs.contains(where: \.author.life.isSeal) {
+            for seal in try SQLiteLogs.seals(in: scope, db) { scopes[scope]?.set(seal: seal) }
+        }
+        areBuilt = true
+        // A root that rotted is computed again from the level below it.
+        for key in doubtful { try note(try DigestRefresh(rootOf: key, db), db) }
+    }
+
+    /// Notes logs that changed.
+    mutating func note(_ refresh: DigestRefresh, _ db: Database) throws {
+        let caches = SQLiteCaches()
+        for (key, log) in refresh.logs {
+            guard let author = try caches.author(db, key.author) else { continue }
+            if author.life.isSeal, let seal = try SQLiteLogs.lastHeader(of: key, db) {
+                scopes[key.scope, default: ComparedLogs()].set(seal: seal)
+            } else if let log, !author.life.isSeal {
+                scopes[key.scope, default: ComparedLogs()].set(
+                    LogState(author: author, frontier: log.frontier, root: log.root))
+            } else {
+                scopes[key.scope]?.remove(author)
+            }
+        }
+    }
+}
+
+/// What a comparison reads.
+extension SQLiteSnapshot {
+    func scopes() throws -> [Scope] {
+        try db.rows(
+            """
+            SELECT name FROM scope WHERE EXISTS (SELECT 1 FROM log WHERE log.scope = scope.id)
+            OR EXISTS (SELECT 1 FROM record WHERE record.scope = scope.id AND gone IS NULL)
+            """
+        ) { Scope($0.text(0)) }.compactMap { $0 }.sorted()
+    }
+
+    func trie(of scope: Scope) throws -> AuthorTrie {
+        guard let id = try caches.scopeID(db, scope) else { return AuthorTrie() }
+        return digests.scopes[id]?.trie ?? AuthorTrie()
+    }
+
+    func children(
+        of author: Author, in scope: Scope, level: Int, index: UInt64
+    ) throws -> [Digest] {
+        guard let log = try caches.key(db, LogName(scope: scope, author: author)) else {
+            return [Digest](repeating: .zero, count: Int(DigestTree.fanOut))
+        }
+        return try digests.unsaved.children(db, log, level: level, index: index)
+    }
+
+    func liveBits(of author: Author, in scope: Scope, leaf: UInt64) throws -> LeafBits {
+        guard let log = try caches.key(db, LogName(scope: scope, author: author)) else {
+            return LeafBits()
+        }
+        var bits: UInt64 = 0
+        for (offset, _) in try DigestRefresh.live(db, log, leaf: leaf) {
+            bits |= 1 << UInt64(offset)
+        }
+        return LeafBits(bits)
+    }
+}

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import GRDBSQLite
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// New rows of records. A statement opens the table and its four indexes, so rows share one.
+extension SQLiteChanges {
+    /// Rows of one statement.
+    static let rowsAtOnce = 32
+
+    private static let columnCount = 13
+    private static let (insertOne, insertMany) = (statement(rows: 1), statement(rows: rowsAtOnce))
+
+    private static func statement(rows: Int) -> String {
+        let row = "(" + repeatElement("?", count: columnCount).joined(separator: ",") + ")"
+        return "INSERT OR IGNORE INTO record VALUES"
+            + repeatElement(row, count: rows).joined(separator: ",")
+    }
+
+    /// Inserts up to `rowsAtOnce` records, and empties the list.
+    func insert(_ records: inout [NewRecord], _ db: Database) throws {
+        guard let first = records.first else { return }
+        defer { records.removeAll(keepingCapacity: true) }
+        let usual = try caches.makeKey(db, first.log)
+        var values: [SQLValue] = []
+        values.reserveCapacity(records.count * Self.columnCount)
+        let arrivals = try records.map { record in
+            let log = record.log == first.log ? usual : try caches.makeKey(db, record.log)
+            try add(record, of: log, to: &values, db)
+            return counters.arrival
+        }
+        let isMany = records.count == Self.rowsAtOnce
+        if isMany, try write(Self.insertMany, values, db: db) == records.count { return }
+        for (index, record) in records.enumerated() {
+            let row = Array(values.dropFirst(index * Self.columnCount).prefix(Self.columnCount))
+            if try write(Self.insertOne, row, db: db) == 1 { continue }
+            if isMany, try holds(record, at: arrivals[index], db) { continue }
+            // A row that has rotted claims the place, or the number.
+            try remove(record.log, "sequence = ?", value: .sequence(record.sequence), db: db)
+            try discard(arrivals[index], db)
+            guard try write(Self.insertOne, row, db: db) == 1 else {
+                throw StoreError.database(
+                    code: SQLITE_CORRUPT, message: "a record has no place that is free")
+            }
+        }
+    }
+
+    /// - Returns: how many rows were written.
+    private func write(_ sql: String, _ values: [SQLValue], db: Database) throws -> Int {
+        try db.each(sql, list: values) { _ in false }
+        return db.changesCount
+    }
+
+    private func holds(_ record: NewRecord, at arrival: UInt64, _ db: Database) throws -> Bool {
+        try db.first(
+            "SELECT 1 FROM record WHERE arrival = ? AND id = ?", .sequence(arrival),
+            .fixed(record.id)
+        ) { _ in true } ?? false
+    }
+
+    /// Gives a record its position, counts it, and appends its columns.
+    private func add(
+        _ record: NewRecord, of log: LogKey, to values: inout [SQLValue], _ db: Database
+    ) throws {
+        counters.advance(at: wall)
+        var place = RecordPlace(
+            log: log, sequence: record.sequence, id: record.id, merge: record.merge.rawValue,
+            gone: nil)
+        let bytes = seal.stored(record.bytes)
+        if let (by, undo) = record.superseded {
+            let successor = try key(of: by, in: record.log.scope, db)
+            place.gone = (counters.arrival, undo, successor, by.sequence)
+            count(undo, rows: 1, bytes: bytes.count)
+        } else {
+            tally.add(log.scope)
+            try dirty.mark(log, record.sequence, db: db)
+        }
+        values.append(.sequence(counters.arrival))
+        values.append(.int(log.scope))
+        values.append(.int(log.author))
+        values.append(.sequence(record.sequence))
+        values.append(.text(record.key.utf8))
+        values.append(.fixed(record.id))
+        values.append(.bytes(bytes))
+        values.append(.int(Int64(place.merge)))
+        values.append(place.gone.map { .sequence($0.number) } ?? .null)
+        values.append(place.gone.map { .int($0.undo.number) } ?? .null)
+        values.append(place.gone.map { .int($0.by.author) } ?? .null)
+        values.append(place.gone.map { .sequence($0.sequence) } ?? .null)
+        values.append(.bits(place.sum))
+    }
+}

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Records by their keys.
+extension SQLiteSnapshot {
+    func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)] {
+        guard let scope = try caches.scopeID(db, key.scope) else { return [] }
+        return try records(
+            "WHERE scope = ? AND key = ? AND gone IS NULL", .int(scope), .text(key.key.utf8)
+        ).map { ($0.held, FeedPosition(column: $0.arrival)) }
+    }
+
+    /// Keys that one statement looks for.
+    static let keysAtOnce = 32
+
+    private static let findAny = """
+        SELECT 1 FROM (VALUES \(repeatElement("(?)", count: keysAtOnce).joined(separator: ",")))
+        CROSS JOIN record WHERE scope = ? AND key = column1 AND gone IS NULL LIMIT 1
+        """
+
+    /// Whether one look shows that nothing lives in any of `keysAtOnce` keys of a scope, as in an
+    /// import or among new orders. False for fewer keys, or for several scopes.
+    func areAbsent(_ names: ArraySlice<KeyName>) throws -> Bool {
+        guard names.count == Self.keysAtOnce, let scope = names.first?.scope,
+            names.allSatisfy({ $0.scope == scope })
+        else { return false }
+        guard let id = try caches.scopeID(db, scope) else { return true }
+        var isAbsent = true
+        try db.each(Self.findAny, list: names.map { .text($0.key.utf8) } + [.int(id)]) { _ in
+            isAbsent = false
+            return false
+        }
+        return isAbsent
+    }
+
+    func keys(
+        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+    ) throws -> [[UInt8]] {
+        guard let id = try caches.scopeID(db, scope) else { return [] }
+        let comparison = including ? ">=" : ">"
+        return try db.rows(
+            """
+            SELECT DISTINCT key FROM record WHERE scope = ? AND gone IS NULL AND key \(comparison) ?
+            ORDER BY key LIMIT ?
+            """, .int(id), .text(start), .int(Int64(limit))
+        ) { $0.bytes(0) }
+    }
+
+    /// Reads all versions of all keys in one pass over the index.
+    func states(
+        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])] {
+        guard let id = try caches.scopeID(db, scope) else { return [] }
+        var all: [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])] = []
+        let comparison = including ? ">=" : ">"
+        try db.each(
+            """
+            SELECT \(Self.recordColumns) FROM record WHERE scope = ? AND gone IS NULL
+            AND key \(comparison) ? ORDER BY key
+            """, list: [.int(id), .text(start)]
+        ) { row in
+            let key = row.bytes(4)
+            if all.last?.key != key {
+                if all.count == limit { return false }
+                all.append((key, []))
+            }
+            if let one = try record(row) {
+                all[all.count - 1].versions.append((one.held, FeedPosition(column: one.arrival)))
+            }
+            return true
+        }
+        return all
+    }
+
+    func contested(
+        in scope: Scope, after start: [UInt8], limit: Int
+    ) throws -> (keys: [[UInt8]], next: [UInt8]?) {
+        guard let id = try caches.scopeID(db, scope) else { return ([], nil) }
+        var keys: [[UInt8]] = []
+        var last: [UInt8]?
+        var (seen, isCut) = (0, false)
+        // Answered from the index of keys alone.
+        try db.each(
+            """
+            SELECT key FROM record WHERE scope = ? AND gone IS NULL AND key > ? ORDER BY key
+            """, list: [.int(id), .text(start)]
+        ) { row in
+            let key = row.bytes(0)
+            if key == last {
+                if keys.last != key { keys.append(key) }
+                return true
+            }
+            isCut = seen >= limit
+            if isCut { return false }
+            (seen, last) = (seen + 1, key)
+            return true
+        }
+        return (keys, isCut ? last : nil)
+    }
+}

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshReplication
+internal import MeshStore
+
+/// What is read to tell which logs are spent.
+enum SQLiteLogs {
+    /// The seals of a scope, without those that have rotted.
+    static func seals(in scope: Int64, _ db: Database) throws -> [CommitHeader] {
+        // SQLite's numbers have a sign: the highest lives are the negative ones next to 0.
+        try db.rows(
+            """
+            SELECT log.author FROM log JOIN author ON author.id = log.author
+            WHERE log.scope = ? AND life BETWEEN ? AND -1
+            """, .int(scope), .bits(Life.firstSeal.value)
+        ) { LogKey(scope: scope, author: $0.int(0)) }.compactMap { try lastHeader(of: $0, db) }
+    }
+
+    /// The header with which a log ends; nil if there is none, or it has rotted.
+    static func lastHeader(of log: LogKey, _ db: Database) throws -> CommitHeader? {
+        try db.first(
+            "SELECT frontier, header, signature, head, sum FROM log WHERE scope = ? AND author = ?",
+            .int(log.scope), .int(log.author)
+        ) { Sums.isLog(log, $0, from: 0) ? try? CommitHeader(decoding: $0.bytes(1)) : nil }
+        .flatMap(\.self)
+    }
+
+    /// Whether any record of a log lives. Its root says so, unless the log has changed since.
+    static func hasLiveRecords(_ log: LogKey, _ db: Database) throws -> Bool {
+        try db.first(
+            """
+            SELECT CASE WHEN EXISTS(SELECT 1 FROM dirty WHERE scope = ?1 AND author = ?2)
+            THEN EXISTS(SELECT 1 FROM record WHERE scope = ?1 AND author = ?2 AND gone IS NULL)
+            ELSE NOT EXISTS(
+                SELECT 1 FROM root WHERE scope = ?1 AND author = ?2 AND root = zeroblob(32)) END
+            """, .int(log.scope), .int(log.author)
+        ) { $0.int(0) != 0 } ?? true
+    }
+
+    /// Whether a log holds no record, live or superseded.
+    static func isEmpty(_ log: LogKey, _ db: Database) throws -> Bool {
+        try db.first(
+            "SELECT 1 FROM record WHERE scope = ? AND author = ? LIMIT 1", .int(log.scope),
+            .int(log.author)
+        ) { _ in true } == nil
+    }
+}

@@ -1,0 +1,387 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// What readers ask of a snapshot besides records and commits.
+extension SQLiteSnapshot {
+    /// Where a row stands, under a name that is given.
+    static func place(_ row: SQLRow, id: Digest) -> RecordPlace {
+        let log = LogKey(scope: row.int(1), author: row.int(2))
+        var place = RecordPlace(
+            log: log, sequence: row.sequence(3), id: id,
+            merge: UInt8(truncatingIfNeeded: row.int(7)), gone: nil)
+        if !row.isNull(8) {
+            place.gone = (
+                row.sequence(8), UndoShare(number: row.int(9)),
+                LogKey(scope: log.scope, author: row.int(10)), row.sequence(11)
+            )
+        }
+        return place
+    }
+
+    /// Whether a commit proves that a record stands at a place, where the sum of its row does not.
+    func isProven(_ hash: Digest, _ place: RecordPlace) throws -> Bool {
+        guard let scope = try caches.scope(db, place.log.scope),
+            let author = try caches.author(db, place.log.author),
+            (1...Dot.sequenceMax).contains(place.sequence)
+        else { return false }
+        let log = LogName(scope: scope, author: author)
+        let range = place.sequence...place.sequence
+        guard let commit = try commits(of: log, place.log, overlapping: range).first else {
+            return false
+        }
+        let (first, rows) = (commit.header.first, try withRows(commit, place.log).rows)
+        let ids = commit.proof.presentOffsets.compactMap { rows[first + UInt64($0)]?.id }
+        return rows[place.sequence]?.id == hash && ids.count == commit.proof.presentCount
+            && commit.proof.root(present: ids) == commit.header.root
+    }
+
+    /// The merge kind of a rotten row, by the policy that its commit names.
+    ///
+    /// A record's hash does not cover that column. The row's own word counts only where the commit
+    /// or the policy cannot be read either.
+    func signedMerge(at place: RecordPlace) throws -> MergeKind? {
+        let stored = MergeKind(rawValue: place.merge)
+        guard let scope = try caches.scope(db, place.log.scope),
+            let author = try caches.author(db, place.log.author)
+        else { return stored }
+        guard let name = BuiltIn.policyKey(of: scope.namespace) else {
+            return BuiltIn.policy(of: scope.namespace)?.merge
+        }
+        let log = LogName(scope: scope, author: author)
+        let named = try commit(of: log, holding: place.sequence)?.header.policy
+        guard let policies = try caches.scopeID(db, name.scope) else { return stored }
+        // Not by `versions(of:)`: its prepared statement may be the one that has met the row.
+        let documents = try records(
+            "WHERE gone IS NULL AND key = ? AND scope = ?", .text(name.key.utf8), .int(policies)
+        ).map(\.held.record.body)
+        return PolicyDocument.ordered(documents, root: trust.root).map(\.policy)
+            .first { $0.id(for: scope.namespace, in: mesh) == named }?.merge ?? stored
+    }
+
+    func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry] {
+        // Of either kind there may be more than were read, also where some of those had rotted: no
+        // entry of the other may come before them.
+        var ends: [UInt64] = []
+        func read(_ sql: String, _ entry: (SQLRow) throws -> FeedEntry?) throws -> [FeedEntry] {
+            var (count, last) = (0, UInt64(0))
+            let entries = try db.rows(
+                sql, .sequence(position.column), .int(Int64(limit))
+            ) { row in
+                (count, last) = (count + 1, row.sequence(0))
+                return try entry(row)
+            }
+            if count == limit { ends.append(last) }
+            return entries.compactMap(\.self)
+        }
+        let came = try read(
+            """
+            SELECT \(Self.recordColumns) FROM record WHERE arrival > ? AND gone IS NULL
+            ORDER BY arrival LIMIT ?
+            """
+        ) { row in
+            try record(row).map {
+                .came($0.log.scope, $0.held, at: FeedPosition(column: $0.arrival))
+            }
+        }
+        let went = try read(
+            """
+            SELECT arrival, scope.name, key FROM notice JOIN scope ON scope.id = notice.scope
+            WHERE arrival > ? ORDER BY arrival LIMIT ?
+            """
+        ) { row in
+            guard let scope = Scope(row.text(1)), let key = try? RecordKey(validating: row.bytes(2))
+            else { return nil }
+            return .went(KeyName(scope: scope, key: key), at: FeedPosition(column: row.sequence(0)))
+        }
+        let end = FeedPosition(column: ends.min() ?? .max)
+        return Array(
+            (came + went).filter { $0.position <= end }.sorted { $0.position < $1.position }
+                .prefix(limit))
+    }
+
+    func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
+        guard let id = try caches.scopeID(db, scope) else { return [] }
+        let holes = try db.rows(
+            "SELECT author, min(sequence) FROM damage WHERE scope = ? GROUP BY author", .int(id)
+        ) { ($0.int(0), max($0.sequence(1), 1)) }
+        let firstHoles = Dictionary(holes, uniquingKeysWith: min)
+        let withEvidence = Set(
+            try db.rows("SELECT author FROM evidence WHERE scope = ?", .int(id)) { $0.int(0) })
+        let sealed = ScopeLives(seals: try SQLiteLogs.seals(in: id, db))
+        var heads: [(log: LogName, head: LogHead)] = []
+        try db.each(
+            """
+            SELECT log.author, node, life, frontier, header, signature, head, log.sum FROM log
+            JOIN author ON author.id = log.author WHERE log.scope = ?
+            ORDER BY log.author DESC
+            """, list: [.int(id)]
+        ) { row in
+            guard let node: NodeID = row.fixed(1) else { return true }
+            let author = Author(node: node, life: Life(row.bits(2)))
+            let log = LogName(scope: scope, author: author)
+            let key = LogKey(scope: id, author: row.int(0))
+            guard Sums.isLog(key, row, from: 3) else {
+                found(.head(log))
+                return true
+            }
+            let isSpent =
+                try sealed.isSealed(author, through: row.sequence(3))
+                && !SQLiteLogs.hasLiveRecords(key, db)
+            if isSpent || author.life.isSeal { return true }
+            let shown =
+                withEvidence.contains(row.int(0))
+                ? LogHead.Shown(try evidence(of: log).map(\.header), in: mesh) : nil
+            let head = LogHead(
+                frontier: row.sequence(3), id: row.fixed(6) ?? .zero, inherits: [], shown: shown,
+                firstHole: firstHoles[row.int(0)])
+            heads.append((log, head))
+            return heads.count < limit
+        }
+        return heads
+    }
+
+    func firstTold(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> (position: FeedPosition?, count: Int) {
+        guard let key = try caches.key(db, log) else { return (nil, 0) }
+        let found = try db.first(
+            """
+            SELECT min(arrival), count(*) FROM (SELECT arrival FROM record
+            WHERE scope = ? AND author = ? AND sequence > ? AND gone IS NULL LIMIT ?)
+            """, .int(key.scope), .int(key.author), .sequence(sequence), .int(Int64(limit))
+        ) {
+            (
+                position: $0.isNull(0) ? nil : FeedPosition(column: $0.sequence(0)),
+                count: Int($0.int(1))
+            )
+        }
+        return found ?? (nil, 0)
+    }
+
+    func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
+        let epochs = try db.rows("SELECT name, start FROM epoch ORDER BY start, number") {
+            (name: $0.bytes(0), start: $0.sequence(1))
+        }
+        guard let index = epochs.firstIndex(where: { $0.name == epoch }) else { return nil }
+        // Whoever was told of what was lost with an epoch's end must look at everything anew.
+        let end = try epochs[(index + 1)...].first?.start ?? StoredCounters.read(db).arrival
+        guard position.column <= end else { return nil }
+        let isBound = position.column == end || epochs.contains { $0.start == position.column }
+        return try isBound || isTrace(position) ? position : nil
+    }
+
+    /// Whether something stands at a position. Where nothing does it may be of a history that a
+    /// machine has lost which was put back to an earlier moment.
+    private func isTrace(_ position: FeedPosition) throws -> Bool {
+        let number = SQLValue.sequence(position.column)
+        return try db.first(
+            """
+            WITH RECURSIVE share(number) AS (
+                SELECT min(undo) FROM record WHERE gone IS NOT NULL UNION ALL
+                SELECT (SELECT min(undo) FROM record WHERE gone IS NOT NULL AND undo > number)
+                FROM share WHERE number IS NOT NULL)
+            SELECT 1 WHERE ?1 = 0 OR EXISTS(SELECT 1 FROM record WHERE arrival = ?1)
+            OR EXISTS(SELECT 1 FROM share JOIN record ON undo = number AND gone = ?1)
+            OR EXISTS(SELECT 1 FROM notice WHERE arrival = ?1)
+            """, number
+        ) { _ in true } ?? false
+    }
+
+    func knownCounts() throws -> [Scope: UInt64] {
+        var ends: [Int64: [Dot]] = [:]
+        try db.each(
+            "SELECT scope, node, life, frontier FROM log JOIN author ON author.id = log.author"
+        ) { row in
+            guard let node: NodeID = row.fixed(1) else { return true }
+            let author = Author(node: node, life: Life(row.bits(2)))
+            ends[row.int(0), default: []].append(Dot(author: author, sequence: row.sequence(3)))
+            return true
+        }
+        var known: [Scope: UInt64] = [:]
+        for (id, ends) in ends {
+            let hasSeals = ends.contains(where: \.author.life.isSeal)
+            let seals = hasSeals ? try SQLiteLogs.seals(in: id, db) : []
+            let count = ComparedLogs.knownCount(ends: ends, seals: seals)
+            if count > 0, let scope = try caches.scope(db, id) { known[scope] = count }
+        }
+        return known
+    }
+
+    func liveCount(in scope: Scope) throws -> Int {
+        guard let id = try caches.scopeID(db, scope) else { return 0 }
+        return try Tally.live(in: id, db)
+    }
+
+    func holeCount(in scope: Scope?) throws -> Int {
+        guard let scope else {
+            return try db.first("SELECT count(*) FROM damage") { Int($0.int(0)) } ?? 0
+        }
+        guard let id = try caches.scopeID(db, scope) else { return 0 }
+        return try db.first("SELECT count(*) FROM damage WHERE scope = ?", .int(id)) {
+            Int($0.int(0))
+        } ?? 0
+    }
+
+    func logsWithEvidence(in scope: Scope?) throws -> [LogName] {
+        let id = try scope.map { try caches.scopeID(db, $0) ?? 0 }
+        return try db.rows(
+            "SELECT DISTINCT scope, author FROM evidence WHERE ?1 IS NULL OR scope = ?1",
+            id.map { .int($0) } ?? .null
+        ) { (scope: $0.int(0), author: $0.int(1)) }.compactMap { row in
+            guard let scope = try caches.scope(db, row.scope),
+                let author = try caches.author(db, row.author)
+            else { return nil }
+            return LogName(scope: scope, author: author)
+        }
+    }
+
+    func evidence(of log: LogName) throws -> [(header: CommitHeader, signature: Signature)] {
+        guard let key = try caches.key(db, log) else { return [] }
+        return try db.rows(
+            "SELECT header, signature FROM evidence WHERE scope = ? AND author = ? ORDER BY first",
+            .int(key.scope), .int(key.author)
+        ) { row -> (header: CommitHeader, signature: Signature)? in
+            guard let header = try? CommitHeader(decoding: row.bytes(0)), header.log == log,
+                let signature = Signature(row.bytes(1)), header.isSigned(signature, in: mesh)
+            else { return nil }
+            return (header, signature)
+        }.compactMap(\.self)
+    }
+
+    func nodesWithLosers() throws -> [NodeID] {
+        try db.rows("SELECT DISTINCT node FROM loser WHERE bytes IS NOT NULL") { $0.fixed(0) }
+            .compactMap(\.self)
+    }
+
+    func losers(
+        of node: NodeID, after number: UInt64, limit: Int
+    ) throws -> [(number: UInt64, message: CommitsMessage?)] {
+        try db.rows(
+            """
+            SELECT number, bytes FROM loser WHERE node = ? AND number > ? AND bytes IS NOT NULL
+            ORDER BY number LIMIT ?
+            """, .fixed(node), .sequence(number), .int(Int64(limit))
+        ) { row in
+            (row.sequence(0), try? CommitsMessage(decoding: seal.opened(row.bytes(1))))
+        }
+    }
+
+    func certificates() throws -> [Certificate] {
+        try db.rows("SELECT bytes FROM certificate") { $0.bytes(0) }
+            .compactMap { trust.verified($0) }
+    }
+
+    func revocations() throws -> [Revocation] { try trust.revocations(db) }
+
+    func retired() throws -> [NodeID] { try trust.retired(db) }
+
+    func retiredCertificates() throws -> [Certificate] { try trust.retiredCertificates(db) }
+
+    func byteCount() throws -> Int {
+        try db.first(
+            "SELECT page_count * page_size FROM pragma_page_count(), pragma_page_size()"
+        ) { Int($0.int(0)) } ?? 0
+    }
+}
+
+/// What the database counts, saved with each change.
+struct StoredCounters {
+    /// The last position of the feed.
+    var arrival: UInt64 = 0
+    /// The last stamp that was given.
+    var stamp = HybridTime(0)
+    /// What is kept of superseded records.
+    var undo: [UndoClass: UndoUsage] = [:]
+
+    static func read(_ db: Database) throws -> StoredCounters {
+        var counters = StoredCounters()
+        if let bytes = try Meta.get(db, "counters") { counters.fill(bytes) }
+        // Whatever rotted: no position is given twice.
+        let highest = try db.first(
+            """
+            SELECT max(coalesce((SELECT max(arrival) FROM record), 0),
+            coalesce((SELECT max(arrival) FROM notice), 0))
+            """
+        ) { $0.sequence(0) }
+        counters.arrival = max(counters.arrival, highest ?? 0)
+        return counters
+    }
+
+    /// The last position that was given, as it was noted; nothing is asked of the tables.
+    static func last(_ db: Database) throws -> UInt64 {
+        var counters = StoredCounters()
+        if let bytes = try Meta.get(db, "counters") { counters.fill(bytes) }
+        return max(1, counters.arrival)
+    }
+
+    mutating func add(rows: Int, bytes: Int, to undo: UndoClass) {
+        self.undo[undo, default: UndoUsage()].rows += rows
+        self.undo[undo, default: UndoUsage()].bytes += bytes
+    }
+
+    /// One more position, not below a floor.
+    mutating func advance(at wall: UInt64) {
+        arrival = FeedPosition(column: arrival).next(at: wall).column
+    }
+
+    private mutating func fill(_ bytes: [UInt8]) {
+        var reader = WireReader(bytes)
+        guard let arrival = try? reader.u64(), let stamp = try? reader.u64() else { return }
+        self.arrival = arrival
+        self.stamp = HybridTime(stamp)
+        for undo in UndoClass.allCases {
+            guard let rows = try? reader.u64(), let bytes = try? reader.u64() else { return }
+            self.undo[undo] = UndoUsage(rows: Int(clamping: rows), bytes: Int(clamping: bytes))
+        }
+    }
+
+    func save(_ db: Database) throws {
+        var writer = WireWriter(reserving: 64)
+        writer.u64(arrival)
+        writer.u64(stamp.value)
+        for undo in UndoClass.allCases {
+            writer.u64(UInt64(clamping: self.undo[undo]?.rows ?? 0))
+            writer.u64(UInt64(clamping: self.undo[undo]?.bytes ?? 0))
+        }
+        try Meta.set(db, "counters", value: writer.bytes)
+    }
+}
+
+/// Single values by name, each with a sum; one that has rotted is not there.
+enum Meta {
+    static func get(_ db: Database, _ name: String) throws -> [UInt8]? {
+        guard
+            let stored = try db.first(
+                "SELECT value FROM meta WHERE name = ?", .text(name), map: { $0.bytes(0) }),
+            stored.count >= 8
+        else { return nil }
+        let value = Array(stored.dropLast(8))
+        return Array(stored.suffix(8)) == sum(name, value) ? value : nil
+    }
+
+    static func set(_ db: Database, _ name: String, value: [UInt8]) throws {
+        try db.run(
+            "INSERT OR REPLACE INTO meta VALUES(?, ?)", .text(name),
+            .bytes(value + sum(name, value)))
+    }
+
+    static func remove(_ db: Database, _ name: String) throws {
+        try db.run("DELETE FROM meta WHERE name = ?", .text(name))
+    }
+
+    private static func sum(_ name: String, _ value: [UInt8]) -> [UInt8] {
+        var sum = RowSum()
+        sum.add(Array(name.utf8))
+        sum.add(value)
+        var writer = WireWriter()
+        writer.u64(sum.value)
+        return writer.bytes
+    }
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// How a process takes the database over.
+enum SQLiteStart {
+    static func judge(
+        _ db: Database, _ start: (StoredStart?) -> StartDecision
+    ) throws -> WriterLease {
+        let number = try Meta.get(db, "lease").map(number) ?? 0
+        let position = try StoredCounters.read(db).arrival
+        return WriterLease(
+            number: number &+ 1, start: start(try stored(db, position)),
+            feed: FeedPosition(column: position))
+    }
+
+    private static func number(_ bytes: [UInt8]) -> UInt64 {
+        var reader = WireReader(bytes)
+        return (try? reader.u64()) ?? 0
+    }
+
+    private static func stored(_ db: Database, _ position: UInt64) throws -> StoredStart? {
+        guard let node = try Meta.get(db, "node").flatMap({ NodeID($0) }) else { return nil }
+        let life = try Meta.get(db, "life").map { Life(number($0)) }
+        // What SQLite has called malformed may have lost anything.
+        let isWhole = try life != nil && Meta.get(db, "suspect") == nil
+        return StoredStart(
+            node: node, life: life ?? Life(0),
+            incarnation: Incarnation(try Meta.get(db, "incarnation").map(number) ?? 0),
+            epoch: isWhole ? try Meta.get(db, "epoch") ?? [] : [],
+            position: FeedPosition(column: position),
+            written: try life.map { try written(node, $0, db: db) } ?? 0)
+    }
+
+    private static func written(_ node: NodeID, _ life: Life, db: Database) throws -> UInt64 {
+        let frontiers = try db.rows(
+            """
+            SELECT frontier FROM log JOIN author ON author.id = log.author
+            WHERE node = ? AND life = ?
+            """, .fixed(node), .bits(life.value)
+        ) { $0.sequence(0) }
+        return frontiers.reduce(0) { $0 &+ $1 }
+    }
+
+    static func save(_ lease: WriterLease, _ db: Database) throws {
+        if let owner = try Meta.get(db, "node"), owner != lease.start.node.array {
+            throw StoreError.otherNode
+        }
+        try Meta.set(db, "node", value: lease.start.node.array)
+        for (name, value) in [
+            ("lease", lease.number), ("life", lease.start.life.value),
+            ("incarnation", lease.start.incarnation.value),
+        ] {
+            var writer = WireWriter()
+            writer.u64(value)
+            try Meta.set(db, name, value: writer.bytes)
+        }
+        try Meta.set(db, "epoch", value: lease.start.epoch)
+        // Whoever follows since so many starts begins anew.
+        try db.run(
+            """
+            DELETE FROM epoch WHERE name NOT IN
+                (SELECT name FROM epoch ORDER BY number DESC LIMIT ?)
+            """, .int(Int64(StoreLimits.epochs - 1)))
+        // Epochs in which nothing happened begin where the next does, so a number orders them.
+        try db.run(
+            "INSERT OR IGNORE INTO epoch SELECT ?, ?, coalesce(max(number), 0) + 1 FROM epoch",
+            .bytes(lease.start.epoch),
+            .sequence(lease.feed.column))
+    }
+
+    static func holds(_ lease: WriterLease, _ db: Database) throws -> Bool {
+        try Meta.get(db, "lease").map(number) == lease.number
+    }
+}

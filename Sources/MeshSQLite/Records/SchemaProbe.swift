@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshIdentity
+internal import MeshStore
+
+/// Reads a database's schema version without SQLite, which would create or checkpoint its log.
+enum SchemaProbe {
+    private static let magic = Array("SQLite format 3\0".utf8)
+    private static let versionOffset = 60
+    /// A larger number in a page that fails its checksum is taken for corruption.
+    private static let plausibleVersions = 0..<10_000
+
+    /// Returns nil if there is no database or its header is corrupt.
+    static func version(at path: String, history: SchemaHistory) throws(StoreError) -> Int? {
+        if let log = try WriteAheadLog(ofDatabase: path) {
+            for frame in log.committed.reversed() where frame.page == 1 {
+                let page = try log.content(of: frame)
+                if try log.isIntact(frame), page.starts(with: magic) {
+                    return page.bigEndian(at: versionOffset)
+                }
+            }
+        }
+        guard let page = try RawFile(path)?.read(PageSum.pageByteCount, at: 0) else { return nil }
+        let found = page.bigEndian(at: versionOffset)
+        if PageSum.matches(page, number: 1) { return found }
+        if let corrected = PageSum.corrected(page, number: 1) {
+            return corrected.bigEndian(at: versionOffset)
+        }
+        // Schema 4 has no page checksums and the sqlite3 shell does not update them, so a mismatch
+        // alone does not discredit the version. A checksum that fits another version does.
+        for version in history.supported {
+            var candidate = page
+            withUnsafeBytes(of: UInt32(version).bigEndian) {
+                candidate.replaceSubrange(versionOffset..<versionOffset + 4, with: $0)
+            }
+            if PageSum.matches(candidate, number: 1)
+                || PageSum.corrected(candidate, number: 1) != nil
+            {
+                return nil
+            }
+        }
+        return page.starts(with: magic) && plausibleVersions.contains(found) ? found : nil
+    }
+
+    /// Throws if the database has a version that `history` cannot open.
+    static func check(_ path: String, history: SchemaHistory = .released) throws(StoreError) {
+        if let found = try version(at: path, history: history) { try history.check(found) }
+    }
+}
+
+extension DataDirectory {
+    /// Throws what a start would throw for the database's schema version.
+    ///
+    /// Creates no files and takes no locks, so it is safe beside a running server.
+    package func checkDatabase() throws {
+        // A database that this process has open has passed, and probing it would drop its locks.
+        if !PageLayer.isWatching(database) { try SchemaProbe.check(database) }
+    }
+}

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshStore
+internal import Synchronization
+
+/// Stops an open database at the first sign of corruption and has the next start rebuild it.
+final class CorruptionGuard: Sendable {
+    private let files: DatabaseFiles
+    private let watch: PageWatch
+    private let reported = Mutex<Corruption?>(nil)
+    /// The database and its log. The descriptors keep the data readable after an unlink.
+    private let openFiles = Mutex<[RawFile]>([])
+
+    init(_ files: DatabaseFiles) throws {
+        self.files = files
+        watch = try PageLayer.watch(files.database)
+        watch.reset()
+        updatePolicy()
+    }
+
+    var corruption: Corruption? {
+        reported.withLock { $0 }
+            ?? (watch.isFenced ? Corruption(cause: "a page fails its checksum") : nil)
+    }
+
+    /// Without space for a second copy, corrupt pages are left to the repairs in place.
+    func updatePolicy() { watch.fenceOnCorruption(files.hasSpaceForRebuild) }
+
+    /// Call once SQLite has opened the database and its log.
+    func attach() throws {
+        let opened = try ["", "-wal"].compactMap { try RawFile(files.database + $0) }
+        openFiles.withLock { $0 = opened }
+    }
+
+    /// Throws if a restart would not find the files that SQLite writes to.
+    func checkPaths() throws {
+        guard let path = openFiles.withLock({ $0.first { !$0.isAtPath }?.path }) else { return }
+        let isReplaced = files.holdsData(path)
+        let corruption = Corruption(
+            cause: "\(path) was \(isReplaced ? "replaced" : "removed") while in use",
+            hidesLoss: isReplaced)
+        reported.withLock { $0 = $0 ?? corruption }
+        watch.fence()
+        throw corruption.error
+    }
+
+    func note(_ error: StoreError) {
+        guard let corruption = Corruption(error) else { return }
+        try? checkPaths()  // A removed file is the more precise cause.
+        reported.withLock { $0 = $0 ?? corruption }
+        if files.hasSpaceForRebuild { watch.fence() }
+    }
+
+    /// Call once SQLite has closed the database.
+    func detach() {
+        let opened = openFiles.withLock { exchange(&$0, with: []) }
+        guard var corruption else { return }
+        for file in opened {
+            do { try files.restoreIfRemoved(file) } catch { corruption.hidesLoss = true }
+        }
+        // If this fails, the next process detects the corruption again.
+        try? files.requestRebuild(corruption)
+    }
+}

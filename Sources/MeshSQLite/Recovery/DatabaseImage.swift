@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshStore
+
+/// The pages of a database with its write-ahead log applied, read without SQLite.
+struct DatabaseImage {
+    struct Page {
+        let number: Int
+        var bytes: [UInt8]
+        /// Whether the bytes are the current version and match their checksum.
+        var isIntact: Bool
+    }
+
+    /// A start verifies every page of a database up to 64 MiB. Reads verify the rest.
+    private static let pagesVerifiedAtStart = 16_384
+    private static let pageSize = PageSum.pageByteCount
+    /// SQLite never uses the page that holds its lock bytes.
+    private static let lockPage = (1 << 30) / pageSize + 1
+
+    let audit: LogAudit
+    private let file: RawFile?
+    private let log: WriteAheadLog?
+    private let logged: [Int: [WriteAheadLog.Frame]]
+
+    init(path: String) throws {
+        file = try RawFile(path)
+        log = try WriteAheadLog(ofDatabase: path)
+        audit = try LogAudit(log, ofDatabase: path)
+        logged = Dictionary(grouping: audit.frames, by: \.page)
+    }
+
+    /// Every page that is at least partly present.
+    var pageNumbers: [Int] {
+        let stored = ((file?.size ?? 0) + Self.pageSize - 1) / Self.pageSize
+        return (0..<stored).map { $0 + 1 } + logged.keys.filter { $0 > stored }.sorted()
+    }
+
+    /// Describes the first corruption found in a database that is known to have been created.
+    func findCorruption() throws -> String? {
+        if audit.isCorrupt { return "the write-ahead log is corrupt or incomplete" }
+        guard let file, file.size > 0 else { return "the database file is missing or empty" }
+        let first = try page(1)
+        guard first.isIntact else { return "page 1 fails its checksum" }
+        let count = max(1, first.bytes.bigEndian(at: 28))
+        for number in (count <= Self.pagesVerifiedAtStart ? 1 : count)...count
+        where try logged[number] == nil && !page(number).isIntact && !isUnused(number) {
+            return number * Self.pageSize > file.size
+                ? "the database file is truncated" : "page \(number) fails its checksum"
+        }
+        return nil
+    }
+
+    /// The current version of a page, with flipped bits corrected where the checksum allows it.
+    func correctedPage(_ number: Int) throws -> Page {
+        var page = try page(number)
+        if !page.isIntact, logged[number] == nil,
+            let bytes = PageSum.corrected(page.bytes, number: number)
+        {
+            (page.bytes, page.isIntact) = (bytes, true)
+        }
+        return page
+    }
+
+    /// Another version of a logged page whose newest frame is corrupt or may be missing.
+    func fallback(for number: Int) throws -> Page? {
+        guard audit.isCorrupt, let log, let frames = logged[number] else { return nil }
+        let newestIntact = try frames.last { try log.isIntact($0) }
+        if let newestIntact, newestIntact.index != frames.last?.index {
+            return Page(number: number, bytes: try log.content(of: newestIntact), isIntact: false)
+        }
+        guard newestIntact == nil || audit.isTruncated else { return nil }
+        return Page(number: number, bytes: try stored(number), isIntact: false)
+    }
+
+    /// Whether the pointer map lists a page as free, in which case it may hold deleted rows.
+    func isUnused(_ number: Int) throws -> Bool {
+        if number == Self.lockPage { return true }
+        let (entrySize, freePage): (Int, UInt8) = (5, 2)
+        let span = PageSum.offset / entrySize + 1
+        var mapNumber = max(0, number - 2) / span * span + 2
+        if mapNumber == Self.lockPage { mapNumber += 1 }
+        guard number > mapNumber else { return false }
+        let map = try page(mapNumber)
+        return map.isIntact && map.bytes[(number - mapNumber - 1) * entrySize] == freePage
+    }
+
+    private func page(_ number: Int) throws -> Page {
+        if let log, let frame = logged[number]?.last {
+            return Page(
+                number: number, bytes: try log.content(of: frame), isIntact: try log.isIntact(frame)
+            )
+        }
+        let bytes = try stored(number)
+        return Page(number: number, bytes: bytes, isIntact: PageSum.matches(bytes, number: number))
+    }
+
+    private func stored(_ number: Int) throws -> [UInt8] {
+        try file?.read(Self.pageSize, at: (number - 1) * Self.pageSize)
+            ?? [UInt8](repeating: 0, count: Self.pageSize)
+    }
+}

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Builds a consistent database from whatever can be verified in a corrupt one.
+struct DatabaseRebuild {
+    /// What the corrupt database said it held.
+    private struct Expectation {
+        /// Live records by scope number; nil if the stored counts are lost or unreliable.
+        var liveCounts: [Int64: Int]?
+        var hasLogHeads = false
+    }
+
+    /// Damage repaired in one transaction.
+    private static let repairBatch = 1024
+
+    let target: String
+    let identity: DataDirectory.Identity
+    let seal: StorageSeal?
+    /// Milliseconds since 1970.
+    let now: UInt64
+
+    func run(from image: DatabaseImage, after corruption: Corruption) throws -> RecoveryReport {
+        let watch = try PageLayer.watch(target)
+        defer { withExtendedLifetime(watch) {} }
+        let (expected, damage) = try write { try salvage(image, into: $0) }
+        try repair(damage)
+        return try write { db in
+            let tables = try tables(db)
+            try tables.dropUnprovenHistory()
+            try tables.resetDerivedState()
+            var report = RecoveryReport(time: now, cause: corruption.cause)
+            report.isExtentUnknown = corruption.hidesLoss || image.audit.isTruncated
+            try measure(db, against: expected, into: &report)
+            return report
+        }
+    }
+
+    private func salvage(_ image: DatabaseImage, into db: Database) throws -> (
+        Expectation, [Damage]
+    ) {
+        let history = SchemaHistory.released
+        try history.create(version: history.latest, in: db)
+        let rows = try RowSalvage(
+            from: image, into: db, mesh: identity.root.meshID, seal: RowSeal(seal))
+        if let text = try Meta.get(db, "schema"),
+            let version = Int(String(decoding: text, as: UTF8.self))
+        {
+            try history.check(version)
+        }
+        let tables = try tables(db)
+        var expected = Expectation()
+        if !rows.usedFallback { expected.liveCounts = try Tally.allStored(db) }
+        expected.hasLogHeads = try tables.restoreHeads() && !tables.logs().isEmpty
+        try tables.supersedeStaleVersions()
+        let damage = try tables.markGaps(corruptRecords: rows.corruptRecords)
+        try tables.resetDerivedState()
+        return (expected, damage)
+    }
+
+    /// Lets the rules restore proofs, re-sign this server's lost commits and reapply revocations.
+    /// Opening the store also refuses a database of another node or under another storage key.
+    private func repair(_ damage: [Damage]) throws {
+        let records = try SQLiteRecords(path: target, trust: makeTrust(), seal: seal)
+        let store = try Store(
+            records: records, notes: SQLiteNotes(path: ":memory:"), identity: identity, lock: nil,
+            seal: seal, wallMilliseconds: { [now] in now })
+        defer { store.close() }
+        // Restores the first and last commit of each log from their second copies.
+        _ = try records.inspect(after: .beginning, limit: 0)
+        for start in stride(from: 0, to: damage.count, by: Self.repairBatch) {
+            store.quarantine(Set(damage[start...].prefix(Self.repairBatch)))
+            store.settle()
+        }
+        _ = try records.inspect(after: .beginning, limit: 0)
+        store.reapplyRevocations()
+    }
+
+    private func measure(
+        _ db: Database, against expected: Expectation, into report: inout RecoveryReport
+    ) throws {
+        let tables = try tables(db)
+        let scopes = Dictionary(grouping: try tables.logs(), by: \.key.scope)
+        let vanished = expected.liveCounts?.contains { $0.value > 0 && scopes[$0.key] == nil }
+        if vanished == true || scopes.isEmpty { report.isExtentUnknown = true }
+        for (id, logs) in scopes.sorted(by: { $0.key < $1.key }) {
+            let live = try Tally.live(in: id, db)
+            report.salvagedRecords += live
+            let shortfall = expected.liveCounts?[id].map { $0 - live }
+            if shortfall == 0 { continue }
+            var (absent, own) = (0, [RecoveryReport.LogGaps]())
+            for (key, log) in logs {
+                let gaps = try tables.gaps(in: key, named: log)
+                absent += gaps.reduce(0) { $0 + $1.count }
+                if log.author.node == identity.certificate.node, !gaps.isEmpty {
+                    own.append(.init(life: log.author.life.value, ranges: gaps))
+                }
+            }
+            if !expected.hasLogHeads || !(0...absent).contains(shortfall ?? 0) {
+                report.isExtentUnknown = true
+            }
+            guard absent > 0, let name = logs.first?.name.scope else { continue }
+            report.add(
+                .init(scope: "\(name)", missing: max(0, shortfall ?? absent), ownLogs: own))
+        }
+    }
+
+    private func makeTrust() -> TrustDirectory {
+        TrustDirectory(root: identity.root, own: identity.certificate)
+    }
+
+    private func tables(_ db: Database) throws -> SalvagedTables {
+        try SalvagedTables(db, trust: makeTrust(), seal: RowSeal(seal))
+    }
+
+    /// One transaction that ends with everything in the main file, which alone is renamed later.
+    private func write<T>(_ body: (Database) throws -> T) throws -> T {
+        let queue = try DatabaseQueue(path: target, configuration: Schema.configuration(.released))
+        defer { try? queue.close() }
+        let result = try queue.write(body)
+        try queue.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) }
+        return result
+    }
+}

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import MeshCore
+internal import MeshReplication
+internal import MeshStore
+
+/// What one rebuild of the database saved and what it may have lost.
+struct RecoveryReport: Codable, Equatable, Sendable {
+    /// Sequence numbers without a record in one of this server's own logs.
+    struct LogGaps: Codable, Equatable {
+        let life: UInt64
+        let ranges: [ClosedRange<UInt64>]
+    }
+
+    /// A scope that was not salvaged completely.
+    struct Shortfall: Codable, Equatable {
+        let scope: String
+        /// An upper bound on the live records that were not salvaged.
+        var missing: Int
+        var ownLogs: [LogGaps]
+    }
+
+    /// Bounds the size of a report. Beyond it the loss is reported as unknown.
+    private static let maxRanges = 10_000
+
+    /// Milliseconds since 1970.
+    let time: UInt64
+    /// The corruption that was detected.
+    let cause: String
+    /// Live records in the rebuilt database, including tombstones.
+    var salvagedRecords = 0
+    /// Whether the data needed to count the loss was itself lost.
+    var isExtentUnknown = false
+    var shortfalls: [Shortfall] = []
+    /// Whether the server has caught up with its peers since.
+    var isRefilled = false
+    /// By scope, an upper bound on this server's own writes that no peer has returned.
+    var lostWrites: [String: Int] = [:]
+
+    /// Whether records are missing that peers may still supply.
+    var awaitsRefill: Bool { !isRefilled && (isExtentUnknown || !shortfalls.isEmpty) }
+
+    /// The possible loss in words; nil if there is none.
+    var loss: String? {
+        if isExtentUnknown { return "any writes that had not reached another server are lost" }
+        if lostWrites.isEmpty { return nil }
+        let scopes = lostWrites.keys.sorted().joined(separator: ", ")
+        return "up to \(lostWrites.values.reduce(0, &+)) writes accepted here are lost in \(scopes)"
+    }
+
+    var summary: String {
+        let date = Date(timeIntervalSince1970: Double(time / 1000)).formatted(.iso8601)
+        return "the database was rebuilt at \(date) (\(cause))"
+    }
+
+    mutating func add(_ shortfall: Shortfall) {
+        shortfalls.append(shortfall)
+        if shortfalls.lazy.flatMap(\.ownLogs).reduce(0, { $0 + $1.ranges.count }) > Self.maxRanges {
+            shortfalls[shortfalls.count - 1].ownLogs = []
+            isExtentUnknown = true
+        }
+    }
+
+    /// Updates `lostWrites`. Other servers' writes do not count, since their authors have them.
+    mutating func countLoss(of node: NodeID, in snapshot: any RecordSnapshot) throws {
+        for index in shortfalls.indices {
+            let shortfall = shortfalls[index]
+            guard let scope = Scope(shortfall.scope) else { continue }
+            let remaining = try shortfall.ownLogs.map { gaps in
+                let log = LogName(scope: scope, author: Author(node: node, life: Life(gaps.life)))
+                return LogGaps(
+                    life: gaps.life, ranges: try Self.unreturned(gaps.ranges, of: log, in: snapshot)
+                )
+            }
+            shortfalls[index].ownLogs = remaining
+            let lost = min(
+                shortfall.missing, remaining.flatMap(\.ranges).reduce(0) { $0 + $1.count })
+            lostWrites[shortfall.scope] = lost > 0 ? lost : nil
+        }
+    }
+
+    /// Logs replicate in order, so a gap before a record that came back is superseded, not lost.
+    private static func unreturned(
+        _ gaps: [ClosedRange<UInt64>], of log: LogName, in snapshot: any RecordSnapshot
+    ) throws -> [ClosedRange<UInt64>] {
+        let window: UInt64 = 256
+        for gap in gaps.reversed() {
+            for end in stride(from: gap.upperBound, through: gap.lowerBound, by: -Int(window)) {
+                let start = max(gap.lowerBound, end - min(end, window))
+                guard let returned = try snapshot.rows(of: log, in: start...end).last?.sequence
+                else { continue }
+                return gaps.filter { $0.upperBound > returned }
+                    .map { max($0.lowerBound, returned + 1)...$0.upperBound }
+            }
+        }
+        return gaps
+    }
+}

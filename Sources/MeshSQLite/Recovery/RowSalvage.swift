@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Copies the verifiable rows of a corrupt database into an empty one.
+///
+/// Rows are recognised by their column types and checksums, so neither the file header nor any
+/// B-tree needs to be intact. Indexes, digests and feed state are derived and are not copied.
+struct RowSalvage {
+    private let db: Database
+    private let mesh: MeshID
+    private let seal: RowSeal
+    /// Records whose identity is intact but whose content is not. The identity still proves the
+    /// other records of the same commit.
+    private(set) var corruptRecords: [LogKey: Set<UInt64>] = [:]
+    /// Whether older versions of some pages were read.
+    private(set) var usedFallback = false
+
+    init(from image: DatabaseImage, into db: Database, mesh: MeshID, seal: RowSeal) throws {
+        (self.db, self.mesh, self.seal) = (db, mesh, seal)
+        // The first copy of a row wins, so the most reliable pages go first.
+        var corrupt: [Int] = []
+        for number in image.pageNumbers where try !image.isUnused(number) {
+            let page = try image.correctedPage(number)
+            if page.isIntact { try copy(page, of: image) } else { corrupt.append(number) }
+        }
+        for number in image.pageNumbers {
+            guard let page = try image.fallback(for: number) else { continue }
+            usedFallback = true
+            try copy(page, of: image)
+        }
+        for number in corrupt { try copy(image.correctedPage(number), of: image) }
+    }
+
+    private mutating func copy(_ page: DatabaseImage.Page, of image: DatabaseImage) throws {
+        try RawRow.scan(page, in: image) { try copy($0) }
+    }
+
+    private mutating func copy(_ row: RawRow) throws {
+        switch row.shape {
+        case "riiitbbinnnni", "riiitbbiiiiii": try copyRecord(row)
+        case "iiiibbbbi": try copyCommit(row)
+        case "iiibbbi": try copyLogHead(row)
+        case "bbb" where Blake2b.hash(row.bytes(2)).array == row.bytes(1):
+            try insert(row.values, into: "certificate")
+        case "bb" where Blake2b.hash(row.bytes(1)).array == row.bytes(0):
+            try insert(row.values, into: "revocation")
+        case "tb": try insert(row.values, into: "meta")  // `Meta` verifies each value as it reads.
+        default:
+            guard row.isIntact, let table = Self.tablesVerifiedByPage[row.shape] else { return }
+            try insert(row.values, into: table)
+        }
+    }
+
+    private static let tablesVerifiedByPage = [
+        "rti": "scope", "rbii": "author", "iibb": "beginning", "riiibb": "evidence",
+        "rbbb": "loser", "rbbn": "loser", "rtbb": "idempotency",
+    ]
+
+    private mutating func copyRecord(_ row: RawRow) throws {
+        let bytes = seal.opened(row.bytes(6))
+        let hash = Record.id(of: bytes, in: mesh)
+        let log = LogKey(scope: row.int(1), author: row.int(2))
+        func matchesChecksum(_ id: Digest) -> Bool {
+            var place = RecordPlace(
+                log: log, sequence: row.bits(3), id: id,
+                merge: UInt8(truncatingIfNeeded: row.int(7)), gone: nil)
+            if case .int = row.values[8] {
+                let successor = LogKey(scope: log.scope, author: row.int(10))
+                place.gone = (row.bits(8), UndoShare(number: row.int(9)), successor, row.bits(11))
+            }
+            return place.sum == row.bits(12)
+        }
+        var values = row.values
+        let record = matchesChecksum(hash) ? try? Record(decoding: bytes) : nil
+        if let record {
+            (values[4], values[5]) = (.text(record.key.utf8), .fixed(hash))
+        } else if !matchesChecksum(Digest(row.bytes(5)) ?? .zero) {
+            return
+        }
+        // Only the page checksum covers the feed position. NULL assigns the next free one.
+        if !row.isIntact { values[0] = .null }
+        try insert(values, into: "record")
+        if record == nil, db.changesCount > 0 {
+            corruptRecords[log, default: []].insert(row.bits(3))
+        }
+    }
+
+    private func copyCommit(_ row: RawRow) throws {
+        let key = LogKey(scope: row.int(0), author: row.int(1))
+        let sum = Sums.batch(
+            key, row.bits(2), last: row.bits(3), header: row.bytes(4), signature: row.bytes(5),
+            proof: row.bytes(6), parity: row.bytes(7))
+        guard sum == row.bits(8), let header = try? CommitHeader(decoding: row.bytes(4)) else {
+            return
+        }
+        try insert(row.values, into: "batch")
+        try restoreNames(of: key, from: header)
+        if header.first == 1 { try insert([0, 1, 4, 5].map { row.values[$0] }, into: "beginning") }
+    }
+
+    private func copyLogHead(_ row: RawRow) throws {
+        let key = LogKey(scope: row.int(0), author: row.int(1))
+        let sum = Sums.log(
+            key, row.bits(2), header: row.bytes(3), signature: row.bytes(4),
+            head: Digest(row.bytes(5)) ?? .zero)
+        guard sum == row.bits(6), let header = try? CommitHeader(decoding: row.bytes(3)) else {
+            return
+        }
+        try db.run(
+            "DELETE FROM log WHERE scope = ? AND author = ? AND frontier < ?", row.values[0],
+            row.values[1], row.values[2])
+        try insert(row.values, into: "log")
+        try restoreNames(of: key, from: header)
+    }
+
+    private func restoreNames(of key: LogKey, from header: CommitHeader) throws {
+        let (name, author) = (Array(header.scope.description.utf8), header.author)
+        try insert(
+            [.int(key.scope), .text(name), .bits(Sums.name(key.scope, name))], into: "scope")
+        try insert(
+            [
+                .int(key.author), .fixed(author.node), .bits(author.life.value),
+                .bits(SQLiteCaches.sum(key.author, author)),
+            ], into: "author")
+    }
+
+    private func insert(_ values: [SQLValue], into table: String) throws {
+        let placeholders = "?" + String(repeating: ",?", count: values.count - 1)
+        try db.each("INSERT OR IGNORE INTO \(table) VALUES(\(placeholders))", list: values) { _ in
+            false
+        }
+    }
+}

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Restores the invariants between tables after `RowSalvage` has copied rows one by one.
+struct SalvagedTables {
+    private let snapshot: SQLiteSnapshot
+    private let changes: SQLiteChanges
+    private var db: Database { snapshot.db }
+
+    init(_ db: Database, trust: TrustDirectory, seal: RowSeal) throws {
+        changes = SQLiteChanges(try StoredCounters.read(db), dirty: 0, trust: trust, seal: seal)
+        snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, seal: seal)
+    }
+
+    /// Every log that has a head or a commit.
+    func logs() throws -> [(key: LogKey, name: LogName)] {
+        try db.rows("SELECT scope, author FROM log UNION SELECT scope, author FROM batch") {
+            LogKey(scope: $0.int(0), author: $0.int(1))
+        }.compactMap { key in
+            guard let scope = try changes.caches.scope(db, key.scope),
+                let author = try changes.caches.author(db, key.author)
+            else { return nil }
+            return (key, LogName(scope: scope, author: author))
+        }
+    }
+
+    /// Moves each log's head to its last commit, and drops records that no signed header reaches.
+    ///
+    /// - Returns: Whether every log still had a head.
+    func restoreHeads() throws -> Bool {
+        var hadHeads = true
+        for (_, log) in try logs() {
+            let frontier = try snapshot.end(of: log)?.frontier
+            if frontier == nil { hadHeads = false }
+            guard let commit = try snapshot.lastCommit(of: log), commit.header.last > frontier ?? 0
+            else { continue }
+            let head = LogHead(
+                frontier: commit.header.last, id: commit.header.id(in: snapshot.mesh), inherits: [])
+            try changes.apply([.head(log, head, commit.header, commit.signature)], db)
+        }
+        try db.run(
+            """
+            DELETE FROM record WHERE NOT EXISTS(SELECT 1 FROM log WHERE log.scope = record.scope
+            AND log.author = record.author AND frontier >= sequence)
+            """)
+        return hadHeads && db.changesCount == 0
+    }
+
+    /// Merges again every key with several live versions: a stale page can show one as live that
+    /// was overwritten or deleted since.
+    func supersedeStaleVersions() throws {
+        let names = try db.rows(
+            """
+            SELECT name, key FROM record JOIN scope ON scope.id = record.scope
+            WHERE gone IS NULL GROUP BY record.scope, key HAVING count(*) > 1
+            """
+        ) { (Scope($0.text(0)), try? RecordKey(validating: $0.bytes(1))) }
+        for case (let scope?, let key?) in names {
+            var needs = Needs()
+            needs.keys = [KeyName(scope: scope, key: key)]
+            try changes.apply(StaleVersions.changes(for: snapshot.facts(needs)), db)
+        }
+    }
+
+    /// Marks commits without records and records without commits, so that peers resend them.
+    ///
+    /// - Returns: The damage for the rules to repair, in log order.
+    func markGaps(corruptRecords: [LogKey: Set<UInt64>]) throws -> [Damage] {
+        var damage: [Damage] = []
+        for (key, log) in try logs() {
+            var covered: UInt64 = 0
+            func markUnproven(through end: UInt64) throws {
+                guard covered < end, let first = try sequences(of: key, in: covered + 1...end).first
+                else { return }
+                try SQLiteMending.doubt(key, first...end, db: db)
+                damage.append(.commit(log, first...first))
+            }
+            try db.each(
+                """
+                SELECT \(SQLiteSnapshot.commitColumns) FROM batch WHERE scope = ? AND author = ?
+                ORDER BY first
+                """, list: [.int(key.scope), .int(key.author)]
+            ) { row in
+                guard let commit = snapshot.commit(row, of: log, key) else { return true }
+                // Bounded: sequence numbers start at 1.
+                try markUnproven(through: commit.header.first - 1)
+                covered = commit.header.last
+                let held = Set(try sequences(of: key, in: commit.header.range))
+                let proven = Set(commit.proof.presentOffsets.map(commit.header.sequence(at:)))
+                for sequence in proven.subtracting(held).sorted() {
+                    try changes.apply([.hole(log, sequence)], db)
+                    damage.append(.record(log, sequence))
+                }
+                for sequence in held.subtracting(proven) {
+                    try SQLiteMending.doubt(key, sequence...sequence, db: db)
+                }
+                return true
+            }
+            try markUnproven(through: Dot.sequenceMax)
+            damage += (corruptRecords[key] ?? []).sorted().map { .record(log, $0) }
+        }
+        return damage
+    }
+
+    /// Drops superseded records whose commit could not be restored. No peer would resend it.
+    func dropUnprovenHistory() throws {
+        try db.run(
+            """
+            DELETE FROM record WHERE gone IS NOT NULL AND sequence > coalesce((SELECT last FROM batch
+            WHERE batch.scope = record.scope AND batch.author = record.author AND first <= sequence
+            ORDER BY first DESC LIMIT 1), 0)
+            """)
+    }
+
+    /// Recomputes counts and digests, and makes the next start begin a new log and feed epoch.
+    func resetDerivedState() throws {
+        changes.counters.undo = [:]
+        try db.each("SELECT undo, length(bytes) FROM record WHERE gone IS NOT NULL") { row in
+            changes.count(UndoShare(number: row.int(0)), rows: 1, bytes: Int(row.int(1)))
+            return true
+        }
+        try changes.counters.save(db)
+        try Tally.recount(db)
+        try SQLiteMending.forgetDigests(db)
+        for name in ["life", "epoch", "suspect"] { try Meta.remove(db, name) }
+    }
+
+    /// The sequence numbers up to a log's head that have no record: lost, or trimmed long ago.
+    func gaps(in key: LogKey, named log: LogName) throws -> [ClosedRange<UInt64>] {
+        guard let end = try snapshot.end(of: log)?.frontier, end > 0 else { return [] }
+        var gaps: [ClosedRange<UInt64>] = []
+        var next: UInt64 = 1
+        for present in try sequences(of: key, in: 1...end) + [end + 1] {
+            if present > next { gaps.append(next...present - 1) }
+            next = present + 1
+        }
+        return gaps
+    }
+
+    private func sequences(of key: LogKey, in range: ClosedRange<UInt64>) throws -> [UInt64] {
+        try db.rows(
+            """
+            SELECT sequence FROM record WHERE scope = ? AND author = ?
+            AND sequence BETWEEN ? AND ? ORDER BY sequence
+            """, .int(key.scope), .int(key.author), .sequence(range.lowerBound),
+            .sequence(range.upperBound)
+        ) { $0.sequence(0) }
+    }
+}

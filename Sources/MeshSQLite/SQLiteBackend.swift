@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCrypto
+package import MeshRules
+package import MeshStore
+internal import MeshTrust
+
+/// Stores a node's records in SQLite files in its data directory.
+package struct SQLiteBackend: StorageBackend {
+    /// The backend has no settings.
+    package init() {}
+
+    /// Throws if the directory holds a database of an unsupported schema version.
+    package func checkSchema(in directory: DataDirectory) throws { try directory.checkDatabase() }
+
+    /// Opens or creates the database, and rebuilds it first if it is corrupt.
+    package func open(
+        _ request: StorageRequest, notify: (StorageEvent) -> Void
+    ) throws -> any NodeStorage {
+        try RecoveringStore.open(
+            path: request.directory.database, identity: request.identity, lock: request.lock,
+            seal: request.seal, machine: request.machine,
+            wallMilliseconds: request.wallMilliseconds, notify: notify)
+    }
+}
+
+extension Store {
+    /// Opens or creates the store of a joined node in SQLite, without recovery. For offline tools.
+    package convenience init(
+        path: String, identity: DataDirectory.Identity, lock: DataDirectory.Lock?,
+        seal: StorageSeal? = nil,
+        random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
+        wallMilliseconds: @escaping @Sendable () -> UInt64,
+        machine: (any MachineMemory)? = nil, memory: StoredStart? = nil
+    ) throws(StoreError) {
+        let trust = TrustDirectory(root: identity.root, own: identity.certificate)
+        try self.init(
+            records: try SQLiteRecords(path: path, trust: trust, seal: seal),
+            notes: try SQLiteNotes(path: path + "-notes"), identity: identity, lock: lock,
+            seal: seal,
+            random: random, wallMilliseconds: wallMilliseconds, machine: machine, memory: memory)
+    }
+}

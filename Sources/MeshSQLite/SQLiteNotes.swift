@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import GRDBSQLite
+internal import Glibc
+package import MeshStore
+internal import Synchronization
+
+/// Local notes in an SQLite file of their own.
+package final class SQLiteNotes: NoteStore {
+    /// Nil once the room is closed: GRDB reads through a null pointer then.
+    private let queue: Mutex<DatabaseQueue?>
+
+    /// Opens or creates the room.
+    ///
+    /// - Parameter putAside: moves a file away that has rotted beyond use.
+    package init(
+        path: String, putAside: (String) throws -> Void = SQLiteNotes.putAside
+    ) throws(StoreError) {
+        do {
+            do { queue = Mutex(try Self.open(path)) } catch  where Self.isRot(error, of: path) {
+                queue = Mutex(try Self.renew(path, putAside))
+            }
+        } catch {
+            throw StoreError(translating: error)
+        }
+    }
+
+    /// Rot in the file's header or in the table's definition looks like other errors.
+    private static func isRot(_ error: any Error, of path: String) -> Bool {
+        guard case .database(let code, _) = StoreError(translating: error) else { return false }
+        // A file that this user may not write is not rotten.
+        if code == SQLITE_READONLY { return access(path, W_OK) == 0 || errno == ENOENT }
+        return [SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_ERROR].contains(code & 0xff)
+    }
+
+    /// Makes the file anew with every row that can still be read: deposits are more than hints.
+    private static func renew(_ path: String, _ putAside: (String) throws -> Void) throws
+        -> DatabaseQueue
+    {
+        var rows: [[SQLValue]] = []
+        try? DatabaseQueue(path: path).inDatabase { db in
+            try db.each("SELECT * FROM note") { row in
+                rows.append((0..<3).map(row.value))
+                return true
+            }
+        }
+        try putAside(path)
+        let queue = try open(path)
+        try queue.write { db in
+            for row in rows {
+                try db.each("INSERT OR IGNORE INTO note VALUES(?, ?, ?)", list: row) { _ in false }
+            }
+        }
+        return queue
+    }
+
+    private static func open(_ path: String) throws -> DatabaseQueue {
+        var configuration = Configuration()
+        configuration.prepareDatabase { db in
+            try db.execute(sql: "PRAGMA cache_size = -256")
+        }
+        let queue = try DatabaseQueue(path: path, configuration: configuration)
+        do {
+            try queue.write { db in
+                try db.execute(
+                    sql: """
+                        CREATE TABLE IF NOT EXISTS note(kind TEXT, name BLOB, value BLOB NOT NULL,
+                        PRIMARY KEY(kind, name)) WITHOUT ROWID
+                        """)
+                // Changes nothing, and fails where the table can't be written as it is defined.
+                try db.execute(sql: "INSERT INTO note SELECT kind, name, value FROM note WHERE 0")
+            }
+        } catch  where StoreError(translating: error) == .diskFull {
+            // What is there is read; what is not waits for room.
+        }
+        return queue
+    }
+
+    /// Renames a file, so that a person can still look at it.
+    package static func putAside(_ path: String) throws {
+        let moved = path.withCString { old in
+            (path + "-damaged").withCString { new in rename(old, new) }
+        }
+        guard moved == 0 else { throw StoreError.unusable("\(path) is damaged and stays") }
+    }
+
+    /// Keeps a note; nil takes it away.
+    package func keep(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
+        try opened { queue in
+            try queue.write { db in
+                guard let value else {
+                    return try db.run(
+                        "DELETE FROM note WHERE kind = ? AND name = ?", .text(kind.rawValue),
+                        .bytes(name))
+                }
+                try db.run(
+                    "INSERT OR REPLACE INTO note VALUES(?, ?, ?)", .text(kind.rawValue),
+                    .bytes(name), .bytes(value))
+            }
+        }
+    }
+
+    /// Keeps several notes at once.
+    package func keep(_ kind: NoteKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws {
+        try opened { queue in
+            try queue.write { db in
+                for (name, value) in notes {
+                    try db.run(
+                        "INSERT OR REPLACE INTO note VALUES(?, ?, ?)", .text(kind.rawValue),
+                        .bytes(name), .bytes(value))
+                }
+            }
+        }
+    }
+
+    /// Keeps a note where there is none of that name.
+    package func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
+        try opened { queue in
+            try queue.write { db in
+                try db.run(
+                    "INSERT OR IGNORE INTO note VALUES(?, ?, ?)", .text(kind.rawValue),
+                    .bytes(name), .bytes(value))
+            }
+        }
+    }
+
+    /// The notes of a kind, by name.
+    package func all(_ kind: NoteKind) throws -> [(name: [UInt8], value: [UInt8])] {
+        try opened { queue in
+            try queue.read { db in
+                guard try db.tableExists("note") else { return [] }
+                return try db.rows(
+                    "SELECT name, value FROM note WHERE kind = ? ORDER BY name LIMIT ?",
+                    .text(kind.rawValue), .int(Int64(StoreLimits.notes))
+                ) { ($0.bytes(0), $0.bytes(1)) }
+            }
+        }
+    }
+
+    /// The notes of a kind whose names begin so.
+    package func all(
+        _ kind: NoteKind, of prefix: [UInt8]
+    ) throws -> [(name: [UInt8], value: [UInt8])] {
+        try opened { queue in
+            try queue.read { db in
+                guard try db.tableExists("note") else { return [] }
+                return try db.rows(
+                    """
+                    SELECT name, value FROM note WHERE kind = ?1 AND name >= ?2
+                    AND substr(name, 1, ?3) = ?2 ORDER BY name LIMIT ?4
+                    """, .text(kind.rawValue), .bytes(prefix), .int(Int64(prefix.count)),
+                    .int(Int64(StoreLimits.notesOfOne))
+                ) { ($0.bytes(0), $0.bytes(1)) }
+            }
+        }
+    }
+
+    private func opened<T>(_ body: (DatabaseQueue) throws -> T) throws -> T {
+        do {
+            return try queue.withLock { queue in
+                guard let queue else { throw StoreError.closed }
+                return try body(queue)
+            }
+        } catch { throw StoreError(translating: error) }
+    }
+
+    /// Closes the file.
+    package func close() {
+        queue.withLock { queue in
+            try? queue?.close()
+            queue = nil
+        }
+    }
+}

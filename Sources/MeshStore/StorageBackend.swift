@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshCrypto
+
+/// A kind of database that a node can run on. The program chooses one and passes it to the node.
+package protocol StorageBackend: Sendable {
+    /// Throws if the stored data has an unsupported schema. Safe beside a running server.
+    func checkSchema(in directory: DataDirectory) throws
+
+    /// Opens or creates a node's storage.
+    func open(_ request: StorageRequest, notify: (StorageEvent) -> Void) throws -> any NodeStorage
+}
+
+/// What a backend needs to open a node's storage. See `Store.init` for the fields.
+package struct StorageRequest: Sendable {
+    package let directory: DataDirectory
+    package let identity: DataDirectory.Identity
+    package let lock: DataDirectory.Lock
+    package let seal: StorageSeal?
+    package let machine: (any MachineMemory)?
+    package let wallMilliseconds: @Sendable () -> UInt64
+
+    /// Collects the arguments.
+    package init(
+        directory: DataDirectory, identity: DataDirectory.Identity, lock: DataDirectory.Lock,
+        seal: StorageSeal?, machine: (any MachineMemory)?,
+        wallMilliseconds: @escaping @Sendable () -> UInt64
+    ) {
+        self.directory = directory
+        self.identity = identity
+        self.lock = lock
+        self.seal = seal
+        self.machine = machine
+        self.wallMilliseconds = wallMilliseconds
+    }
+}
+
+/// Progress of a rebuild while the storage opens.
+package enum StorageEvent {
+    case rebuildStarted(Corruption)
+    case rebuildFinished(salvagedRecords: Int)
+}
+
+/// A reason to rebuild the database.
+package struct Corruption: Codable, Sendable {
+    /// What was detected.
+    package let cause: String
+    /// Whether the remaining data may look complete although writes are missing.
+    package var hidesLoss: Bool
+
+    /// Describes a finding.
+    package init(cause: String, hidesLoss: Bool = false) {
+        self.cause = cause
+        self.hidesLoss = hidesLoss
+    }
+}
+
+/// A running node's store and the health of the database behind it.
+package protocol NodeStorage: Sendable {
+    /// The open store.
+    var store: Store { get }
+
+    /// The corruption found since the store was opened.
+    var corruption: Corruption? { get }
+
+    /// Whether closing and reopening the storage would repair it.
+    var needsRestart: Bool { get }
+
+    /// What recent rebuilds saved and lost.
+    var journal: any RecoveryStatus { get }
+
+    /// Periodic upkeep, called about once a second.
+    ///
+    /// - Parameter isIdle: Whether nothing was written since the previous call.
+    func maintain(isIdle: Bool)
+}
+
+/// What is still missing after a database was rebuilt.
+package protocol RecoveryStatus: Sendable {
+    /// Whether records are missing that peers may still supply.
+    var awaitsRefill: Bool { get }
+
+    /// Whether records of one scope are missing that peers may still supply.
+    func awaitsRefill(of scope: Scope) -> Bool
+
+    /// Lines for `meshctl status`.
+    var warnings: [String] { get }
+
+    /// Forgets the losses that the operator has dismissed.
+    func dismissIfRemoved()
+
+    /// Records that peers have sent what they hold, and returns the newly confirmed losses.
+    func finishRefill(of store: Store) throws -> [String]
+}
