@@ -14,7 +14,7 @@ import Testing
         let top = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .deletingLastPathComponent().deletingLastPathComponent()
         return try String(
-            contentsOf: top.appending(path: "Sources/MeshAPI/MeshAPI.docc/Reference.md"),
+            contentsOf: top.appending(path: "Sources/Documentation/Reference.md"),
             encoding: .utf8)
     }
 
