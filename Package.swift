@@ -133,14 +133,20 @@ let package = Package(
                 .product(
                     name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
             ]),
+        target(
+            "MeshHTTPServer",
+            [
+                "CZstd", "CZlib", .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOHTTP1", package: "swift-nio"),
+            ]),
         .target(
             name: "MeshHTTP",
             dependencies: [
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication",
                 "MeshMembership",
                 "MeshContent", "MeshEngine", "MeshStore", "MeshQuery", "MeshIndex", "Mesh",
-                "MeshAPI", "MeshTLS", "CZstd",
-                "CZlib",
+                "MeshAPI", "MeshTLS", "MeshHTTPServer",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
@@ -272,7 +278,8 @@ let package = Package(
         .testTarget(
             name: "MeshHTTPTests",
             dependencies: [
-                "Mesh", "MeshAPI", "MeshHTTP", .product(name: "NIOHTTP1", package: "swift-nio"),
+                "Mesh", "MeshAPI", "MeshHTTP", "MeshHTTPServer",
+                .product(name: "NIOHTTP1", package: "swift-nio"),
             ],
             swiftSettings: settings),
         .testTarget(

@@ -88,6 +88,8 @@ def check_imports(path, target, lines):
             find(path, number, f"{target} is below the line and may not import {name}")
         if name == "MeshSQLite" and not CHOOSES_BACKEND.search(str(path)):
             find(path, number, "use the interfaces of MeshStore instead of MeshSQLite")
+        if target == "MeshHTTPServer" and name.startswith("Mesh"):
+            find(path, number, f"{target} is generic and may not import {name}")
         if name in FORBIDDEN.get(target, ()):
             find(path, number, f"{target} may not import {name}")
 

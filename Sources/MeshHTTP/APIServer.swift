@@ -10,7 +10,6 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTLS
 internal import NIOCore
-internal import NIOPosix
 
 /// Where the HTTP API is served.
 public struct APIConfiguration: Sendable {
@@ -98,9 +97,6 @@ public struct APIServer: Sendable {
     private let schemas: SchemaBook
     private let live = LiveAnswers()
     private let turns = AskingTurns()
-    private let dates = HTTPDates()
-    /// Reads that take long wait for the disk here, and nobody else waits for them.
-    private let readers = NIOThreadPool(numberOfThreads: 4)
 
     /// Makes a server for a node.
     public init(node: MeshNode, configuration: APIConfiguration, logger: Logger) {
@@ -135,15 +131,14 @@ public struct APIServer: Sendable {
                 logger.log(.certificateUnread, "http.tls: \($0)")
             }
         }
-        readers.start()
-        defer { readers.shutdownGracefully { _ in } }
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await serveSocket(ready: ready) }
             let endpoints = AppEndpoints(node: node, configuration: configuration)
             tasks.addTask(executorPreference: node.store.readers) { await endpoints.tell() }
             if let tls { tasks.addTask { await remind(of: tls) } }
             for (listen, face) in [
-                (configuration.listen, Service.Face.apps), (configuration.contentListen, .content),
+                (configuration.listen, APIHandler.Audience.apps),
+                (configuration.contentListen, .content),
                 (configuration.metricsListen, .monitors),
             ] {
                 guard let address = listen.flatMap({ Address($0) }) else { continue }
@@ -188,7 +183,7 @@ public struct APIServer: Sendable {
     }
 
     /// What an operator changes where the endpoint cannot be opened.
-    private func setting(_ face: Service.Face) -> String {
+    private func setting(_ face: APIHandler.Audience) -> String {
         switch face {
         case .operators: "the admin socket \(configuration.adminSocket)"
         case .apps: "http.listen: \(configuration.listen ?? "-")"
@@ -198,25 +193,31 @@ public struct APIServer: Sendable {
     }
 
     private func serve(
-        _ endpoint: Endpoint, _ face: Service.Face, tls: ServerTLS?,
+        _ endpoint: Endpoint, _ face: APIHandler.Audience, tls: ServerTLS?,
         ready: @escaping @Sendable () async -> Void
     ) async throws {
-        let service = Service(
+        let resources = Routes(
+            node: node, index: index, schemas: schemas, live: live, turns: turns,
+            feeds: limits.feeds, meter: meter, logTail: configuration.logTail,
+            isLegacy: configuration.isLegacy)
+        let handler = APIHandler(
             node: node,
             gate: Gatekeeper(
                 store: node.store, isAdminSocket: face == .operators, configuration: configuration),
-            face: face, configuration: configuration, limits: limits, meter: meter, index: index,
-            schemas: schemas,
-            live: live, turns: turns,
-            readers: readers,
-            dates: dates, tls: tls)
+            audience: face, configuration: configuration, limits: limits, meter: meter,
+            resources: resources)
+        var encryption: HTTPServer.Encryption?
+        if let tls { encryption = { try tls.handler() } }
+        let server = HTTPServer(
+            name: "meshd", handler: handler, executor: node.store.readers,
+            connections: face == .operators ? nil : limits.connections, encryption: encryption)
         let answering =
             face == .operators
-            ? Task(executorPreference: service.executor) { await service.routes.answerInquiries() }
+            ? Task(executorPreference: node.store.readers) { await resources.answerInquiries() }
             : nil
         defer { answering?.cancel() }
         do {
-            try await HTTPServer(service: service, endpoint: endpoint).run(ready: ready)
+            try await server.run(on: endpoint, ready: ready)
         } catch let error as IOError {
             let why = String(cString: strerror(error.errnoCode))
             throw APIError(reason: "\(setting(face)): \(why)")

@@ -95,14 +95,6 @@ extension Problem {
             .tooLarge, "\(what); at most \(limit)")
     }
 
-    static func tooSlow(_ seconds: Int64) -> Problem {
-        Problem(
-            .tooSlow, "the body took more than \(seconds) s")
-    }
-
-    static let tooManyBodies = Problem(
-        .busy, "too many bodies are on their way; try again")
-
     /// The one table from the store's errors to answers.
     init(_ error: StoreError) {
         let code: ErrorCode =

@@ -52,7 +52,7 @@ struct AppEndpoints: Sendable {
 
     /// Whether other hosts can use an address as it stands.
     private static func isReachable(_ address: String) -> Bool {
-        !Gatekeeper.isLoopback(address) && address != "localhost"
+        !Connections.isLoopback(address) && address != "localhost"
             && !address.lowercased().hasPrefix("fe80:")
     }
 

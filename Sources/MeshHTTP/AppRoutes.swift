@@ -87,8 +87,8 @@ extension Routes {
     }
 
     func makeToken(_ call: Call) async throws -> Response {
-        let wanted = try json(
-            TokenView.self, call.request, members: ["name", "allow", "expires_ms"])
+        let wanted = try call.request.json(
+            TokenView.self, members: ["name", "allow", "expires_ms"])
         let grants = wanted.allow.compactMap { AppGrant($0) }
         guard Name.isValid(wanted.name), grants.count == wanted.allow.count,
             (1...AppToken.grantsMax).contains(grants.count)

@@ -24,7 +24,7 @@ struct Gatekeeper: Sendable {
         // A cookie that counts no more is as none; whoever says that he has a token must have one.
         if request.headers.has(.authorization) { throw Problem.unauthorised }
         guard !configuration.loopbackNeedsToken,
-            Self.isLoopback(request.remoteAddress?.ipAddress ?? ""),
+            Connections.isLoopback(request.remoteAddress?.ipAddress ?? ""),
             !Self.isForwarded(request)
         else { throw Problem.unauthorised }
         return .local
@@ -42,12 +42,6 @@ struct Gatekeeper: Sendable {
         return request.headers[.cookie]?.split(separator: ";").lazy
             .map { $0.drop { $0 == " " } }.first { $0.hasPrefix(cookie + "=") }
             .map { String($0.dropFirst(cookie.utf8.count + 1)) }
-    }
-
-    /// Whether an address is this host's own: also one of IPv4 on a socket of IPv6, which is what
-    /// the system's resolver makes of 127.0.0.1 on a host that has no IPv4 yet.
-    static func isLoopback(_ address: String) -> Bool {
-        address == "::1" || address.hasPrefix("127.") || address.hasPrefix("::ffff:127.")
     }
 
     /// Whether a proxy says that it passes on what another host asked. To this server it comes from

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
-internal import MeshCore
+internal import MeshHTTPServer
 internal import NIOHTTP1
 
 /// One thing that the API does: where, by which method, for whom, and with which parameters.
@@ -22,13 +22,6 @@ struct Route: Sendable {
         case writes(String)
         /// Operators, on the admin socket.
         case operators
-    }
-
-    /// What a body may be.
-    struct BodyLimit {
-        let bytes: Int
-        /// Within which it has to come.
-        let seconds: Int64
     }
 
     private enum Segment {
@@ -143,17 +136,6 @@ struct Route: Sendable {
             }
         }
     }
-}
-
-/// A request that was admitted, with what its path names.
-struct Call: Sendable {
-    let request: Request
-    let names: [String]
-    let access: Access
-
-    /// What the route's first name is in this path.
-    var name: String { names.first ?? "" }
-    var last: String { names.last ?? "" }
 }
 
 /// A path that is there, but not by this method (RFC 9110, §15.5.6).

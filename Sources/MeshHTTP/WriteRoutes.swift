@@ -75,12 +75,29 @@ extension Routes {
         job.idempotency = try idempotency(
             request, access, what: "\(request.method.rawValue) \(scope) \(key)", body: content)
         let isPut = request.method == .PUT
-        return .written(job, try demand(request, of: [scope.namespace])) { receipts, outcome in
+        return written(job, try demand(request, of: [scope.namespace])) { receipts, outcome in
             guard let receipt = receipts.first else { return Response(status: .noContent) }
             let tag = receipt.etag
             return try answer(
                 receipts, [tag], outcome: outcome, status: isPut && receipt.isNew ? .created : .ok,
                 headers: [.eTag: "\"\(tag)\""])
+        }
+    }
+
+    private func written(
+        _ write: WriteRequest, _ demand: AckDemand,
+        respond: @escaping @Sendable ([Receipt], AckOutcome) throws -> Response
+    ) -> Answer {
+        .callback { [node] reply in
+            node.write(write, within: demand.wait) { result in
+                switch result {
+                case .success(let receipts):
+                    demand.judge(receipts, of: write, node) { outcome in
+                        reply { try respond(receipts, outcome) }
+                    }
+                case .failure(let error): reply { throw error }
+                }
+            }
         }
     }
 
@@ -228,7 +245,7 @@ extension Routes {
         // Whoever writes very much does not want to hear each place (RFC 7240, §4.2).
         let prefers = request.headers[.prefer]?.split(separator: ",") ?? []
         guard !prefers.contains(where: { $0.drop { $0 == " " } == "return=minimal" }) else {
-            return .written(job, demand) { receipts, outcome in
+            return written(job, demand) { receipts, outcome in
                 let headers: Fields = [.preferenceApplied: "return=minimal"]
                 guard !outcome.reached.isMet else {
                     return Response(status: .noContent, headers: headers)
@@ -237,7 +254,7 @@ extension Routes {
                 return try answer(ordered, [], outcome: outcome, headers: headers)
             }
         }
-        return .written(job, demand) { receipts, outcome in
+        return written(job, demand) { receipts, outcome in
             let ordered = order.map { $0.map { receipts[$0] } } ?? receipts
             return try answer(ordered, ordered.map(\.etag), outcome: outcome)
         }

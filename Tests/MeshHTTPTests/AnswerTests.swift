@@ -3,7 +3,7 @@
 import Foundation
 import MeshAPI
 import MeshCore
-@testable import MeshHTTP
+@testable import MeshHTTPServer
 import NIOHTTP1
 import Testing
 
@@ -116,17 +116,14 @@ struct AnswerTests {
 
     @Test("A request without a host, or with two, is refused")
     func wantsOneHost() {
-        #expect(throws: Problem.self) { try request("/", []) }
-        #expect(throws: Problem.self) { try request("/", [("Host", "a"), ("host", "b")]) }
+        #expect(throws: HTTPFailure.self) { try request("/", []) }
+        #expect(throws: HTTPFailure.self) { try request("/", [("Host", "a"), ("host", "b")]) }
     }
 
     @Test("A target that is too long is refused as such")
     func refusesLongTargets() {
-        do {
-            _ = try request("/" + String(repeating: "x", count: 9000), [("Host", "a")])
-            Issue.record("it was taken")
-        } catch let problem as Problem { #expect(problem.status == 414) } catch {
-            Issue.record(error)
+        #expect(throws: HTTPFailure.targetTooLong(bytes: 9001)) {
+            try request("/" + String(repeating: "x", count: 9000), [("Host", "a")])
         }
     }
 

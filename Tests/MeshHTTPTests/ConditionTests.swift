@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import MeshHTTP
+@testable import MeshHTTPServer
 
 @Suite struct `A field of a request` {
     @Test(arguments: [

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-@testable import MeshHTTP
+@testable import MeshHTTPServer
 import Synchronization
 import Testing
 

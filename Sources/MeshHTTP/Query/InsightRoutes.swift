@@ -6,7 +6,6 @@ internal import MeshIndex
 internal import MeshQuery
 internal import NIOCore
 internal import NIOHTTP1
-internal import NIOPosix
 
 /// Statements in SQL, for operators who want to know, and for apps that were given `_sql`.
 extension Routes {
@@ -36,9 +35,7 @@ extension Routes {
             let rows: InsightRows
             do {
                 rows = try await index.turns.take(isOperator: isOperator) {
-                    try await readers.runIfActive {
-                        try index.insight(sql, arguments, over: names, within: time)
-                    }
+                    try index.insight(sql, arguments, over: names, within: time)
                 }
             } catch let refusal as InsightRefusal {
                 throw Problem(.badSelector, refusal.reason)

@@ -134,13 +134,10 @@ extension Routes {
                 if known != state.tag { try await writer.write(Self.whole(state)) }
                 for await _ in wakes {
                     if case .token(let token) = call.access, try !store.stands(token) { return }
-                    // Not on a thread that others need.
-                    let found = try await readers.runIfActive { () throws -> LiveState? in
-                        do { return try live.state(of: query, index) } catch is IndexIncomplete {
-                            return nil
-                        }
+                    let next: LiveState
+                    do { next = try live.state(of: query, index) } catch is IndexIncomplete {
+                        continue
                     }
-                    guard let next = found else { continue }
                     try await writer.write(Self.difference(from: state, to: next))
                     state = next
                 }

@@ -15,7 +15,7 @@ internal import Synchronization
 package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// The data directory's lock keeps other processes out, so every commit passes here.
     package let news = CommitNews()
-    package let readers = Readers(count: 4)
+    package let readers = Readers(count: 8)
     private let pool: DatabasePool
     private let ballast: Ballast
     private let watch: PageWatch

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// What stands in `If-Match` and `If-None-Match` (RFC 9110, §13.1).
-enum TagList: Equatable {
-    struct Tag: Equatable {
-        let isWeak: Bool
-        let text: Substring
+package enum TagList: Equatable {
+    package struct Tag: Equatable {
+        package let isWeak: Bool
+        package let text: Substring
     }
 
     /// Any state that holds a value.
@@ -13,7 +13,7 @@ enum TagList: Equatable {
 
     /// - Returns: nil for a list that cannot be read; an empty one can (§5.6.1). A tag without
     ///   its quotes is taken, as it is easily lost in a shell.
-    init?(_ field: String) {
+    package init?(_ field: String) {
         var rest = field[...].drop { Self.isSpace($0) }
         if rest.first == "*" {
             guard rest.dropFirst().allSatisfy(Self.isSpace) else { return nil }
@@ -52,7 +52,7 @@ enum TagList: Equatable {
     }
 
     /// Whether a state of this tag is among them, by the weak comparison (§8.8.3.2).
-    func contains(_ tag: String) -> Bool {
+    package func contains(_ tag: String) -> Bool {
         switch self {
         case .any: true
         case .tags(let tags): tags.contains { $0.text == tag }
@@ -61,9 +61,9 @@ enum TagList: Equatable {
 }
 
 /// Media types that a client takes (RFC 9110, §12.5.1).
-enum Accept {
+package enum Accept {
     /// Whether a type is named, and not with a weight of zero.
-    static func names(_ type: String, in field: String?) -> Bool {
+    package static func names(_ type: String, in field: String?) -> Bool {
         guard let field else { return false }
         return field.split(separator: ",").contains { range in
             let parts = range.split(separator: ";").map { trimmed($0).lowercased() }

@@ -8,9 +8,9 @@ internal import Synchronization
 /// All others are strangers until they do. Strangers have few places of their own; where those are
 /// taken the newest is let in, and the host that has most of them loses its oldest. An app that
 /// brings its token at once gets through, however many addresses somebody else has on the network.
-final class Connections: Sendable {
+package final class Connections: Sendable {
     /// A connection by its channel: an address may be connected twice, to two ports.
-    typealias ID = ObjectIdentifier
+    package typealias ID = ObjectIdentifier
 
     private enum Standing {
         /// Came as the so many-th.
@@ -40,10 +40,15 @@ final class Connections: Sendable {
     ///   - known: how many connections those who are known may have.
     ///   - strangers: how many all others may have.
     ///   - turnedAway: called whenever a stranger makes way for another, to count it.
-    init(known: Allowance, strangers: Int, turnedAway: @escaping @Sendable () -> Void) {
+    package init(known: Allowance, strangers: Int, turnedAway: @escaping @Sendable () -> Void) {
         self.known = known
         strangersMax = strangers
         self.turnedAway = turnedAway
+    }
+
+    /// Whether an address is this host's own, including IPv4 loopback on an IPv6 socket.
+    package static func isLoopback(_ address: String) -> Bool {
+        address == "::1" || address.hasPrefix("127.") || address.hasPrefix("::ffff:127.")
     }
 
     /// Takes a new connection in.
@@ -100,7 +105,7 @@ final class Connections: Sendable {
     ///
     /// - Returns: false if there is no room for one more that is known, or if the connection had to
     ///   make way before that: its request must not be carried out, since nobody would hear of it.
-    func greet(_ id: ID) -> Bool {
+    package func greet(_ id: ID) -> Bool {
         enum Found { case stranger(String), known, gone }
         let found: Found = state.withLock { state in
             guard let connection = state.all[id] else { return .gone }

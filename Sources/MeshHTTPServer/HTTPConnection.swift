@@ -1,11 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Mesh
-internal import MeshAPI
-internal import MeshStore
 internal import NIOCore
 internal import NIOHTTP1
-internal import NIOPosix
 
 /// One connection of a client: takes one request after the other, and sends its answer.
 ///
@@ -17,18 +13,11 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     typealias OutboundIn = Never
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// Seconds after which a connection on which nothing is asked is closed.
-    private static let idleSeconds: Int64 = 120
-    /// Most bytes of a body that are thrown away after its request was refused.
-    private static let discardedBytesMax = 8 << 20
-    /// Seconds within which the rest of a refused request has to come.
-    private static let discardingSeconds: Int64 = 10
-    /// Seconds for which a client that was refused may go on sending.
-    private static let lingeringSeconds: Int64 = 2
-
     private enum Phase {
         /// The next request may come.
         case idle
+        /// The handler examines the head on another thread.
+        case admitting
         /// The body comes.
         case reading(Reading)
         /// The request was answered before its body was here, of which so much may still come.
@@ -37,12 +26,11 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         case answering(Request)
     }
 
-    private struct Reading {
-        var request: Request
-        let admission: Service.Admission
-    }
+    private typealias Reading = (request: Request, terms: Acceptance)
 
-    private let service: Service
+    private let server: HTTPServer
+    /// What the handler adds to any response to the current request.
+    private var extraHeaders: Fields = [:]
     private var phase = Phase.idle
     private var isSending = false
     private var ends = false
@@ -59,12 +47,12 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private var (isInputClosed, isClosing) = (false, false)
     private var isReadHeld = false
 
-    init(service: Service) { self.service = service }
+    init(server: HTTPServer) { self.server = server }
 
     // MARK: The connection
 
     func channelActive(context: ChannelHandlerContext) {
-        watchIdleness(context, after: .seconds(Self.idleSeconds))
+        watchIdleness(context, after: ConnectionLimits.idle)
         context.fireChannelActive()
     }
 
@@ -80,9 +68,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         idleTimer = context.eventLoop.scheduleTask(in: time) {
             let (connection, context) = bound.value
-            let rest = connection.lastActive + .seconds(Self.idleSeconds) - .now()
+            let rest = connection.lastActive + ConnectionLimits.idle - .now()
             guard case .idle = connection.phase, !connection.isSending else {
-                return connection.watchIdleness(context, after: .seconds(Self.idleSeconds))
+                return connection.watchIdleness(context, after: ConnectionLimits.idle)
             }
             if rest <= .nanoseconds(0) { return context.close(promise: nil) }
             connection.watchIdleness(context, after: rest)
@@ -116,13 +104,11 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func refuse(_ parserError: HTTPParserError, _ context: ChannelHandlerContext) {
         guard case .idle = phase else { return context.close(promise: nil) }
-        let problem =
-            parserError == .headerOverflow
-            ? Problem(.headTooLarge, "a head has at most \(Service.headBytesMax) bytes")
-            : Problem(.badRequest, "the request is not HTTP/1.1: \(parserError)")
+        let failure: HTTPFailure =
+            parserError == .headerOverflow ? .headTooLarge : .malformed("\(parserError)")
         ends = true
         phase = .discarding(left: 0)
-        send(Routes.answer(problem), .broken, context: context)
+        send(server.handler.response(for: failure), .broken, context: context)
     }
 
     // MARK: The request
@@ -142,7 +128,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     /// Whether another request has to wait.
     private var isAnswering: Bool {
         switch phase {
-        case .answering: true
+        case .admitting, .answering: true
         case .idle: isSending
         case .reading, .discarding: false
         }
@@ -188,9 +174,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private func watchBody(_ context: ChannelHandlerContext) {
         let seconds: Int64
         switch phase {
-        case .reading(let reading): seconds = reading.admission.bodySeconds
-        case .discarding: seconds = Self.discardingSeconds
-        case .idle, .answering: return
+        case .reading(let reading): seconds = reading.terms.limit.seconds
+        case .discarding: seconds = ConnectionLimits.discardingSeconds
+        case .idle, .admitting, .answering: return
         }
         guard bodyTimer == nil, !isClosing else { return }
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
@@ -198,47 +184,74 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             let (connection, context) = bound.value
             switch connection.phase {
             case .reading(let reading):
-                connection.refuse(Problem.tooSlow(seconds), reading.request, context: context)
+                connection.refuse(.bodyTimeout(seconds: seconds), reading.request, context: context)
             case .discarding: context.close(promise: nil)
-            case .idle, .answering: break
+            case .idle, .admitting, .answering: break
             }
         }
     }
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         lastActive = .now()
-        var framing = Framing(head)
+        let channel = context.channel
         let request: Request
         do {
-            let channel = context.channel
-            request = try Request(
-                head, from: channel.remoteAddress, on: ObjectIdentifier(channel))
+            request = try Request(head, from: channel.remoteAddress, on: ObjectIdentifier(channel))
         } catch {
             // Of a head that is refused nothing can be relied on.
+            var framing = Framing(head)
             framing.isKeptAlive = false
-            phase = .discarding(left: Self.discardedBytesMax)
-            return send(Routes.answer(error), framing, context: context)
+            phase = .discarding(left: ConnectionLimits.discardedBytes)
+            return send(server.handler.response(for: error), framing, context: context)
         }
+        if let admission = server.handler.admit(request, mayBlock: false) {
+            return proceed(request, admission, context: context)
+        }
+        phase = .admitting
+        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
+        let (handler, loop) = (server.handler, context.eventLoop)
+        Task(executorPreference: server.executor) {
+            let admission = handler.admit(request, mayBlock: true)
+            loop.execute {
+                let (connection, context) = bound.value
+                guard case .admitting = connection.phase else { return }
+                guard let admission else { return context.close(promise: nil) }
+                connection.proceed(request, admission, context: context)
+                connection.takeWaiting(context)
+            }
+        }
+    }
+
+    private func proceed(_ request: Request, _ admission: Admission, context: ChannelHandlerContext)
+    {
+        extraHeaders = admission.headers
         let expects = request.headers[.expect]?.lowercased() == "100-continue"
-        do {
-            switch try service.begin(request) {
-            case .answered(let response):
-                if expects { framing.isKeptAlive = false }
-                phase = .discarding(left: Self.discardedBytesMax)
-                send(service.complete(response, request), framing, context: context)
-            case .admitted(let admission):
-                if try admission.bodyLength(of: request) != 0, expects {
+        let response: Response
+        switch admission.verdict {
+        case .respond(let early): response = early
+        case .accept(let terms):
+            do {
+                if try request.bodyLength(atMost: terms.limit.bytes) != 0, expects {
                     let head = HTTPResponseHead(version: .http1_1, status: .continue)
                     context.writeAndFlush(wrapOutboundOut(.head(head)), promise: nil)
                 }
-                phase = .reading(Reading(request: request, admission: admission))
-            }
-        } catch {
-            // Whoever waits to be asked for a body may send it, or another request.
-            if expects { framing.isKeptAlive = false }
-            phase = .discarding(left: Self.discardedBytesMax)
-            send(service.complete(Routes.answer(error), request), framing, context: context)
+                phase = .reading((request, terms))
+                return
+            } catch { response = server.handler.response(for: error) }
         }
+        // A client that waits for 100 Continue may next send its body, or another request.
+        respondEarly(response, to: request, closes: expects, context: context)
+    }
+
+    /// Responds before the whole request has arrived, and discards the rest.
+    private func respondEarly(
+        _ response: Response, to request: Request, closes: Bool, context: ChannelHandlerContext
+    ) {
+        phase = .discarding(left: ConnectionLimits.discardedBytes)
+        var framing = Framing(request)
+        if closes { framing.isKeptAlive = false }
+        let response = server.complete(response, to: request, adding: extraHeaders)
+        send(response, framing, context: context)
     }
 
     private func take(_ buffer: inout ByteBuffer, _ context: ChannelHandlerContext) {
@@ -247,12 +260,12 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         case .reading(var reading):
             // Taken out, so that appending does not copy what is there.
             phase = .idle
-            let held = reading.request.body.count
-            guard count <= reading.admission.bodyBytesMax - held else {
-                let problem = Problem.tooLarge("the body has more", reading.admission.bodyBytesMax)
-                return refuse(problem, reading.request, context: context)
+            let limit = reading.terms.limit.bytes
+            guard count <= limit - reading.request.body.count else {
+                return refuse(
+                    .bodyTooLarge(bytes: nil, limit: limit), reading.request, context: context)
             }
-            guard reading.admission.bodies.take(count) else {
+            guard reading.terms.memory.take(count) else {
                 return refuse(.tooManyBodies, reading.request, context: context)
             }
             reading.request.body += buffer.readableBytesView
@@ -260,21 +273,16 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         case .discarding(let left):
             guard count <= left else { return context.close(promise: nil) }
             phase = .discarding(left: left - count)
-        case .idle, .answering: break
+        case .idle, .admitting, .answering: break
         }
     }
 
-    /// Answers before the whole request is here.
-    private func refuse(
-        _ problem: Problem, _ request: Request, context: ChannelHandlerContext
-    ) {
-        phase = .discarding(left: Self.discardedBytesMax)
+    private func refuse(_ failure: HTTPFailure, _ request: Request, context: ChannelHandlerContext)
+    {
         bodyTimer?.cancel()
         bodyTimer = nil
-        // Whoever was too slow, or sends what has no end, is not waited for.
-        var framing = Framing(request)
-        framing.isKeptAlive = false
-        send(service.complete(Routes.answer(problem), request), framing, context: context)
+        let response = server.handler.response(for: failure)
+        respondEarly(response, to: request, closes: true, context: context)
     }
 
     private func finish(_ context: ChannelHandlerContext) {
@@ -286,34 +294,37 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             answer(reading, context)
         case .discarding:
             phase = .idle
-        case .idle, .answering: break
+        case .idle, .admitting, .answering: break
         }
     }
 
     // MARK: The answer
 
     private func answer(_ reading: Reading, _ context: ChannelHandlerContext) {
-        let request = reading.request
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        let loop = context.eventLoop
-        let admission = reading.admission
-        // Answers are put together here, not on the thread that has other writes to do.
-        let response = service.carryOut(request, admission) { make in
-            loop.execute {
-                admission.bodies.release()
-                bound.value.0.reply(Result { try make() }.answer, bound.value.1)
-            }
+        let terms = reading.terms
+        let answer: Answer
+        do { answer = try terms.respond(reading.request) } catch {
+            answer = .now(server.handler.response(for: error))
         }
-        if let response {
-            admission.bodies.release()
-            reply(response, context)
+        if case .now(let response) = answer { return reply(terms, context) { response } }
+        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
+        answer.resolve(on: server.executor, isUrgent: terms.isUrgent) {
+            [loop = context.eventLoop] make in
+            // Responses are built here, not on a thread that has other writes to do.
+            loop.execute { bound.value.0.reply(terms, bound.value.1, with: make) }
         }
     }
 
-    private func reply(_ response: Response, _ context: ChannelHandlerContext) {
+    private func reply(
+        _ terms: Acceptance, _ context: ChannelHandlerContext, with make: () throws -> Response
+    ) {
+        terms.memory.release()
+        var response: Response
+        do { response = try make() } catch { response = server.handler.response(for: error) }
         // The client may have gone meanwhile.
         guard case .answering(let request) = phase else { return response.body.close() }
-        send(service.complete(response, request), Framing(request), context: context)
+        response = server.complete(response, to: request, adding: extraHeaders)
+        send(response, Framing(request), context: context)
     }
 
     private func send(
@@ -323,7 +334,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         let isLast = ends || (isInputClosed && waiting.isEmpty)
         let keepsAlive = framing.keepsAlive(response.body) && !isLast
         let head = framing.head(of: response, keepsAlive: keepsAlive)
-        service.meter.note(response.status, since: lastActive)
+        server.handler.willSend(response.status, requestedAt: lastActive)
         context.write(wrapOutboundOut(.head(head)), promise: nil)
         if framing.isForHead {
             response.body.close()
@@ -336,8 +347,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             }
             end(keepsAlive, context)
         // What is encrypted has to come through this process.
-        case .file(let file, let range) where service.tls != nil:
-            start(service.pieces(of: file, range), keepsAlive, context: context)
+        case .file(let file, let range) where server.encryption != nil:
+            start({ try await file.send(range, to: $0) }, keepsAlive, context: context)
         case .file(let handle, let range):
             let region = FileRegion(
                 fileHandle: handle, readerIndex: range.lowerBound, endIndex: range.upperBound)
@@ -357,14 +368,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         context.flush()
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         let (loop, writer) = (context.eventLoop, ResponseWriter(channel: context.channel))
-        stream = Task(executorPreference: service.executor) {
-            let isWhole: Bool
-            do {
-                try await produce(writer)
-                isWhole = true
-            } catch {
-                isWhole = false
-            }
+        stream = Task(executorPreference: server.executor) {
+            let isWhole = (try? await produce(writer)) != nil
             loop.execute {
                 let (connection, context) = bound.value
                 connection.stream = nil
@@ -386,14 +391,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         isClosing = true
         waiting.removeAll()
         let sent = context.eventLoop.makePromise(of: Void.self)
-        let (channel, loop) = (context.channel, context.eventLoop)
-        var isWhole = true
-        if case .discarding = phase { isWhole = false }
-        sent.futureResult.whenComplete { [isWhole] _ in
-            if isWhole { return channel.close(promise: nil) }
-            // Closed at once, a client that still sends would not get to read its answer.
-            channel.close(mode: .output, promise: nil)
-            loop.scheduleTask(in: .seconds(Self.lingeringSeconds)) { channel.close(promise: nil) }
+        let lingers = if case .discarding = phase { true } else { false }
+        sent.futureResult.whenComplete { [channel = context.channel] _ in
+            if lingers { channel.closeAfterLingering() } else { channel.close(promise: nil) }
         }
         context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: sent)
     }

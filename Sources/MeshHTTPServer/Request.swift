@@ -1,37 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshAPI
-internal import MeshCore
-internal import NIOCore
-internal import NIOHTTP1
+package import NIOCore
+package import NIOHTTP1
 
 /// A request, with its whole body once that is here.
-struct Request: Sendable {
-    let method: HTTPMethod
+package struct Request: Sendable {
+    package let method: HTTPMethod
     /// What was asked for, percent-encoded, without the query.
-    let path: String
-    let query: Substring
-    let headers: Fields
+    package let path: String
+    package let query: Substring
+    package let headers: Fields
     /// The host that the request names: of its target, or of its field `Host` (RFC 9112, §3.2).
-    let authority: String
-    let remoteAddress: SocketAddress?
-    let connection: Connections.ID
+    package let authority: String
+    package let remoteAddress: SocketAddress?
+    package let connection: Connections.ID
     /// Whether the connection stays for another request.
     let isKeptAlive: Bool
     let version: HTTPVersion
-    var body: [UInt8] = []
+    package var body: [UInt8] = []
 
     /// Longest target that is taken, in bytes.
     static let targetBytesMax = 7 * 1024
 
-    /// - Throws: a problem, for a head that two readers could take for two different things.
+    /// - Throws: `HTTPFailure`, for a head that two readers could take for two different things.
     init(
         _ head: HTTPRequestHead, from remoteAddress: SocketAddress?, on connection: Connections.ID
     ) throws {
         guard head.uri.utf8.count <= Self.targetBytesMax else {
-            throw Problem(
-                .targetTooLong,
-                "the target has \(head.uri.utf8.count) bytes; at most \(Self.targetBytesMax)")
+            throw HTTPFailure.targetTooLong(bytes: head.uri.utf8.count)
         }
         method = head.method
         headers = Fields(head.headers)
@@ -41,7 +37,7 @@ struct Request: Sendable {
         version = head.version
         let hosts = headers.count(of: .host)
         guard hosts == 1 || (hosts == 0 && head.version != .http1_1) else {
-            throw Problem(.badHost, "a request has one field 'Host', not \(hosts)")
+            throw HTTPFailure.hostHeaders(count: hosts)
         }
         var target = head.uri[...]
         var authority = headers[.host] ?? ""
@@ -66,22 +62,21 @@ struct Request: Sendable {
     /// The parameters of the query, percent-decoded, in their order.
     ///
     /// - Throws: for one that nobody can read.
-    func parameters() throws -> [(name: String, value: String)] {
+    package func parameters() throws -> [(name: String, value: String)] {
         try query.split(separator: "&").map { part in
             let mark = part.firstIndex(of: "=") ?? part.endIndex
             let texts = [part[..<mark], part[mark...].dropFirst()].map { text in
                 PercentEncoding.decode(text).flatMap { String(validating: $0, as: UTF8.self) }
             }
             guard let name = texts[0], let value = texts[1] else {
-                throw Problem(
-                    .badQuery, "'\(part)' is not a parameter in percent-encoded UTF-8")
+                throw HTTPFailure.badParameter(String(part))
             }
             return (name, value)
         }
     }
 
     /// A parameter of the query, percent-decoded; nil where it is not there.
-    func parameter(_ name: String) -> String? {
+    package func parameter(_ name: String) -> String? {
         if query.isEmpty { return nil }
         for part in query.split(separator: "&") {
             let mark = part.firstIndex(of: "=") ?? part.endIndex
@@ -91,12 +86,29 @@ struct Request: Sendable {
         }
         return nil
     }
+
+    /// The announced length of the body; nil if it is chunked.
+    ///
+    /// - Throws: `HTTPFailure` if the body is compressed or longer than `limit`.
+    func bodyLength(atMost limit: Int) throws -> Int? {
+        var length: Int?
+        if !headers.has(.transferEncoding) {
+            guard let text = headers[.contentLength] else { return 0 }
+            guard let number = Int(text) else { throw HTTPFailure.badLength(text) }
+            length = number
+        }
+        if length != 0, headers.has(.contentEncoding) { throw HTTPFailure.compressedBody }
+        if let length, length > limit {
+            throw HTTPFailure.bodyTooLarge(bytes: length, limit: limit)
+        }
+        return length
+    }
 }
 
 /// Percent-encoded octets (RFC 3986, §2.1).
-enum PercentEncoding {
+package enum PercentEncoding {
     /// - Returns: nil for a malformed escape.
-    static func decode(_ text: some StringProtocol) -> [UInt8]? {
+    package static func decode(_ text: some StringProtocol) -> [UInt8]? {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.utf8.count)
         var rest = text.utf8.makeIterator()
@@ -105,13 +117,15 @@ enum PercentEncoding {
                 bytes.append(byte)
                 continue
             }
-            guard let high = rest.next().flatMap(Hex.value),
-                let low = rest.next().flatMap(Hex.value)
-            else {
+            guard let high = rest.next().flatMap(digit), let low = rest.next().flatMap(digit) else {
                 return nil
             }
             bytes.append(high << 4 | low)
         }
         return bytes
+    }
+
+    private static func digit(_ byte: UInt8) -> UInt8? {
+        Character(Unicode.Scalar(byte)).hexDigitValue.map { UInt8($0) }
     }
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshTLS
-internal import NIOCore
+package import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
 internal import Synchronization
@@ -10,28 +9,74 @@ internal import Synchronization
 struct ServerEnds: Sendable {}
 
 /// Where a server is reached.
-enum Endpoint: Sendable {
+package enum Endpoint: Sendable {
     case tcp(host: String, port: Int)
     case unix(path: String)
 }
 
 /// Accepts connections, and ends them.
-struct HTTPServer: Sendable {
+package struct HTTPServer: Sendable {
     /// Seconds that connections have to end with the server.
     private static let secondsToEnd: Int64 = 2
 
     /// Most bytes of a connection that the parser has not taken.
     private static let undecodedBytesMax = 1 << 18
 
-    let service: Service
-    let endpoint: Endpoint
+    /// The longest head of a request, in bytes.
+    static let headBytesMax = 32 * 1024
+
+    /// The value of `Retry-After` for a client that is turned away.
+    package static let retryAfterSeconds = 1
+
+    /// Makes the channel handler that encrypts one connection.
+    package typealias Encryption = @Sendable () throws -> any ChannelHandler
+
+    let handler: any RequestHandler
+    let executor: any TaskExecutor
+    let encryption: Encryption?
+    private let name: String
+    private let connections: Connections?
+    private let dates: HTTPDates
+
+    /// - Parameters:
+    ///   - name: the value of the `Server` header.
+    ///   - executor: runs everything that may block.
+    ///   - connections: limits TCP connections; nil for no limit.
+    package init(
+        name: String, handler: any RequestHandler, executor: any TaskExecutor,
+        connections: Connections?, encryption: Encryption?
+    ) {
+        self.name = name
+        self.handler = handler
+        self.executor = executor
+        self.connections = connections
+        self.encryption = encryption
+        dates = HTTPDates(serverName: name)
+    }
+
+    /// Compresses a response and adds the headers that every response has.
+    func complete(_ response: Response, to request: Request, adding more: Fields) -> Response {
+        // Under TLS, compressed lengths would reveal the content to an eavesdropper (CRIME).
+        var response = encryption == nil ? response.coded(for: request) : response
+        handler.decorate(&response, for: request)
+        let vary = [response.headers[.vary], more[.vary]].compactMap(\.self)
+        for (name, value) in more.all { response.headers[FieldName(name)] = value }
+        if vary.count > 1 { response.headers[.vary] = Set(vary).sorted().joined(separator: ", ") }
+        if encryption != nil, let cookie = response.headers[.setCookie] {
+            response.headers[.setCookie] = cookie + "; Secure"
+        }
+        response.headers.add(dates.fields)
+        return response
+    }
 
     /// Serves until the task is cancelled.
     ///
     /// - Parameter ready: called once connections are accepted.
-    func run(ready: @escaping @Sendable () async -> Void) async throws {
+    package func run(on endpoint: Endpoint, ready: @escaping @Sendable () async -> Void)
+        async throws
+    {
         let open = OpenConnections()
-        let listener = try await bind(open)
+        let listener = try await bind(endpoint, open)
         await ready()
         await withTaskCancellationHandler {
             try? await listener.closeFuture.get()
@@ -48,8 +93,7 @@ struct HTTPServer: Sendable {
         for channel in left { try? await channel.closeFuture.get() }
     }
 
-    private func bind(_ open: OpenConnections) async throws -> any Channel {
-        let service = service
+    private func bind(_ endpoint: Endpoint, _ open: OpenConnections) async throws -> any Channel {
         let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.backlog, value: 512)
             .childChannelOption(.maxMessagesPerRead, value: 1)
@@ -57,7 +101,7 @@ struct HTTPServer: Sendable {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     open.add(channel)
-                    try Self.prepare(channel, service)
+                    try prepare(channel)
                 }
             }
         switch endpoint {
@@ -72,24 +116,23 @@ struct HTTPServer: Sendable {
         }
     }
 
-    private static func prepare(_ channel: any Channel, _ service: Service) throws {
+    private func prepare(_ channel: any Channel) throws {
         var limits = NIOHTTPDecoderLimitConfiguration()
         limits.maxHeaderFieldSize = 8 * 1024
-        limits.maxHeaderListSize = Service.headBytesMax
+        limits.maxHeaderListSize = Self.headBytesMax
         limits.maxHeaderFieldCount = 64
         let pipeline = channel.pipeline.syncOperations
-        if let tls = service.tls { try pipeline.addHandler(try tls.handler()) }
+        if let encryption { try pipeline.addHandler(try encryption()) }
         try pipeline.addHandlers([
             HTTPResponseEncoder(),
             ByteToMessageHandler(
                 HTTPRequestDecoder(leftOverBytesStrategy: .dropBytes, limitConfiguration: limits),
-                maximumBufferSize: undecodedBytesMax),
+                maximumBufferSize: Self.undecodedBytesMax),
         ])
-        // The operator's socket is the operator's alone.
-        if service.face != .operators {
-            try pipeline.addHandler(ConnectionGuard(connections: service.limits.connections))
+        if let connections {
+            try pipeline.addHandler(ConnectionGuard(connections: connections, serverName: name))
         }
-        try pipeline.addHandler(HTTPConnection(service: service))
+        try pipeline.addHandler(HTTPConnection(server: self))
     }
 }
 

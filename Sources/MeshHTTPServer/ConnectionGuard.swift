@@ -2,7 +2,6 @@
 
 internal import CNIOLinux
 internal import Glibc
-internal import MeshCore
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -14,20 +13,29 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
 
+    /// Seconds within which a new connection has to send the head of a request.
+    private static let firstHeadSeconds: Int64 = 10
+
     private let connections: Connections
+    private let serverName: String
     private var isIn = false
     private var timer: Scheduled<Void>?
 
-    init(connections: Connections) { self.connections = connections }
+    init(connections: Connections, serverName: String) {
+        self.connections = connections
+        self.serverName = serverName
+    }
 
     /// Which host an address is of: one has many of IPv6 in its network of 64 bits, and many on
     /// loopback.
     static func host(_ address: SocketAddress?) -> String {
-        guard let text = address?.ipAddress, !Gatekeeper.isLoopback(text) else { return "loopback" }
+        guard let text = address?.ipAddress, !Connections.isLoopback(text) else {
+            return "loopback"
+        }
         guard case .v6(let v6) = address else { return text }
         let bytes = withUnsafeBytes(of: v6.address.sin6_addr) { Array($0) }
         let isMapped = bytes.prefix(12) == [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff]
-        return Hex.encode(isMapped ? bytes.suffix(4) : bytes.prefix(8))
+        return (isMapped ? bytes.suffix(4) : bytes.prefix(8)).map { "\($0)" }.joined(separator: ".")
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -43,13 +51,13 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
         let bound = NIOLoopBound(context, eventLoop: loop)
         isIn = connections.enter(
             ObjectIdentifier(channel), of: Self.host(remote),
-            isKnown: Gatekeeper.isLoopback(remote.ipAddress ?? "")
+            isKnown: Connections.isLoopback(remote.ipAddress ?? "")
         ) {
             // At once, and not when what goes out has gone.
             loop.execute { bound.value.close(promise: nil) }
         }
         // Over TLS a refusal waits for the handshake, too.
-        timer = loop.scheduleTask(in: .seconds(APILimits.firstHeadSeconds)) {
+        timer = loop.scheduleTask(in: .seconds(Self.firstHeadSeconds)) {
             channel.close(promise: nil)
         }
         guard isIn else { return refuse(context) }
@@ -75,8 +83,8 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
                 handlerType: HTTPResponseEncoder.self)
         else { return context.close(promise: nil) }
         let text = """
-            HTTP/1.1 503 Service Unavailable\r\nServer: meshd\r\nConnection: close\r
-            Retry-After: \(APILimits.retryAfterSeconds)\r\nContent-Length: 0\r\n\r\n
+            HTTP/1.1 503 Service Unavailable\r\nServer: \(serverName)\r\nConnection: close\r
+            Retry-After: \(HTTPServer.retryAfterSeconds)\r\nContent-Length: 0\r\n\r\n
             """
         let channel = context.channel
         let done = context.eventLoop.makePromise(of: Void.self)

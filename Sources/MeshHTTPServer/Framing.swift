@@ -66,13 +66,3 @@ extension Response.Body {
         if case .file(let handle, _) = self { try? handle.close() }
     }
 }
-
-extension Result where Success == Response, Failure == any Error {
-    /// The answer, or that which tells what went wrong.
-    var answer: Response {
-        switch self {
-        case .success(let response): response
-        case .failure(let error): Routes.answer(error)
-        }
-    }
-}

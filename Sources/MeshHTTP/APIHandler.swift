@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import NIOCore
+internal import NIOHTTP1
+
+/// What one listener serves, and to whom.
+struct APIHandler: RequestHandler {
+    /// The clients that a listener is for.
+    enum Audience {
+        case operators, apps, content, monitors
+    }
+
+    let node: MeshNode
+    let gate: Gatekeeper
+    let audience: Audience
+    let configuration: APIConfiguration
+    let limits: APILimits
+    let meter: RequestMeter
+    let resources: Routes
+
+    func admit(_ request: Request, mayBlock: Bool) -> Admission? {
+        let headers = gate.crossOriginFields(request)
+        do { return Admission(try verdict(request), headers: headers) } catch {
+            return Admission(.respond(Response(error: error)), headers: headers)
+        }
+    }
+
+    func response(for error: any Error) -> Response { Response(error: error) }
+
+    func decorate(_ response: inout Response, for request: Request) {
+        // Published files are pages; no other response may act as one.
+        if case .file = response.body { return }
+        if !request.path.hasPrefix("/content/") { response.headers.add(Gatekeeper.answerFields) }
+    }
+
+    func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {
+        meter.note(status, since: start)
+    }
+
+    private var servesContent: Bool {
+        switch audience {
+        case .operators, .content: true
+        case .apps: configuration.contentListen == nil
+        case .monitors: false
+        }
+    }
+
+    private func verdict(_ request: Request) throws -> Admission.Verdict {
+        if request.path == "/healthz" { return .respond(.plain("ok\n")) }
+        if audience == .monitors { return try verdictForMonitor(request) }
+        if let fields = try gate.preflight(request) {
+            return .respond(Response(status: .noContent, headers: fields))
+        }
+        if servesContent, request.path.hasPrefix("/content/"),
+            request.method == .GET || request.method == .HEAD
+        {
+            return .respond(try content(request))
+        }
+        if audience == .apps, RouteTable.isForAnybody(request) {
+            try gate.checkHost(request)
+            return accept(try RouteTable.match(request), as: .nobody)
+        }
+        let access = try gate.access(request)
+        try countConnection(of: request)
+        if audience == .content {
+            throw Problem.notFound("this port serves only /content; the API is on http.listen")
+        }
+        let match: RouteTable.Match
+        do { match = try RouteTable.match(request) } catch let refused as MethodRefused
+            where request.method == .OPTIONS
+        {
+            return .respond(Response(status: .noContent, headers: [.allow: refused.allow]))
+        }
+        try access.demand(match.route.need)
+        return accept(match, as: access)
+    }
+
+    private func verdictForMonitor(_ request: Request) throws -> Admission.Verdict {
+        guard RouteTable.ofMonitors.contains(request.path) else {
+            let paths = RouteTable.ofMonitors.sorted().joined(separator: ", ")
+            throw Problem.notFound("this port serves only \(paths)")
+        }
+        try countConnection(of: request)
+        return accept(try RouteTable.match(request), as: .nobody)
+    }
+
+    private func accept(_ match: RouteTable.Match, as access: Access) -> Admission.Verdict {
+        .accept(
+            Acceptance(
+                limit: match.route.body, memory: Claim(on: limits.bodies, for: access.owner),
+                isUrgent: match.route.need == .anybody
+            ) { [resources] request in
+                let call = Call(request: request, names: match.names, access: access)
+                return try match.route.act(resources, call)
+            })
+    }
+
+    /// Counts the connection as authenticated. The admin socket has no connection limit.
+    private func countConnection(of request: Request) throws {
+        guard audience == .operators || limits.connections.greet(request.connection) else {
+            throw Problem.overLimit
+        }
+    }
+
+    private func content(_ request: Request) throws -> Response {
+        if configuration.contentOpen {
+            try gate.checkHost(request)
+        } else {
+            // Pages of any origin may display published content.
+            let access = try gate.access(request, isForDisplay: true)
+            guard access.mayRead("_content") else {
+                throw Problem.forbidden("the token does not allow _content")
+            }
+            try countConnection(of: request)
+        }
+        return try ContentReply.response(to: request, node.content.served)
+    }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import MeshAPI
+internal import MeshCore
+internal import MeshHTTPServer
+
+/// An admitted request, with the variable parts of its path.
+struct Call: Sendable {
+    let request: Request
+    let names: [String]
+    let access: Access
+
+    /// The first variable of the route's template.
+    var name: String { names.first ?? "" }
+    /// The last variable; `{rest*}` is still percent-encoded.
+    var last: String { names.last ?? "" }
+
+    /// Decodes the rest of a path as the name of a server, scope or address.
+    static func subject(_ text: String) throws -> String {
+        guard let subject = text.removingPercentEncoding else {
+            throw Problem(.badSubject, "'\(text)' has a malformed percent escape")
+        }
+        return subject
+    }
+
+    /// Validates an optional site name.
+    static func site(_ name: String?) throws -> String? {
+        if let name, !Name.isValid(name) {
+            throw Problem(.badSite, "'\(name)' is not a valid site name")
+        }
+        return name
+    }
+}
+
+extension Request {
+    /// The body, if it is no longer than `limit`.
+    func body(upTo limit: Int) throws -> [UInt8] {
+        guard body.count <= limit else {
+            throw HTTPFailure.bodyTooLarge(bytes: body.count, limit: limit)
+        }
+        return body
+    }
+
+    /// Decodes a JSON object that has no other members than `members`.
+    func json<T: Decodable>(_ type: T.Type, members: [String]) throws -> T {
+        do throws(StrictJSON.Failure) {
+            try StrictJSON.check(body)
+            var json = try StrictJSON(body)
+            var left = try json.beginObject()
+            while let name = try json.nextMember(&left) {
+                guard members.contains(name) else { throw json.failure("unknown member '\(name)'") }
+                try json.skipValue()
+            }
+        } catch {
+            throw Problem(.badJSON, "byte \(error.offset): \(error.reason)")
+        }
+        do { return try MeshJSON.decode(type, from: Data(body)) } catch {
+            throw Problem(.badJSON, Self.describe(error))
+        }
+    }
+
+    private static func describe(_ error: any Error) -> String {
+        func name(_ path: [any CodingKey]) -> String {
+            path.isEmpty ? "the body" : "'\(path.map(\.stringValue).joined(separator: "."))'"
+        }
+        return switch error as? DecodingError {
+        case .keyNotFound(let key, _): "'\(key.stringValue)' is missing"
+        case .valueNotFound(_, let context): "\(name(context.codingPath)) is null"
+        case .typeMismatch(let type, let context):
+            "\(name(context.codingPath)) is not \(type == String.self ? "a string" : "of the right type")"
+        default: "the JSON does not have the expected structure"
+        }
+    }
+}

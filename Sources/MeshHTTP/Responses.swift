@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import MeshStore
+internal import NIOCore
+internal import NIOHTTP1
+
+extension FieldName {
+    static let author = FieldName("Mesh-Author")
+    static let cursor = FieldName("Mesh-Cursor")
+    static let release = FieldName("Mesh-Release")
+    static let siblings = FieldName("Mesh-Siblings")
+}
+
+extension Response {
+    static func plain(_ text: String, type: String = "text/plain") -> Response {
+        Response(status: .ok, headers: [.contentType: type], body: .bytes(ByteBuffer(string: text)))
+    }
+
+    static func json(
+        _ value: some Encodable, status: HTTPResponseStatus = .ok, headers: Fields = [:]
+    ) throws -> Response {
+        json(bytes: ByteBuffer(bytes: try MeshJSON.encode(value)), status: status, headers: headers)
+    }
+
+    /// Writes JSON directly, which is faster than `Encodable` for long lists.
+    static func json(_ write: (inout JSONWriter) -> Void) -> Response {
+        var writer = JSONWriter()
+        write(&writer)
+        return json(bytes: ByteBuffer(bytes: writer.bytes))
+    }
+
+    /// Sends encoded JSON, followed by a newline.
+    static func json(
+        bytes: ByteBuffer, status: HTTPResponseStatus = .ok, headers: Fields = [:]
+    ) -> Response {
+        var (headers, bytes) = (headers, bytes)
+        headers[.contentType] = "application/json"
+        bytes.writeInteger(UInt8(ascii: "\n"))
+        return Response(status: status, headers: headers, body: .bytes(bytes))
+    }
+
+    /// Reports any error as a problem document (RFC 9457).
+    init(error: any Error) {
+        let problem = Problem(reporting: error)
+        var headers: Fields = [.contentType: "application/problem+json"]
+        if problem.status == 401 { headers[.wwwAuthenticate] = "Bearer" }
+        if problem.status == 415 { headers[.acceptPatch] = "application/merge-patch+json" }
+        if problem.status == 503 { headers[.retryAfter] = "\(HTTPServer.retryAfterSeconds)" }
+        if let refused = error as? MethodRefused { headers[.allow] = refused.allow }
+        self.init(
+            status: HTTPResponseStatus(statusCode: problem.status), headers: headers,
+            body: .bytes(ByteBuffer(bytes: (try? MeshJSON.encode(problem)) ?? Data())))
+    }
+}
+
+extension Problem {
+    init(reporting error: any Error) {
+        switch error {
+        case let problem as Problem: self = problem
+        case let refused as MethodRefused: self = refused.problem
+        case let failure as HTTPFailure: self.init(failure.code, failure.description)
+        case let error as ContentError: self.init(error)
+        case let error as StoreError: self.init(error)
+        default: self.init(.internalError, "the request failed unexpectedly; see the server's log")
+        }
+    }
+}
+
+extension HTTPFailure {
+    fileprivate var code: ErrorCode {
+        switch self {
+        case .malformed: .badRequest
+        case .headTooLarge: .headTooLarge
+        case .targetTooLong: .targetTooLong
+        case .hostHeaders: .badHost
+        case .badParameter: .badQuery
+        case .badLength: .badLength
+        case .bodyTooLarge: .tooLarge
+        case .bodyTimeout: .tooSlow
+        case .compressedBody: .encodingRefused
+        case .tooManyBodies: .busy
+        case .fileTruncated: .damaged
+        }
+    }
+}

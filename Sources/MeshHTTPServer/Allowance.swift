@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Synchronization
+
+/// What all clients may hold of one thing at a time; no client holds more than half of it.
+///
+/// One app that goes wild, or one host that means harm, leaves the others what they need.
+package final class Allowance: Sendable {
+    private struct State {
+        var taken = 0
+        var byOwner: [String: Int] = [:]
+    }
+
+    private let total: Int
+    private let refused: @Sendable () -> Void
+    private let state = Mutex(State())
+
+    /// - Parameter refused: called whenever somebody is refused, to count it.
+    package init(total: Int, refused: @escaping @Sendable () -> Void) {
+        self.total = total
+        self.refused = refused
+    }
+
+    /// - Returns: whether so much was left, and so much of the owner's half.
+    func take(_ amount: Int, for owner: String) -> Bool {
+        let isTaken = state.withLock { state in
+            let own = state.byOwner[owner, default: 0]
+            guard amount <= total - state.taken, amount <= total / 2 - own else { return false }
+            state.taken += amount
+            state.byOwner[owner] = own + amount
+            return true
+        }
+        if !isTaken { refused() }
+        return isTaken
+    }
+
+    func give(_ amount: Int, of owner: String) {
+        state.withLock { state in
+            guard let own = state.byOwner[owner], own >= amount else {
+                preconditionFailure("more is given back than was taken")
+            }
+            state.taken -= amount
+            state.byOwner[owner] = own == amount ? nil : own - amount
+        }
+    }
+}
+
+/// What one request, or one feed, holds of an allowance until it ends.
+package final class Claim: Sendable {
+    private let allowance: Allowance
+    private let owner: String
+    private let amount = Mutex(0)
+
+    package init(on allowance: Allowance, for owner: String) {
+        self.allowance = allowance
+        self.owner = owner
+    }
+
+    deinit { release() }
+
+    package func take(_ more: Int) -> Bool {
+        guard allowance.take(more, for: owner) else { return false }
+        amount.withLock { $0 += more }
+        return true
+    }
+
+    package func release() {
+        let held = amount.withLock { amount in
+            defer { amount = 0 }
+            return amount
+        }
+        if held > 0 { allowance.give(held, of: owner) }
+    }
+}

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Synchronization
+
+/// The fields `Server` and `Date`, made once a second (RFC 9110, §6.6.1).
+final class HTTPDates: Sendable {
+    private let made = Mutex<(second: Int64, fields: Fields)>((-1, [:]))
+
+    private let serverName: String
+
+    init(serverName: String) { self.serverName = serverName }
+
+    var fields: Fields {
+        let now = Int64(Date().timeIntervalSince1970)
+        return made.withLock { made in
+            if made.second != now {
+                var (seconds, parts) = (time_t(now), tm())
+                gmtime_r(&seconds, &parts)
+                let day = Self.days[Int(parts.tm_wday) % 7]
+                let month = Self.months[Int(parts.tm_mon) % 12]
+                func two(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
+                let time = [parts.tm_hour, parts.tm_min, parts.tm_sec].map(two)
+                    .joined(separator: ":")
+                let date = "\(two(parts.tm_mday)) \(month) \(1900 + parts.tm_year)"
+                made = (
+                    now, [.server: serverName, .date: "\(day), \(date) \(time) GMT"]
+                )
+            }
+            return made.fields
+        }
+    }
+
+    private static let days = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
+    private static let months = [
+        "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
+    ]
+}

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A request that the server rejects, or cannot complete, without involving its handler.
+package enum HTTPFailure: Error, Equatable, CustomStringConvertible {
+    case malformed(String)
+    case headTooLarge
+    case targetTooLong(bytes: Int)
+    case hostHeaders(count: Int)
+    case badParameter(String)
+    case badLength(String)
+    /// The size of a chunked body is unknown.
+    case bodyTooLarge(bytes: Int?, limit: Int)
+    case bodyTimeout(seconds: Int64)
+    case compressedBody
+    case tooManyBodies
+    case fileTruncated
+
+    package var description: String {
+        switch self {
+        case .malformed(let reason): "the request is not valid HTTP/1.1: \(reason)"
+        case .headTooLarge:
+            "the request headers exceed the limit of \(HTTPServer.headBytesMax) bytes"
+        case .targetTooLong(let bytes):
+            "the request target has \(bytes) bytes; the limit is \(Request.targetBytesMax)"
+        case .hostHeaders(let count): "the request has \(count) Host headers; send exactly one"
+        case .badParameter(let text): "the query parameter '\(text)' is not percent-encoded UTF-8"
+        case .badLength(let text): "Content-Length must be a number, not '\(text)'"
+        case .bodyTooLarge(let bytes?, let limit):
+            "the body has \(bytes) bytes; the limit is \(limit)"
+        case .bodyTooLarge(nil, let limit): "the body exceeds the limit of \(limit) bytes"
+        case .bodyTimeout(let seconds): "the body did not arrive within \(seconds) s; send it again"
+        case .compressedBody: "compressed request bodies are not supported; remove Content-Encoding"
+        case .tooManyBodies: "the server is receiving too many request bodies; try again"
+        case .fileTruncated: "the file changed on disk while it was being sent; try again"
+        }
+    }
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import NIOCore
+package import NIOHTTP1
+
+/// The application behind an `HTTPServer`. Its methods run on an event loop and must not block.
+package protocol RequestHandler: Sendable {
+    /// Decides from the request line and headers alone, before the body is read.
+    ///
+    /// - Parameter mayBlock: true if this call runs on the server's executor instead.
+    /// - Returns: nil to be called again with `mayBlock` set.
+    func admit(_ request: Request, mayBlock: Bool) -> Admission?
+
+    /// The response for an `HTTPFailure`, or for an error that the handler threw.
+    func response(for error: any Error) -> Response
+
+    /// Adds headers that depend on the kind of response.
+    func decorate(_ response: inout Response, for request: Request)
+
+    /// Called once for every response, for metrics.
+    func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline)
+}
+
+/// A handler's decision on the head of a request.
+package struct Admission: Sendable {
+    package enum Verdict: Sendable {
+        /// Sends this response and discards the body.
+        case respond(Response)
+        /// Reads the body first.
+        case accept(Acceptance)
+    }
+
+    let verdict: Verdict
+    let headers: Fields
+
+    /// - Parameter headers: added to whichever response the request receives.
+    package init(_ verdict: Verdict, headers: Fields = [:]) {
+        self.verdict = verdict
+        self.headers = headers
+    }
+}
+
+/// The terms on which a request body is read, and what happens to the complete request.
+package struct Acceptance: Sendable {
+    let limit: BodyLimit
+    let memory: Claim
+    let isUrgent: Bool
+    let respond: @Sendable (Request) throws -> Answer
+
+    /// - Parameters:
+    ///   - memory: is charged for the body until the response is ready.
+    ///   - isUrgent: runs an asynchronous answer outside the executor, so that it never queues.
+    package init(
+        limit: BodyLimit, memory: Claim, isUrgent: Bool,
+        respond: @escaping @Sendable (Request) throws -> Answer
+    ) {
+        self.limit = limit
+        self.memory = memory
+        self.isUrgent = isUrgent
+        self.respond = respond
+    }
+}
+
+/// How large a request body may be, and how long it may take to arrive.
+package struct BodyLimit: Sendable {
+    package let bytes: Int
+    let seconds: Int64
+
+    package init(bytes: Int, seconds: Int64) {
+        self.bytes = bytes
+        self.seconds = seconds
+    }
+}
+
+/// A response, or the way to obtain one.
+package enum Answer: Sendable {
+    /// Takes a function that builds the response. Call it once, from any thread; the function runs
+    /// on the connection's event loop.
+    package typealias Reply = @Sendable (@escaping @Sendable () throws -> Response) -> Void
+
+    case now(Response)
+    /// Continues on the server's executor, where blocking is allowed.
+    case blocking(@Sendable () throws -> Answer)
+    /// Runs as a task on the server's executor.
+    case later(@Sendable () async throws -> Response)
+    /// Starts on the current thread and replies later, which saves the thread changes of a task.
+    case callback(@Sendable (@escaping Reply) -> Void)
+
+    /// Builds the response on the server's executor.
+    package static func read(_ make: @escaping @Sendable () throws -> Response) -> Answer {
+        .blocking { .now(try make()) }
+    }
+
+    /// Obtains the response and passes it to `reply`.
+    func resolve(on executor: any TaskExecutor, isUrgent: Bool, reply: @escaping Reply) {
+        switch self {
+        case .now(let response): reply { response }
+        case .callback(let start): start(reply)
+        case .blocking(let next):
+            Task(executorPreference: executor) {
+                do { try next().resolve(on: executor, isUrgent: isUrgent, reply: reply) } catch {
+                    reply { throw error }
+                }
+            }
+        case .later(let make):
+            Task(executorPreference: isUrgent ? nil : executor) {
+                do {
+                    let response = try await make()
+                    reply { response }
+                } catch {
+                    reply { throw error }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import NIOCore
+package import NIOHTTP1
+
+/// An answer: its head, and a body that is there, lies in a file, or is made as it is sent.
+package struct Response: Sendable {
+    package enum Body: Sendable {
+        case bytes(ByteBuffer)
+        /// A part of an open file, which the connection closes once it is sent.
+        case file(NIOFileHandle, Range<Int>)
+        case stream(@Sendable (ResponseWriter) async throws -> Void)
+
+        package static let none = Body.bytes(ByteBuffer())
+    }
+
+    package var status: HTTPResponseStatus
+    package var headers: Fields
+    package var body: Body
+    /// Whether it goes on until the client or the server ends: a feed, of which there may be many.
+    package var isEndless = false
+
+    package init(status: HTTPResponseStatus, headers: Fields = [:], body: Body = .none) {
+        self.status = status
+        self.headers = headers
+        self.body = body
+    }
+}
+
+/// Takes the parts of an answer that is made as it is sent.
+package struct ResponseWriter: Sendable {
+    let channel: any Channel
+    var codec: ContentCodec?
+
+    /// Returns once the part has gone to the kernel, so that a slow client slows whoever writes.
+    package func write(_ buffer: ByteBuffer) async throws {
+        let buffer = codec?.encode(buffer, isLast: false) ?? buffer
+        try await channel.writeAndFlush(HTTPServerResponsePart.body(.byteBuffer(buffer))).get()
+    }
+}
