@@ -11,24 +11,49 @@ import MeshSetup
 @main
 struct Main: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "meshctl", abstract: "Looks at a mesh and works on it.",
+        commandName: "meshctl", abstract: "Manage a Holdfast mesh and its data.",
         discussion: """
-            Talks to the node of this host through its admin socket, or to another over HTTP.
-            Exit codes: 0 ok, 1 error, 2 degraded or behind, 3 blocked, 4 no match, 64 usage, 69 no daemon.
+            Connects to the server on this host through its admin socket, or to another server \
+            with --url or --context. Run 'meshctl help COMMAND' for options and examples.
+
+            Exit codes: 0 success, 1 error, 2 degraded or behind, 3 blocked, 4 not found, 64 usage \
+            error, 69 server unreachable.
             """,
         version: "0.2.0",
-        subcommands: [
-            Init.self, MeshCommand.self, TicketCommand.self, Approve.self, Join.self, Replace.self,
-            Leave.self, Revoke.self, TrustCommand.self, KeysCommand.self, Unlock.self, Sites.self,
-            Migrate.self, Peers.self, Check.self,
-            Status.self, Why.self, Discovery.self, Ask.self, NamespaceCommand.self, Put.self,
-            Get.self,
-            Delete.self, IncrementCommand.self, PatchCommand.self, List.self, Watch.self,
-            Conflicts.self, QueryCommand.self, SQLCommand.self, StatementCommand.self,
-            IndexCommand.self,
-            ContentCommand.self, Import.self, Export.self,
-            TokenCommand.self, SiteCommand.self, ContextCommand.self, DigestCommand.self, Sync.self,
-            Completion.self,
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Setup",
+                subcommands: [
+                    Init.self, MeshCommand.self, TicketCommand.self, Join.self, Approve.self,
+                ]),
+            CommandGroup(
+                name: "Data",
+                subcommands: [
+                    NamespaceCommand.self, Put.self, Get.self, Delete.self, IncrementCommand.self,
+                    PatchCommand.self, List.self, Watch.self, Conflicts.self, Import.self,
+                    Export.self, ContentCommand.self,
+                ]),
+            CommandGroup(
+                name: "Query",
+                subcommands: [
+                    IndexCommand.self, QueryCommand.self, SQLCommand.self, StatementCommand.self,
+                ]),
+            CommandGroup(
+                name: "Monitoring",
+                subcommands: [
+                    Status.self, Peers.self, Sites.self, Check.self, Why.self, Discovery.self,
+                    Ask.self, DigestCommand.self,
+                ]),
+            CommandGroup(
+                name: "Maintenance",
+                subcommands: [Sync.self, Replace.self, Leave.self, SiteCommand.self, Migrate.self]),
+            CommandGroup(
+                name: "Security",
+                subcommands: [
+                    TokenCommand.self, Revoke.self, TrustCommand.self, KeysCommand.self,
+                    Unlock.self,
+                ]),
+            CommandGroup(name: "Shell", subcommands: [ContextCommand.self, Completion.self]),
         ])
 
     /// The command line. A negative amount would be taken for an option: it goes behind `--`.
@@ -81,10 +106,13 @@ struct Failure: Error {
         case let problem as Problem:
             self.init(
                 problem.detail, code: problem.status == 404 ? 4 : problem.status == 507 ? 3 : 1)
-        case ClientError.unreachable(let why): self.init("no node answers: \(why)", code: 69)
+        case ClientError.unreachable(let why):
+            self.init(
+                "cannot reach the server: \(why) (check that meshd is running, or select a server with --data, --url or --context)",
+                code: 69)
         case ClientError.noTLS(let why): self.init(why)
         case ClientError.unexpected(let why):
-            self.init("the server's answer is not one of this API: \(why)")
+            self.init("unexpected response; check that the address is a Holdfast server: \(why)")
         case let error as SetupError: self.init(error.description)
         case let failure as Failure: self = failure
         case let error as CocoaError:
@@ -101,14 +129,17 @@ struct Failure: Error {
 /// Prints a script for a shell's completion.
 struct Completion: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Prints a completion script.",
-        discussion: "For example: meshctl completion bash > /etc/bash_completion.d/meshctl")
+        abstract: "Print a shell completion script.",
+        discussion: """
+            Example:
+              meshctl completion bash > meshctl.bash
+            """)
 
     @Argument(help: "bash, zsh or fish.") var shell: String
 
     func run() throws {
         guard let kind = CompletionShell(rawValue: shell) else {
-            throw ValidationError("'\(shell)' is not bash, zsh or fish")
+            throw ValidationError("unsupported shell '\(shell)'; use bash, zsh or fish")
         }
         Console.write(Array(Main.completionScript(for: kind).utf8) + [10])
     }

@@ -11,84 +11,130 @@ import MeshStore
 @main
 struct Main: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "meshd", abstract: "A server of the mesh.",
+        commandName: "meshd", abstract: "Run a Holdfast server.",
         discussion: """
-            Runs in the foreground and logs to standard error. Says 'meshd: ready' once it serves.
-            SIGHUP has it read its settings again: where they are good it begins anew with them, under the same process number.
-            Exit codes: 0 ended in good order, 1 error, 64 wrong usage or configuration, 78 this box is no server of a mesh: it \
-            has not joined, or has left.
+            Runs in the foreground, logs to standard error and prints 'meshd: ready' when it is \
+            serving.
+
+            A setting such as mesh.listen is taken from its flag (--mesh-listen), then its \
+            environment variable (MESH_MESH_LISTEN), then the configuration file. SIGHUP reloads \
+            the settings: if they are valid, the server restarts under the same process ID, which \
+            closes its connections.
+
+            Exit codes: 0 clean shutdown, 1 error, 64 usage or configuration error, 78 this host \
+            has not joined a mesh or has left it.
+
+            Examples:
+              meshd --dev
+              meshd --check
             """, version: meshVersion)
 
     @Flag(help: "Start a development mesh on loopback. Its data is temporary without --data.")
     var dev: Bool = false
     @Option(help: "With --dev: the number of nodes, 1 to \(DevDirectory.nodesMax).") var nodes: Int?
-    @Option(help: "A ticket file to join with at the first start; not read after that.")
+    @Option(help: "A ticket file to join with on the first start. Ignored after that.")
     var joinTicket: String?
-    @Option(help: "The data directory of a joined node.") var data: String?
-    @Option(help: "A YAML or JSON file of settings.") var config: String?
-    @Option(help: "Where links are accepted, HOST:PORT.") var meshListen: String?
-    @Option(help: "Addresses to dial, HOST:PORT, with commas between.") var meshSeeds: String?
-    @Option(help: "Whether records and content are compressed on links to other sites.")
+    @Option(help: "The data directory. Default: /var/lib/mesh.") var data: String?
+    @Option(
+        help:
+            "A YAML or JSON configuration file. Default: $MESH_CONFIG, or /etc/mesh/mesh.yaml if it exists."
+    ) var config: String?
+    @Option(help: "The HOST:PORT to accept peer links on. Default: 0.0.0.0:7374.")
+    var meshListen: String?
+    @Option(help: "Peer addresses to connect to (HOST:PORT, comma-separated).")
+    var meshSeeds: String?
+    @Option(
+        help: "Compress records and content on links to other sites (true or false). Default: true."
+    )
     var meshCompression: String?
     @Option(help: "An HTTP CONNECT proxy for outgoing links, http://HOST:PORT.")
     var meshProxy: String?
-    @Option(help: "Whether to minimise idle traffic to other sites.") var meshMetered: String?
-    @Option(help: "Whether to find neighbours by multicast.") var discoveryEnabled: String?
-    @Option(help: "Interfaces for beacons, with commas between.") var discoveryInterfaces: String?
+    @Option(help: "Minimise idle traffic to other sites (true or false). Default: false.")
+    var meshMetered: String?
+    @Option(help: "Discover servers on the LAN by multicast (true or false). Default: true.")
+    var discoveryEnabled: String?
+    @Option(help: "The network interfaces for discovery beacons, comma-separated.")
+    var discoveryInterfaces: String?
     @Option(
         help: """
-            Networks, with commas between, in which a server may be dialled because another says that \
-            it is there; by default all that are not routed on the internet. Networks of this host's \
-            interfaces, seeds and beacons need no mention.
+            The networks (CIDR, comma-separated) in which this server may connect to addresses \
+            learned from peers. Seeds, beacon senders and this host's own networks are always \
+            allowed. Default: all private networks.
             """) var discoveryNetworks: String?
-    @Option(help: "The IPv4 group of beacons.") var discoveryGroup: String?
-    @Option(help: "The IPv6 group of beacons.") var discoveryGroup6: String?
-    @Option(help: "The UDP port of beacons.") var discoveryPort: String?
-    @Option(help: "How many routers a beacon may cross, plus one.") var discoveryTtl: String?
-    @Option(help: "How much this server wants to keep its site's links to others, 0 to 255.")
+    @Option(help: "The IPv4 multicast group for discovery beacons.") var discoveryGroup: String?
+    @Option(help: "The IPv6 multicast group for discovery beacons.") var discoveryGroup6: String?
+    @Option(help: "The UDP port for discovery beacons.") var discoveryPort: String?
+    @Option(help: "The multicast TTL of discovery beacons (1 to 255). Default: 1.")
+    var discoveryTtl: String?
+    @Option(help: "Priority in the site's gateway election (0 to 255; higher wins). Default: 0.")
     var gatewayPriority: String?
     @Option(
         help:
-            "An address that the servers of the site share: one of them has it, as long as any is there."
+            "A virtual IPv4 address that fails over between the servers of the site."
     )
     var siteAddress: String?
-    @Option(help: "The folder of content; DATA/content.") var contentDirectory: String?
-    @Option(help: "Releases of a channel that are kept.") var contentKeep: String?
-    @Option(help: "Seconds that a release waits for the site's other servers.")
+    @Option(help: "The directory for content releases. Default: content in the data directory.")
+    var contentDirectory: String?
+    @Option(help: "The number of releases to keep per channel (2 to 100).") var contentKeep: String?
+    @Option(
+        name: [.long, .customLong("content-activation-timeout")],
+        help:
+            "Seconds to wait for the site's other servers before activating a release. Default: 60."
+    )
     var contentPatience: String?
-    @Option(help: "A shell command that says by its exit code whether a release is well.")
+    @Option(help: "A shell command that checks a release. Exit code 0 means healthy.")
     var contentProbe: String?
-    @Option(help: "KiB a second that content may take from other sites.") var contentRate: String?
-    @Option(help: "When content may come from other sites: 22:00-06:00.") var contentHours: String?
-    @Option(help: "MiB that content leaves free for records.") var contentReserve: String?
-    @Option(help: "true serves content without a token.") var contentOpen: String?
-    @Option(help: "Where content alone is served, HOST:PORT; beside the API if not set.")
+    @Option(
+        help: "The limit for content downloads from other sites, in KiB/s. Default: 0 (unlimited).")
+    var contentRate: String?
+    @Option(help: "The daily window for content downloads from other sites, such as 22:00-06:00.")
+    var contentHours: String?
+    @Option(help: "The disk space in MiB that content must leave free for records. Default: 256.")
+    var contentReserve: String?
+    @Option(help: "Serve content without a token (true or false). Default: false.")
+    var contentOpen: String?
+    @Option(help: "A separate HOST:PORT to serve content on. Default: the API's address.")
     var contentListen: String?
-    @Option(help: "Where apps are served, HOST:PORT, or none.") var httpListen: String?
-    @Option(help: "Where monitors read metrics without a token, HTTP at HOST:PORT.")
+    @Option(help: "The HOST:PORT of the HTTP API, or 'none'. Default: 127.0.0.1:7373.")
+    var httpListen: String?
+    @Option(help: "A HOST:PORT that serves metrics over plain HTTP without a token. Default: none.")
     var metricsListen: String?
-    @Option(help: "Names by which apps may call this server.") var httpHosts: String?
-    @Option(help: "Origins whose pages may use this server: http://menu.example:8080.")
+    @Option(help: "Additional host names that clients may use for this server, comma-separated.")
+    var httpHosts: String?
+    @Option(help: "The allowed CORS origins, comma-separated, such as http://menu.example:8080.")
     var httpOrigins: String?
     @Option(
-        help: "Where apps reach this server, http://HOST:PORT, where that is not where it listens.")
+        help:
+            "The URLs to advertise to clients, comma-separated, if they differ from the listen address."
+    )
     var httpUrls: String?
-    @Option(help: "false keeps apps on the network from finding this server by DNS-SD.")
+    @Option(help: "Advertise the API on the LAN with DNS-SD (true or false). Default: true.")
     var httpAnnounce: String?
-    @Option(help: "open, or token: whether programs on this host need a token.")
+    @Option(
+        help:
+            "Whether clients on this host need a token: 'open' (no) or 'token' (yes). Default: open."
+    )
     var httpLoopback: String?
-    @Option(help: "The certificate for HTTP over TLS, a file in PEM.") var httpTlsCertificate:
-        String?
-    @Option(help: "Its key, a file in PEM.") var httpTlsKey: String?
-    @Flag(help: "Serve other addresses than loopback without TLS.") var httpPlaintext = false
+    @Option(help: "The TLS certificate for the HTTP API (PEM file).")
+    var httpTlsCertificate: String?
+    @Option(help: "The TLS private key for the HTTP API (PEM file).") var httpTlsKey: String?
+    @Flag(help: "Allow HTTP without TLS on addresses other than loopback.")
+    var httpPlaintext = false
     @Flag(help: "Use the response formats of release bf53ad9.") var httpLegacy = false
-    @Flag(help: "Check the settings, ports and files that a start needs, then exit.") var check =
-        false
-    @Flag(help: "Accept a data directory that forgets (tmpfs).") var storeVolatile = false
-    @Option(help: "trace, debug, info, notice, warning, error, critical.") var logLevel: String?
-    @Option(help: "Levels of parts, PART=LEVEL: links, trust, records, content, http, program.")
+    @Flag(help: "Check the settings, ports and files that a start needs, then exit.")
+    var check = false
+    @Flag(help: "Allow a data directory on a volatile file system, such as tmpfs.")
+    var storeVolatile = false
+    @Option(
+        help:
+            "The log level: trace, debug, info, notice, warning, error or critical. Default: info.")
+    var logLevel: String?
+    @Option(
+        help:
+            "Log levels per component (PART=LEVEL, comma-separated). The parts are links, trust, records, content, http and program."
+    )
     var logParts: String?
-    @Option(help: "text or json.") var logFormat: String?
+    @Option(help: "The log format: text or json. Default: text.") var logFormat: String?
 
     private var flags: [String: String] {
         var flags: [String: String] = [:]
@@ -157,7 +203,9 @@ struct Main: AsyncParsableCommand {
                 return try await ServerProcess(source: source, settings: settings).run()
             }
             let remarks: [String] = try StartCheck(settings: settings).run()
-            report("the settings are good\(source.file.map { " (\($0))" } ?? "; there is no file")")
+            report(
+                "the settings are valid\(source.file.map { " (\($0))" } ?? " (no configuration file)")"
+            )
             remarks.forEach(report)
         } catch {
             report("\(error)")

@@ -52,7 +52,7 @@ struct ServerProcess {
             settings.mesh, known: KeyHandover.take(), logger: logger
         ) {
             StandardStream.errors.write(
-                "meshd: locked; waits for another server that keeps the key\n".utf8)
+                "meshd: locked; waiting for a server that holds the encryption key\n".utf8)
             Supervisor.tellLocked()
         }
         let node = try MeshNode(settings.mesh, backend: SQLiteBackend(), key: key, logger: logger)
@@ -95,7 +95,8 @@ struct ServerProcess {
                 node.beginAnew()
             } catch {
                 logger.log(
-                    .settingsWrong, "The settings are wrong; this server goes on as it is: \(error)"
+                    .settingsWrong,
+                    "Reload failed because the settings are invalid; keeping the current settings: \(error)"
                 )
             }
         }

@@ -108,7 +108,7 @@ struct Settings {
         logLevels = try Self.levels(reader)
         let format = reader.string(forKey: "log.format", default: "text")
         guard ["text", "json"].contains(format) else {
-            throw SettingsError(description: "log.format: '\(format)' is not text or json")
+            throw SettingsError(description: "log.format must be text or json, not '\(format)'")
         }
         isJSONLog = format == "json"
         if mesh.siteAddress != nil,
@@ -116,7 +116,7 @@ struct Settings {
         {
             throw SettingsError(
                 description:
-                    "site.address: http.listen has to be 0.0.0.0:PORT, so that apps are served there"
+                    "site.address requires http.listen to be 0.0.0.0:PORT, so that the API is served on the shared address"
             )
         }
         if let refusal = api.refusal { throw SettingsError(description: refusal) }
@@ -125,7 +125,10 @@ struct Settings {
     private static func levels(_ reader: ConfigReader) throws -> LogLevels {
         let text = reader.string(forKey: "log.level", default: "info")
         guard let general = Logger.Level(rawValue: text) else {
-            throw SettingsError(description: "log.level: '\(text)' is not a level")
+            throw SettingsError(
+                description:
+                    "log.level must be trace, debug, info, notice, warning, error or critical, not '\(text)'"
+            )
         }
         var ofParts: [LogCode.Part: Logger.Level] = [:]
         for text in reader.stringArray(forKey: "log.parts", default: []) {
@@ -135,7 +138,8 @@ struct Settings {
             else {
                 let parts = LogCode.Part.allCases.map(\.rawValue).joined(separator: ", ")
                 throw SettingsError(
-                    description: "log.parts: '\(text)' is not PART=LEVEL, as links=debug (\(parts))"
+                    description:
+                        "log.parts: '\(text)' is not PART=LEVEL, such as links=debug (the parts are \(parts))"
                 )
             }
             ofParts[part] = level
@@ -171,7 +175,9 @@ struct Settings {
         let networks = reader.stringArray(forKey: "discovery.networks", default: [])
         for network in networks where IPNetwork(network) == nil {
             throw SettingsError(
-                description: "discovery.networks: '\(network)' is not ADDRESS/BITS, as 10.0.0.0/8")
+                description:
+                    "discovery.networks: '\(network)' is not a network in CIDR notation, such as 10.0.0.0/8"
+            )
         }
         if !networks.isEmpty { mesh.networks = networks.compactMap { IPNetwork($0) } }
         mesh.beaconGroup = reader.string(forKey: "discovery.group", default: mesh.beaconGroup)
@@ -180,18 +186,20 @@ struct Settings {
         mesh.beaconTTL = reader.int(forKey: "discovery.ttl", default: 1)
         guard (1...65_535).contains(mesh.beaconPort), (1...255).contains(mesh.beaconTTL) else {
             throw SettingsError(
-                description: "discovery.port is 1 to 65535 and discovery.ttl 1 to 255")
+                description: "discovery.port must be 1 to 65535, and discovery.ttl must be 1 to 255"
+            )
         }
         mesh.gatewayPriority = reader.int(forKey: "gateway.priority", default: 0)
         guard (0...255).contains(mesh.gatewayPriority) else {
-            throw SettingsError(description: "gateway.priority is 0 to 255")
+            throw SettingsError(description: "gateway.priority must be 0 to 255")
         }
         if let text = reader.string(forKey: "site.address") {
             // The network may stand behind it: it is that of the interface.
             let address = String(text.split(separator: "/").first ?? "")
             guard IPAddress(address)?.bytes.count == 4 else {
                 throw SettingsError(
-                    description: "site.address: '\(text)' is not an address of IPv4, as 10.1.2.50")
+                    description: "site.address: '\(text)' is not an IPv4 address, such as 10.1.2.50"
+                )
             }
             mesh.siteAddress = address
         }
@@ -208,7 +216,8 @@ struct Settings {
         api.isAnnounced = reader.bool(forKey: "http.announce", default: true)
         let loopback = reader.string(forKey: "http.loopback", default: "open")
         guard ["open", "token"].contains(loopback) else {
-            throw SettingsError(description: "http.loopback: '\(loopback)' is not open or token")
+            throw SettingsError(
+                description: "http.loopback must be open or token, not '\(loopback)'")
         }
         api.loopbackNeedsToken = loopback == "token"
         api.contentListen = reader.string(forKey: "content.listen")
@@ -223,7 +232,7 @@ struct Settings {
         guard (certificate == nil) == (key == nil) else {
             throw SettingsError(
                 description:
-                    "http.tls.certificate and http.tls.key: one is of no use without the other")
+                    "http.tls.certificate and http.tls.key must be set together")
         }
     }
 
@@ -238,7 +247,7 @@ struct Settings {
         else {
             throw SettingsError(
                 description:
-                    "content.keep is 2 to 100 releases, content.patience 0 to 86400 seconds, content.reserve 0 to 1000000 MiB"
+                    "content.keep must be 2 to 100 releases, content.patience 0 to 86400 seconds, and content.reserve 0 to 1000000 MiB"
             )
         }
         content.patience = .seconds(patience)
@@ -247,7 +256,7 @@ struct Settings {
         let rate = reader.int(forKey: "content.rate", default: 0)
         guard (0...10_000_000).contains(rate) else {
             throw SettingsError(
-                description: "content.rate is 1 to 10000000 KiB a second, or 0 for any")
+                description: "content.rate must be 1 to 10000000 KiB/s, or 0 for unlimited")
         }
         content.bytesPerSecond = rate == 0 ? nil : rate << 10
         guard let hours = reader.string(forKey: "content.hours") else { return }
@@ -258,7 +267,7 @@ struct Settings {
         }
         guard ends.count == 2, ends.allSatisfy(isTime), ends[0] != ends[1] else {
             throw SettingsError(
-                description: "content.hours: '\(hours)' is not like 22:00-06:00")
+                description: "content.hours: '\(hours)' is not a time window, such as 22:00-06:00")
         }
         content.hours = (ends[0], ends[1])
     }
@@ -277,7 +286,8 @@ struct Settings {
         {
             let key = name.dropFirst(5).lowercased().replacingOccurrences(of: "_", with: ".")
             guard keys[key] != nil else {
-                throw SettingsError(description: "$\(name): there is no setting '\(key)'")
+                throw SettingsError(
+                    description: "$\(name): unknown setting '\(key)' (see meshd --help)")
             }
             values[AbsoluteConfigKey(key.split(separator: ".").map(String.init))] =
                 try value(key, text, place: "$\(name)")
@@ -297,7 +307,9 @@ struct Settings {
         case .list:
             let items = text.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
             return ConfigValue(.stringArray(items), isSecret: false)
-        case nil: throw SettingsError(description: "\(place): there is no setting '\(key)'")
+        case nil:
+            throw SettingsError(
+                description: "\(place): unknown setting '\(key)' (see meshd --help)")
         }
         let kind = keys[key]?.name ?? ""
         throw SettingsError(description: "\(place): '\(text)' is not \(kind)")

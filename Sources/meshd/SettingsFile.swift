@@ -37,7 +37,8 @@ enum SettingsFile {
         let isParent = Settings.keys.keys.contains { $0.hasPrefix(key + ".") }
         guard let kind = Settings.keys[key] else {
             guard isParent else {
-                throw SettingsError(description: "\(place): there is no setting '\(key)'")
+                throw SettingsError(
+                    description: "\(place): unknown setting '\(key)' (see meshd --help)")
             }
             for pair in pairs(of: value) {
                 let parts = pair.split(separator: ":", maxSplits: 1).map {
@@ -58,7 +59,8 @@ enum SettingsFile {
             case .list: value.isEmpty || value.hasPrefix("[")
             }
         guard isGood else {
-            throw SettingsError(description: "\(place): \(key) is '\(value)', not \(kind.name)")
+            throw SettingsError(
+                description: "\(place): \(key) must be \(kind.name), not '\(value)'")
         }
     }
 
@@ -99,7 +101,8 @@ enum SettingsFile {
         let line = lines.firstIndex { $0.contains("\"\(path.last ?? "")\"") } ?? 0
         let place = "\(file):\(line + 1)"
         guard let kind = Settings.keys[key] else {
-            throw SettingsError(description: "\(place): there is no setting '\(key)'")
+            throw SettingsError(
+                description: "\(place): unknown setting '\(key)' (see meshd --help)")
         }
         let isGood =
             switch kind {
@@ -109,7 +112,7 @@ enum SettingsFile {
             case .list: value is [String]
             }
         guard isGood else {
-            throw SettingsError(description: "\(place): \(key) is not \(kind.name)")
+            throw SettingsError(description: "\(place): \(key) must be \(kind.name)")
         }
     }
 }

@@ -18,7 +18,7 @@ enum Supervisor {
     /// The start counts as complete after `unlockGrace`, so that a locked server blocks neither the
     /// boot nor a package upgrade. That arms the watchdog, which is fed until `watch` takes over.
     static func tellLocked() {
-        tell("STATUS=locked: waits for the key of its records")
+        tell("STATUS=locked: waiting for the encryption key")
         whileLocked.withLock { task in
             guard task == nil else { return }
             task = Task {

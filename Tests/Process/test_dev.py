@@ -90,4 +90,4 @@ class DevMesh(unittest.TestCase):
         dev.process.send_signal(signal.SIGUSR1)
         eventually(lambda: dev.http("GET", "/v1/records/orders/2").status == 200, "dev-1 to catch up")
         dev.stop(signal.SIGKILL)
-        eventually(lambda: "no context" in self.ctl("status", "--context=dev", check=False).stderr, "the nodes to end")
+        eventually(lambda: "unknown context" in self.ctl("status", "--context=dev", check=False).stderr, "the shutdown")

@@ -82,7 +82,7 @@ import Testing
         }
         #expect(try close("s9", "--confirm", "s9").code == 4)
         let early = try close("s1", "--confirm", "s1")
-        #expect(early.code == 1 && early.errors.contains("s1/till is still there"))
+        #expect(early.code == 1 && early.errors.contains("s1/till is still reachable"))
         shop.kill()
         #expect(try eventually { try Programs.ctl(centre, "sites").code == 2 })
         // It has written nothing that is here: perhaps the wrong server is asked.
@@ -99,7 +99,7 @@ import Testing
         #expect(closed.code == 0 && closed.errors.contains("s1 is closed"), "\(closed)")
         #expect(try Programs.ctl(centre, "sites").output == "1 site is well\n")
         let name = try Programs.run("meshctl", ["site", "rename", "s1", "s2"])
-        #expect(name.code == 1 && name.errors.contains("a site keeps its name"))
+        #expect(name.code == 1 && name.errors.contains("a site cannot be renamed"))
     }
 
     @Test func `retires a namespace, with what all sites have there`() throws {
@@ -119,7 +119,7 @@ import Testing
         #expect(try shop.curl("/v1/records/desk/a", put).status == 201)
         #expect(try eventually { try centre.curl("/v1/records/desk/a?site=s1").status == 200 })
         let retired = try namespace("retire", "desk", "--delete", "--confirm", "desk")
-        #expect(retired.code == 0 && retired.errors.contains("1 records"), "\(retired)")
+        #expect(retired.code == 0 && retired.errors.contains("from 'desk': 1\n"), "\(retired)")
         #expect(try eventually { try shop.curl("/v1/records/desk/a").status == 404 })
         #expect(try eventually { try shop.curl("/v1/records/desk/b", put).status == 403 })
         #expect(try namespace("retire", "desk", "--confirm", "desk").errors.contains("already"))

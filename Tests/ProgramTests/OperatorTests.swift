@@ -14,12 +14,12 @@ import Testing
                 "meshctl", ["ticket", "batch", file, "--keys", keys, "--out-dir", out])
         }
         for (table, message) in [
-            ("site,node\ns1,a\ns1,a\n", "fleet.csv:3: s1/a stands in line 2 already"),
+            ("site,node\ns1,a\ns1,a\n", "fleet.csv:3: s1/a is already listed on line 2"),
             ("site,node\ns1,a b\n", "fleet.csv:2: 'a b' is not a name"),
-            ("site,node,seed\ns1,a,x\n", "fleet.csv:1: no column is called 'seed'"),
-            ("site,node,central\ns1,a,maybe\n", "fleet.csv:2: 'maybe' is neither yes nor no"),
+            ("site,node,seed\ns1,a,x\n", "fleet.csv:1: unknown column 'seed'"),
+            ("site,node,central\ns1,a,maybe\n", "fleet.csv:2: expected yes or no, not 'maybe'"),
             ("site,node,seeds\ns1,a,hq\n", "fleet.csv:2: 'hq' is not HOST:PORT"),
-            ("site,node\ns1\n", "fleet.csv:2: 1 fields, but 2 columns"),
+            ("site,node\ns1\n", "fleet.csv:2: expected 2 fields, found 1"),
         ] {
             let refused = try batch(table)
             #expect(refused.code == 1 && refused.errors.contains(message), "\(refused.errors)")
@@ -27,8 +27,8 @@ import Testing
         // Nothing was made before all was found good.
         #expect(!FileManager.default.fileExists(atPath: out))
         let table = "site,node,central,groups,seeds\nhq,c,yes,,\ns1,a,,big new,hq:7374 hq2:7374\n"
-        #expect(try batch(table).errors.contains("2 tickets are in"))
-        #expect(try batch(table + "s1,b,,,\n").errors.contains("1 tickets are in"))
+        #expect(try batch(table).errors.contains("tickets written to \(out): 2"))
+        #expect(try batch(table + "s1,b,,,\n").errors.contains("tickets written to \(out): 1"))
         #expect(try batch(table).code == 0)
         let ticket = "\(out)/s1/a.ticket"
         let mode = try FileManager.default.attributesOfItem(atPath: ticket)[.posixPermissions]
@@ -109,7 +109,7 @@ import Testing
             """
         let result = try Programs.run("/bin/bash", ["-c", script])
         #expect(result.output == "ok\nended 0\nfull 1\n", "\(result)")
-        #expect(result.errors.contains("cannot be written") && !result.errors.contains("Fatal"))
+        #expect(result.errors.contains("cannot write") && !result.errors.contains("Fatal"))
     }
 
     @Test func `tells monitoring how it is, what it answered and how each site is`() throws {

@@ -90,7 +90,7 @@ private func revoke(
         let (centre, one, two) = try mesh()
         let itself = try revoke("centre", at: centre, input: "no\n")
         #expect(itself.code == 1)
-        #expect(itself.output.contains("the very server that is asked"))
+        #expect(itself.output.contains("is the connected server"))
         #expect(itself.output.contains("the last server of hq"))
         #expect(itself.errors.contains("nothing was done"))
         #expect(try revoke("one", at: centre, ["--confirm", "one"]).code == 0)
@@ -107,7 +107,7 @@ private func revoke(
     @Test func `is not cut by one who does not hold what it wrote, nor without its key`() throws {
         let (centre, one, two) = try mesh()
         let blind = try revoke("hq/centre", at: one)
-        #expect(blind.code == 1 && blind.output.contains("does not hold *@*"))
+        #expect(blind.code == 1 && blind.output.contains("does not replicate *@*"))
         #expect(blind.errors.contains("nothing was done"))
         let keys = "\(centre.scratch.path)/keys"
         try FileManager.default.moveItem(atPath: "\(keys)/revoke.key", toPath: "\(keys)/away")
@@ -115,7 +115,7 @@ private func revoke(
         #expect(keyless.code == 1 && keyless.errors.contains("revoke.key"))
         try FileManager.default.copyItem(atPath: "\(keys)/enrol.key", toPath: "\(keys)/revoke.key")
         let wrong = try revoke("one", at: centre)
-        #expect(wrong.code == 1 && wrong.errors.contains("is not a key that"))
+        #expect(wrong.code == 1 && wrong.errors.contains("is not a current key"))
         #expect(try state(of: "one", at: two).isEmpty == false)
         #expect(try state(of: "one", at: centre) == ["alive"])
     }

@@ -286,19 +286,19 @@ import Testing
         let cases = [
             (
                 "a.yaml", "http:\n  listen: 127.0.0.1:1\n  lisen: x\n",
-                "a.yaml:3: there is no setting 'http.lisen'"
+                "a.yaml:3: unknown setting 'http.lisen'"
             ),
             (
                 "b.yaml", "discovery:\n  port: many\n",
-                "b.yaml:2: discovery.port is 'many', not a whole number"
+                "b.yaml:2: discovery.port must be a whole number, not 'many'"
             ),
             (
                 "c.json", "{\n \"mesh\": {\n  \"lissen\": 1 } }",
-                "c.json:3: there is no setting 'mesh.lissen'"
+                "c.json:3: unknown setting 'mesh.lissen'"
             ),
             (
                 "d.yaml", "http: {hosts: [a, b], listen: 0.0.0.0:7373, plaintxt: true}\n",
-                "d.yaml:1: there is no setting 'http.plaintxt'"
+                "d.yaml:1: unknown setting 'http.plaintxt'"
             ),
             ("e.yaml", "http: {listen: 0.0.0.0:7373}\n", "0.0.0.0 is not loopback"),
         ]
@@ -391,7 +391,7 @@ import Testing
         let note = URL(fileURLWithPath: "\(keys)/last-ticket")
         try Data("4102444800000\n".utf8).write(to: note)
         let next = try make()
-        #expect(next.code == 0 && next.errors.contains("by a clock that was ahead"))
+        #expect(next.code == 0 && next.errors.contains("has a timestamp in the future"))
         #expect(try String(contentsOf: note, encoding: .utf8) == "4102444800001\n")
         try Data("tomorrow".utf8).write(to: note)
         let refused = try make()

@@ -181,14 +181,16 @@ import Testing
         #expect(try imported("b.csv", latin, "--encoding", "latin1").code == 0)
         #expect(try node.curl("/v1/records/menu/3").body == #"{"id":"3","what":"café"}"#)
         let twice = try imported("c.csv", Array("id,n\n4,1\n5,2\n4,3\n".utf8), "--batch", "1")
-        #expect(twice.errors.contains("1 stood more than once"))
+        #expect(twice.errors.contains("rows that repeat an earlier key: 1 "))
         #expect(try node.curl("/v1/records/menu/4").body == #"{"id":"4","n":"3"}"#)
         #expect(
             try imported("d.csv", Array("name,n\nx,1\n".utf8)).errors
-                .contains("d.csv:1: no column 'id'; there are name, n"))
+                .contains("d.csv:1: no column 'id' for --key; the columns are name, n"))
         #expect(
             try imported("e.csv", Array("id,n\n1,2\n3\n".utf8)).errors
-                .contains("e.csv:3: 1 fields, but 2 columns"))
-        #expect(try imported("f.csv", Array("id,n\n1,\"2\n".utf8)).errors.contains("without end"))
+                .contains("e.csv:3: expected 2 fields, found 1"))
+        #expect(
+            try imported("f.csv", Array("id,n\n1,\"2\n".utf8)).errors.contains(
+                "unterminated quoted field"))
     }
 }

@@ -69,7 +69,7 @@ def revoke_by_a_changed_certificate(bed):
         view["certificates"] = [text[:80] + ("0" if text[80] != "0" else "1") + text[81:]]
     liar.edits("/v1/certificates/", flip)
     done = revoke(bed, liar)
-    expect(done.returncode == 1 and "verify" in done.stderr, done.stdout + done.stderr)
+    expect(done.returncode == 1 and "failed verification" in done.stderr, done.stdout + done.stderr)
 
 
 def replace_with_the_centres_rights(bed):

@@ -160,7 +160,7 @@ def join_with_a_copy_of_a_ticket_that_asks_for_approval(bed):
     done = centre.ctl("approve", "--keys", bed.keys, "aaaa-bbbb-cccc-dddd-eeee")
     expect(done.returncode == 4, done.stdout + done.stderr)
     done = centre.ctl("approve", "--keys", bed.keys, shown.upper())
-    expect(done.returncode == 0 and "2 more wait with a copy" in done.stdout, done.stdout + done.stderr)
+    expect(done.returncode == 0 and "pending with a copy of this ticket: 2" in done.stdout, done.stdout + done.stderr)
     expect(until(lambda: centre.state("till") == ["alive"], 60), "the till that was approved has no link")
     expect(until(lambda: till.http("PUT", "/v1/records/notes/a", b"1", {"Content-Type": "text/plain"})[0] == 201), "it cannot write")
     expect(until(lambda: centre.http("GET", "/v1/records/notes/a")[0] == 200), "what it wrote does not arrive")
@@ -233,7 +233,7 @@ def join_with_a_ticket_that_was_cancelled(bed):
     listed = {line.split()[1]: line.split() for line in meshctl("ticket", "list", *asked, "--no-headers").stdout.splitlines()}
     expect(listed["s1/spare"][3] == "unused" and listed["s1/till"][3] == "used", f"{listed}")
     done = meshctl("ticket", "cancel", listed["s1/till"][0], *asked, "--yes")
-    expect(done.returncode == 1 and "is used" in done.stderr, f"a used ticket is cancelled: {done.stderr}")
+    expect(done.returncode == 1 and "was used by" in done.stderr, f"a used ticket is cancelled: {done.stderr}")
     done = meshctl("ticket", "cancel", "--older-than", "14", *asked, "--yes")
     expect(done.returncode == 0 and "no ticket" in done.stderr, f"a new ticket is cancelled: {done.stderr}")
     done = meshctl("ticket", "cancel", listed["s1/spare"][0], *asked, stdin="no\n")

@@ -10,18 +10,22 @@ import MeshTrust
 /// An operator's word for a box that joined with a ticket of `--needs-approval`.
 struct Approve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Approves a server by its fingerprint; without one, lists those that wait.",
+        abstract: "Approve a server by its fingerprint, or list pending servers.",
         discussion: """
-            'meshctl join' shows the fingerprint at the box, and so does 'meshctl peers' there. Have it read to you by
-            somebody whom you know to stand before the box. The list shows no fingerprints: one that came over the
-            network proves nothing.
-            Ask the server that the box dials: one of its ticket's seeds, or a neighbour. The box calls there every half
-            a minute, and is a member soon after it was approved.
+            A server whose ticket was created with --needs-approval shows its fingerprint in \
+            'meshctl join' and 'meshctl peers'. Get the fingerprint from a person you trust who is \
+            at that host. The list omits fingerprints, because one received over the network \
+            proves nothing.
+
+            Run this against a server that the new one connects to: a seed in its ticket, or a \
+            server on the same LAN. The new server retries every 30 seconds and becomes a member \
+            soon after approval.
             """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
-    @Argument(help: "The fingerprint, as it was read to you.") var fingerprint: String?
+    @Argument(help: "The fingerprint shown on the new server. Omit it to list pending servers.")
+    var fingerprint: String?
     @OptionGroup var keys: KeysOption
 
     /// A line for programs.
@@ -57,16 +61,16 @@ struct Approve: AsyncParsableCommand {
         guard let box = boxes.first(where: { $0.certificate.fingerprint.matches(fingerprint) })
         else {
             throw Failure(
-                "no server of that fingerprint is shown there (\(boxes.count) others wait); nothing was done. It calls every half a minute; or copies of its ticket hold all places: then cancel the ticket, and make another",
+                "no pending server has that fingerprint (pending: \(boxes.count)); nothing was done. The new server retries every 30 seconds, so try again. If copies of its ticket fill the pending list, cancel the ticket and create another",
                 code: 4)
         }
         let card = box.certificate
         Console.show(card)
-        Console.line("calls from: \(box.remote)")
+        Console.line("address:   \(box.remote)")
         let rivals = Self.rivals(of: card, among: boxes)
         if rivals > 0 {
             Console.line(
-                "! \(rivals) more wait with a copy of its ticket: somebody else has it, and gets nowhere with it"
+                "! other servers pending with a copy of this ticket: \(rivals). The ticket has leaked, but they cannot join without approval"
             )
         }
         let approved = card.approved(by: try folder.enrolKey(of: root), in: root.meshID)

@@ -12,10 +12,12 @@ struct Init: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Make this host the first central server of a new mesh.",
         discussion: """
-            Creates the mesh's keys, enrols this host and starts the service if the package is installed. \
-            It asks for a passphrase for the keys at a terminal, or reads $MESH_PASSPHRASE_FILE.
+            Creates the mesh's keys, enrols this host and starts the service if the package is \
+            installed. The passphrase for the keys is read from $MESH_PASSPHRASE_FILE, or prompted \
+            for on a terminal. Run it as root to use the default data directory.
 
-                sudo meshctl init --name acme
+            Example:
+              meshctl init --name acme
             """)
 
     @Option(help: "The name of the mesh.") var name: String = "holdfast"
@@ -30,7 +32,8 @@ struct Init: ParsableCommand {
 
     func validate() throws {
         guard Name.isValid(name) else {
-            throw ValidationError("'\(name)' is not a name: letters, digits, '.', '_', '-'")
+            throw ValidationError(
+                "invalid mesh name '\(name)': use letters, digits, '.', '_' and '-'")
         }
         if let fault = order.fault { throw ValidationError(fault) }
     }

@@ -13,48 +13,56 @@ import MeshTrust
 /// Making a mesh: done once, on a machine that is kept safe.
 struct MeshCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "mesh", abstract: "Makes a mesh.", subcommands: [Create.self])
+        commandName: "mesh", abstract: "Create the keys of a new mesh.", subcommands: [Create.self])
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes the keys of a mesh, and prints its identity.",
+            abstract: "Create the keys of a new mesh and print its ID.",
             discussion: """
-                The root keys belong to different people and places, offline; take them away from DIR.
-                The enrol key makes tickets and stays with the operator; the revoke key takes servers out of
-                the mesh, and lies best with somebody else too.
-                The files are sealed under a passphrase, which is asked for at a terminal, here and by every command
-                that takes --keys; for scripts $MESH_PASSPHRASE_FILE names a file whose first line it is. Nobody can
-                bring back one that is forgotten.
+                Move the root keys out of the directory and store them offline, with different \
+                people in different places. The enrol key signs tickets and stays with the \
+                operator. The revoke key removes servers; give a copy to a second person.
+
+                The key files are encrypted with a passphrase, which every command that uses them \
+                prompts for. In scripts, set $MESH_PASSPHRASE_FILE to a file whose first line is \
+                the passphrase. A lost passphrase cannot be recovered.
+
+                Example:
+                  meshctl mesh create acme-keys --name acme
                 """)
 
-        @Argument(help: "A directory for the keys, made for them.") var directory: String
-        @Option(help: "What people will call the mesh.") var name: String
-        @Option(help: "How many root keys.") var roots = 3
-        @Option(help: "How many of them must sign.") var threshold = 2
-        @Flag(help: "Leave the keys readable to whoever copies DIR.") var noPassphrase = false
+        @Argument(help: "A new or empty directory for the keys.") var directory: String
+        @Option(help: "The name of the mesh.") var name: String
+        @Option(help: "The number of root keys.") var roots = 3
+        @Option(help: "The number of root keys required to sign.") var threshold = 2
+        @Flag(help: "Store the keys unencrypted.") var noPassphrase = false
 
         func validate() throws {
             guard Name.isValid(name) else {
-                throw ValidationError("'\(name)' is not a name: letters, digits, '.', '_', '-'")
+                throw ValidationError(
+                    "invalid mesh name '\(name)': use letters, digits, '.', '_' and '-'")
             }
             guard (1...RootDocument.keysMax).contains(roots), (1...roots).contains(threshold) else {
                 throw ValidationError(
-                    "--roots is 1 to \(RootDocument.keysMax), --threshold 1 to --roots")
+                    "--roots must be 1 to \(RootDocument.keysMax), and --threshold must be 1 to --roots"
+                )
             }
         }
 
         func run() throws {
             let folder = KeyFolder(directory)
-            guard folder.isEmpty else { throw Failure("\(directory) is not empty") }
+            guard folder.isEmpty else {
+                throw Failure("\(directory) is not empty; give a new directory for the keys")
+            }
             let isSealed = noPassphrase ? false : try Passphrase.choose()
             let root = try folder.create(mesh: name, roots: roots, threshold: UInt8(threshold))
             Console.line("\(root.meshID)")
             Console.complain(
-                "keys are in \(directory); take root-*.key away, they are not needed to enrol or revoke servers"
+                "wrote the keys to \(directory); move root-*.key offline, because they are not needed to enrol or revoke servers"
             )
             if !isSealed {
                 Console.complain(
-                    "the keys are under no passphrase: whoever copies \(directory) can enrol and revoke servers"
+                    "the keys have no passphrase: anyone who copies \(directory) can enrol and revoke servers"
                 )
             }
         }
@@ -64,15 +72,23 @@ struct MeshCommand: ParsableCommand {
 /// Makes a node of this box.
 struct Join: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Makes a server of this box with a ticket; needs no network now.")
+        abstract: "Enrol this host in a mesh with a ticket (works offline).",
+        discussion: """
+            Example:
+              meshctl join server1.ticket
+            """)
 
-    @Argument(help: "The ticket, or - for standard input.") var ticket: String
-    @Option(help: "The data directory to make.") var data: String?
+    @Argument(help: "The ticket file, which is deleted after use, or - for standard input.")
+    var ticket: String
+    @Option(help: "The data directory to create. Default: $MESH_DATA or /var/lib/mesh.")
+    var data: String?
     @Flag(
+        name: [.customLong("encrypted"), .long],
         help: """
-            Seal the bytes of records under a key that does not lie on the disk. The site's other servers and those of \
-            the centre keep it: one of them has to be met before this server serves. After each start it waits until a \
-            neighbour gives the key, or until an operator allows that the centre does (meshctl unlock).
+            Encrypt records at rest with a key that is not stored on this disk. The site's other \
+            servers and the central servers hold the key in escrow, and this server must reach one \
+            of them before it first serves. After each start it stays locked until a server on its \
+            LAN supplies the key, or an operator runs 'meshctl unlock' on a central server.
             """)
     var sealed = false
 
@@ -109,7 +125,7 @@ struct Join: ParsableCommand {
         if !certificate.isApproved {
             Console.line("fingerprint: \(certificate.fingerprint)")
             Console.complain(
-                "the operator has to approve this server: read the fingerprint to him (there: meshctl approve)"
+                "this server needs approval: give the fingerprint to the operator, who runs 'meshctl approve'"
             )
         }
     }
@@ -129,7 +145,7 @@ extension Join {
             let given = fchownat(folder, name, owner.st_uid, owner.st_gid, AT_SYMLINK_NOFOLLOW)
             guard given == 0 else {
                 throw Failure(
-                    "\(directory)/\(name) cannot be given to the directory's owner: \(String(cString: strerror(errno)))"
+                    "cannot change the owner of \(directory)/\(name) to the directory's owner: \(String(cString: strerror(errno)))"
                 )
             }
         }
@@ -144,17 +160,18 @@ extension Join {
         let aside = ticket + ".used"
         guard rename(ticket, aside) == 0 else {
             throw Failure(
-                "\(ticket) cannot be removed (\(String(cString: strerror(errno)))), and whoever finds it could join with it; put it where it can be, or give it on standard input"
+                "cannot delete the ticket \(ticket) (\(String(cString: strerror(errno)))), so someone else could reuse it; move it to a writable directory, or pass it on standard input"
             )
         }
         let certificate: Certificate
         do { certificate = try join() } catch {
-            if rename(aside, ticket) != 0 { Console.complain("the ticket is in \(aside) now") }
+            if rename(aside, ticket) != 0 { Console.complain("the ticket was moved to \(aside)") }
             throw error
         }
         guard unlink(aside) == 0 else {
             throw Failure(
-                "joined, but \(aside) cannot be removed: destroy it, it can enrol another")
+                "joined, but cannot delete \(aside); delete it yourself, because it can enrol another server"
+            )
         }
         return certificate
     }
@@ -221,12 +238,16 @@ struct KeyFolder {
             let text = String(decoding: try read(name), as: UTF8.self)
             guard let last = UInt64(text.trimmingCharacters(in: .whitespacesAndNewlines)),
                 last < .max
-            else { throw Failure("\(path)/\(name) is not a number of milliseconds") }
+            else {
+                throw Failure(
+                    "\(path)/\(name) is corrupt: expected a Unix time in milliseconds; write the time of the newest policy there, or remove the file"
+                )
+            }
             time = max(now, last + 1)
         }
         if time > now + 86_400_000 {
             Console.complain(
-                "the last policy was signed by a clock that was ahead of this one; this one is newer all the same"
+                "the previous policy has a timestamp in the future; this policy gets a later one so that it takes effect"
             )
         }
         try write(Array("\(time)\n".utf8), name)

@@ -10,20 +10,23 @@ extension SiteCommand {
     /// Takes a site out of the mesh whose boxes will not be back.
     struct Close: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Takes all servers of a site out of the mesh for ever.",
+            abstract: "Permanently remove all servers of a site.",
             discussion: """
-                For a site that was given up, so that nobody is told that it is dark. What the server that is asked has of its
-                records stays. A server that is still there first hands over what it has: run 'meshctl leave' on it. One that is
-                away is revoked: writes of it that the server that is asked has not seen are discarded if it ever comes back. So
-                make sure that the site is gone, and not only its line; and ask the centre.
+                Use this for a site that has shut down, so that it is no longer reported as \
+                offline. Its records on the connected server are kept.
+
+                Run 'meshctl leave' first on each server that is still running, so that it hands \
+                off its data. Unreachable servers are revoked, and any of their writes that the \
+                connected server has not received are discarded. Make sure that the site is really \
+                gone and not just disconnected, and run this against a central server.
                 """)
 
         @OptionGroup var connection: Connection
         @Argument(help: "The site.") var site: String
         @OptionGroup var keys: KeysOption
-        @Flag(help: "Close it also where nothing that a server of it wrote would stand.")
+        @Flag(help: "Proceed even if all writes of one of its servers would be discarded.")
         var erase = false
-        @Option(help: "The site's name once more, instead of typing it when asked.")
+        @Option(help: "Confirm without a prompt by repeating the site's name.")
         var confirm: String?
 
         /// A server that is to be revoked, and what stands of it.
@@ -56,18 +59,21 @@ extension SiteCommand {
             while true {
                 for one in all {
                     Console.line(
-                        "\(one.name): away for \(Console.age(one.seconds)); \(one.records) records of it stay"
+                        "\(one.name): unreachable for \(Console.age(one.seconds)); records kept: \(one.records)"
                     )
                 }
-                Console.line("! writes that they took since then, if any, are discarded")
+                Console.line(
+                    "! any writes that these servers accepted since then will be discarded")
                 try Console.demand(site, given: confirm, to: "close it")
                 // Somebody may have thought for long, and the site may be back.
                 let now = try await closings(client)
                 if now.map(\.cuts) == all.map(\.cuts) { break }
                 guard confirm == nil else {
-                    throw Failure("records of \(site) have come just now: nothing was done")
+                    throw Failure(
+                        "new records from \(site) have just arrived, so the site may be back; nothing was done"
+                    )
                 }
-                Console.line("What the server knows has changed meanwhile:")
+                Console.line("The server's state changed while waiting for confirmation:")
                 all = now
             }
             for one in all {
@@ -84,11 +90,12 @@ extension SiteCommand {
                 $0.site == site && $0.state.isMember
             }
             guard !servers.isEmpty else {
-                throw Failure("no server of a site '\(site)' is a member", code: 4)
+                throw Failure(
+                    "site '\(site)' has no member servers (run: meshctl sites --all)", code: 4)
             }
             if let one = servers.first(where: { $0.state != .away }) {
                 throw Failure(
-                    "\(site)/\(one.node) is still there: run 'meshctl leave' on it first, so that it hands over what it has"
+                    "\(site)/\(one.node) is still reachable; run 'meshctl leave' on it first, so that it hands off its data"
                 )
             }
             _ = try signer.folder.revokeKey()
@@ -100,7 +107,7 @@ extension SiteCommand {
                 let plan = try await client.revocationPlan(server.id)
                 guard plan.unheld.isEmpty else {
                     throw Failure(
-                        "the server that is asked does not hold all that \(name) may have written; ask the centre (--url)"
+                        "the connected server does not replicate every scope that \(name) can write; run this against a central server (--url)"
                     )
                 }
                 let cuts = try signer.cuts(of: plan)
@@ -117,19 +124,20 @@ extension SiteCommand {
     /// Says why there is no such thing, and what there is.
     struct Rename: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Says how a site gets another name.")
+            abstract: "Explain how to move a site to a new name.")
 
         @Argument(help: "The site.") var site: String
-        @Argument(help: "Its new name.") var name: String
+        @Argument(help: "The new name.") var name: String
 
         func run() throws {
             throw Failure(
                 """
-                a site keeps its name: its servers' certificates and its records are signed with it. To have '\(name)' instead:
-                  1. meshctl ticket create --site \(name) … for each box
-                  2. on each box, one after the other: meshctl leave; then join with the new ticket
-                  3. copy what is to go on: meshctl export NAMESPACE at \(site), meshctl import at \(name)
-                  4. meshctl site close \(site), if a box of it is left
+                a site cannot be renamed, because its name is part of its signed certificates and \
+                records. To move to '\(name)':
+                  1. run 'meshctl ticket create --site \(name) …' for each server
+                  2. on one server at a time, run 'meshctl leave', then join with the new ticket
+                  3. copy the data you need: 'meshctl export NAMESPACE' at \(site), 'meshctl import' at \(name)
+                  4. run 'meshctl site close \(site)' if any of its servers remain
                 """)
         }
     }

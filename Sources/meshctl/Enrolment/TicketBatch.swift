@@ -9,29 +9,33 @@ import MeshTrust
 /// Tickets for a fleet.
 struct TicketBatch: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "batch", abstract: "Makes a ticket for each row of a table.",
+        commandName: "batch", abstract: "Create a ticket for each row of a CSV file.",
         discussion: """
-            FILE is a CSV file whose first line names its columns: site and node, and where you need them central (yes or
-            no), approval (yes or no), groups and seeds (separated by spaces). For example:
+            The first line names the columns. site and node are required. central and approval \
+            (yes or no), and groups and seeds (space-separated), are optional:
 
-                site,node,seeds
-                s12,till-1,hq.example:7374
-                s12,till-2,hq.example:7374
+              site,node,seeds
+              s12,server1,hq.example:7374
+              s12,server2,hq.example:7374
 
-            The ticket of s12/till-1 is DIR/s12/till-1.ticket. A row whose ticket is there is left out, so that the
-            same file serves again once sites were added. Tickets do not end by themselves, because no server believes
-            another's clock: cancel those that nobody used with 'meshctl ticket cancel --older-than DAYS'.
+            The ticket for s12/server1 is written to s12/server1.ticket in the output directory. \
+            Rows whose ticket file exists are skipped, so you can add rows and run the command \
+            again. Tickets do not expire, because servers do not trust each other's clocks. Cancel \
+            unused ones with 'meshctl ticket cancel --older-than DAYS'.
+
+            Example:
+              meshctl ticket batch servers.csv --out-dir tickets
             """)
 
-    @Argument(help: "The table.") var file: String
+    @Argument(help: "The CSV file.") var file: String
     @OptionGroup var keys: KeysOption
-    @Option(help: "The directory for the tickets.") var outDir: String
+    @Option(help: "The directory to write the tickets to.") var outDir: String
 
     func run() throws {
         let orders = try FleetTable.orders(in: file)
         let missing = orders.filter { !FileManager.default.fileExists(atPath: path(of: $0)) }
         guard !missing.isEmpty else {
-            return Console.complain("all \(orders.count) tickets are in \(outDir)")
+            return Console.complain("all \(orders.count) tickets already exist in \(outDir)")
         }
         for site in Set(missing.map(\.site)) {
             try FileManager.default.createDirectory(
@@ -43,8 +47,8 @@ struct TicketBatch: ParsableCommand {
         }
         let others = orders.count - missing.count
         Console.complain(
-            "\(missing.count) tickets are in \(outDir)"
-                + (others > 0 ? "; \(others) were there already" : ""))
+            "tickets written to \(outDir): \(missing.count)"
+                + (others > 0 ? "; already present: \(others)" : ""))
     }
 
     private func path(of order: TicketOrder) -> String {
@@ -61,16 +65,19 @@ enum FleetTable {
         var reader = try CSVReader(file, separator: UInt8(ascii: ","), encoding: .utf8)
         guard let titles = try reader.next()?.map(text) else { throw Failure("\(file) is empty") }
         if let unknown = titles.first(where: { !columns.contains($0) }) {
-            throw Failure("\(file):1: no column is called '\(unknown)'; there are: \(list)")
+            throw Failure("\(file):1: unknown column '\(unknown)'; the valid columns are \(list)")
         }
         guard Set(titles).count == titles.count, titles.contains("site"), titles.contains("node")
-        else { throw Failure("\(file):1: the columns site and node, and each once") }
+        else {
+            throw Failure(
+                "\(file):1: the header must include the columns site and node, and no column twice")
+        }
         var orders: [TicketOrder] = []
         var lines: [String: Int] = [:]
         while let fields = try reader.next() {
             let place = "\(file):\(reader.line)"
             guard fields.count == titles.count else {
-                throw Failure("\(place): \(fields.count) fields, but \(titles.count) columns")
+                throw Failure("\(place): expected \(titles.count) fields, found \(fields.count)")
             }
             let row = Dictionary(uniqueKeysWithValues: zip(titles, fields.map(text)))
             let order = TicketOrder(
@@ -80,7 +87,7 @@ enum FleetTable {
             if let fault = order.fault { throw Failure("\(place): \(fault)") }
             let name = "\(order.site)/\(order.node)"
             if let first = lines.updateValue(reader.line, forKey: name) {
-                throw Failure("\(place): \(name) stands in line \(first) already")
+                throw Failure("\(place): \(name) is already listed on line \(first)")
             }
             orders.append(order)
         }
@@ -101,7 +108,7 @@ enum FleetTable {
         switch field {
         case nil, "", "no": return false
         case "yes": return true
-        case .some(let other): throw Failure("\(place): '\(other)' is neither yes nor no")
+        case .some(let other): throw Failure("\(place): expected yes or no, not '\(other)'")
         }
     }
 }

@@ -17,10 +17,11 @@ extension KeyFolder {
         let file = try makeTickets([order])[0]
         try DataDirectory.write(Array(file.text.utf8), to: out, mode: 0o600)
         Console.complain(
-            "ticket for \(order.node) at \(order.site) is in \(out) (use: meshctl join \(out))")
+            "wrote the ticket for \(order.node) at \(order.site) to \(out) (on that host, run: meshctl join \(out))"
+        )
         guard let earlier, warns else { return }
         Console.complain(
-            "! \(order.site)/\(order.node) has had a ticket before (\(Console.date(earlier.created))): the box that joins with this one takes the place of a server of that name, if there is one"
+            "! a ticket for \(order.site)/\(order.node) was already issued (\(Console.date(earlier.created))); the host that joins with the new one replaces any server of that name"
         )
     }
 
@@ -46,7 +47,7 @@ extension KeyFolder {
             let text = String(decoding: try read(name), as: UTF8.self)
             guard let number = UInt64(text.trimmingCharacters(in: .whitespacesAndNewlines)) else {
                 throw Failure(
-                    "\(path)/\(name) is not a number of milliseconds; put the time of the newest ticket there, or remove it"
+                    "\(path)/\(name) is corrupt: expected a Unix time in milliseconds; write the time of the newest ticket there, or remove the file"
                 )
             }
             last = number
@@ -54,14 +55,16 @@ extension KeyFolder {
         var times: [UInt64] = []
         for _ in 0..<count {
             guard let time = Ticket.time(now: now, after: last) else {
-                throw Failure("\(path)/\(name): no ticket can be newer than the last one")
+                throw Failure(
+                    "\(path)/\(name) holds the largest possible timestamp, so no newer ticket can be created; correct the file"
+                )
             }
             times.append(time)
             last = time
         }
         if let first = times.first, first > now + 86_400_000 {
             Console.complain(
-                "the last ticket was made by a clock that was ahead of this one; this ticket is newer all the same"
+                "the previous ticket has a timestamp in the future; this ticket gets a later one so that it takes precedence"
             )
         }
         if let last { try write(Array("\(last)\n".utf8), name) }

@@ -11,26 +11,33 @@ import MeshTrust
 /// Tickets: one for each new server.
 struct TicketCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ticket", abstract: "Makes, shows and cancels tickets for new servers.",
+        commandName: "ticket", abstract: "Create, list and cancel enrolment tickets.",
         subcommands: [Create.self, TicketBatch.self, ListAll.self, Cancel.self])
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes a ticket that enrols one server.",
+            abstract: "Create a ticket that enrols one server.",
             discussion:
-                "The ticket is a secret until it is used: whoever has it can join in its name.")
+                """
+                Keep the ticket secret: anyone who has it can join the mesh as that server.
+
+                Example:
+                  meshctl ticket create --site shop1 --node server1 \\
+                    --seed hq.example:7374 --out server1.ticket
+                """)
 
         @OptionGroup var keys: KeysOption
-        @Option(help: "The site the server will stand at.") var site: String
-        @Option(help: "What people will call the server.") var node: String
-        @Flag(help: "Grants everything: for a server of the centre.") var central = false
-        @Option(help: "A group the server belongs to; may be given again.") var group: [String] = []
-        @Option(help: "An address to dial across the WAN, HOST:PORT; may be given again.")
+        @Option(help: "The site that the server belongs to.") var site: String
+        @Option(help: "The name of the server.") var node: String
+        @Flag(help: "Make it a central server, with access to all data.") var central = false
+        @Option(help: "A group that the server belongs to. Repeatable.") var group: [String] = []
+        @Option(help: "A HOST:PORT to connect to across the WAN. Repeatable.")
         var seed: [String] = []
         @Flag(
             help: """
-                The server is a member only once it is approved: whoever stands before it reads you the fingerprint that \
-                'meshctl join' shows there, and you run 'meshctl approve'. A copy of the ticket is then worth nothing.
+                Require approval before the server becomes a member: 'meshctl join' prints a \
+                fingerprint, which you pass to 'meshctl approve'. A stolen copy of the ticket is \
+                then useless.
                 """)
         var needsApproval = false
         @Option(help: "The file to write.") var out: String
@@ -51,16 +58,20 @@ struct TicketCommand: AsyncParsableCommand {
     struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list",
-            abstract: "Shows the tickets that were made, and what became of them.",
+            abstract: "List issued tickets and their state.",
             discussion: """
-                A ticket is used if the server that is asked has a certificate that was made with it, unused if it has
-                none. A box that joined and has met nobody yet looks unused.
+                A ticket is shown as used if the connected server has a certificate issued with \
+                it. A server that has joined but has not yet connected to the mesh still appears \
+                as unused.
+
+                Example:
+                  meshctl ticket list --unused
                 """)
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output
         @OptionGroup var keys: KeysOption
-        @Flag(help: "Only tickets that are unused.") var unused = false
+        @Flag(help: "Show only unused tickets.") var unused = false
 
         func run() async throws {
             let tickets = try await IssuedTickets(keys.folder(for: connection), connection.client())
@@ -84,24 +95,32 @@ struct TicketCommand: AsyncParsableCommand {
 
     struct Cancel: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Cancels tickets, so that nobody can join with one or with a copy of it.",
+            abstract: "Cancel tickets so that they can no longer be used.",
             discussion: """
-                Signs with the revoke key, and hands the revocation to a server, from which it goes to all. A site that is
-                cut off learns of it once its line is back, or from a stick: meshctl trust export.
-                A ticket whose server is known is refused. But a server that has joined, and of which the server that is asked
-                has not heard, because its line is down, is no member any more once this reaches it: its site stops writing.
+                Signs a revocation with the revoke key and sends it to the connected server, which \
+                replicates it. An offline site receives it when it reconnects, or from a file (see \
+                'meshctl trust export').
+
+                A ticket that is known to be used cannot be cancelled. However, a server may have \
+                joined without the connected server knowing, for example during a WAN outage. That \
+                server loses its membership and stops accepting writes when the revocation reaches \
+                it.
+
+                Example:
+                  meshctl ticket cancel --older-than 30
                 """)
 
         @OptionGroup var connection: Connection
-        @Argument(help: "Tickets by their names in 'ticket list'.") var tickets: [String] = []
+        @Argument(help: "Ticket names, as shown by 'meshctl ticket list'.") var tickets: [String] =
+            []
         @OptionGroup var keys: KeysOption
-        @Option(help: "All unused tickets that are older than so many days.")
+        @Option(help: "Cancel all unused tickets older than this many days.")
         var olderThan: UInt64?
-        @Flag(help: "Do not ask.") var yes = false
+        @Flag(help: "Do not prompt for confirmation.") var yes = false
 
         func validate() throws {
             guard tickets.isEmpty != (olderThan == nil) else {
-                throw ValidationError("name tickets, or give --older-than DAYS")
+                throw ValidationError("give either ticket names or --older-than DAYS")
             }
         }
 
@@ -111,15 +130,20 @@ struct TicketCommand: AsyncParsableCommand {
             let chosen = try olderThan.map { issued.unused(olderThan: $0) } ?? named(issued)
             for one in chosen {
                 let server = "\(one.site)/\(one.node)"
-                Console.line("\(one.name)  \(server), made \(Console.date(one.created))")
+                Console.line("\(one.name)  \(server), created \(Console.date(one.created))")
             }
-            guard !chosen.isEmpty else { return Console.complain("no ticket is to be cancelled") }
-            Console.line("! a server that has joined with one, and is not known yet, is taken out")
-            if !yes { try Console.demand("cancel", given: nil, to: "cancel \(chosen.count)") }
+            guard !chosen.isEmpty else { return Console.complain("no tickets to cancel") }
+            Console.line(
+                "! any server that joined with one of these tickets but has not yet connected will be removed"
+            )
+            if !yes {
+                try Console.demand(
+                    "cancel", given: nil, to: "cancel the listed tickets (\(chosen.count))")
+            }
             for revocation in try folder.cancel(chosen) {
                 _ = try await client.revoke(revocation.encoded)
             }
-            Console.complain("\(chosen.count) tickets are cancelled")
+            Console.complain("tickets cancelled: \(chosen.count)")
         }
 
         private func named(_ issued: IssuedTickets) throws -> [IssuedTicket] {
@@ -127,15 +151,15 @@ struct TicketCommand: AsyncParsableCommand {
                 let found = issued.all.filter { $0.name == name }
                 guard let one = found.first else {
                     throw Failure(
-                        "\(try keys.folder(for: connection).path) has made no ticket '\(name)'",
+                        "no ticket '\(name)' was issued from \(try keys.folder(for: connection).path) (run: meshctl ticket list)",
                         code: 4)
                 }
                 switch issued.state(of: one) {
                 case .unused: return one
-                case .cancelled: throw Failure("'\(name)' is cancelled already")
+                case .cancelled: throw Failure("ticket '\(name)' is already cancelled")
                 case .used(let node):
                     throw Failure(
-                        "'\(name)' is used: \(one.site)/\(one.node) (\(node)) is a member by it; 'meshctl revoke' takes it out"
+                        "ticket '\(name)' was used by \(one.site)/\(one.node) (\(node)); to remove that server, run 'meshctl revoke'"
                     )
                 }
             }
@@ -228,7 +252,9 @@ extension KeyFolder {
         let text = String(decoding: try read(Self.noteOfTickets), as: UTF8.self)
         return try text.split(separator: "\n").enumerated().map { index, line in
             guard let ticket = IssuedTicket(line: line) else {
-                throw Failure("\(path)/\(Self.noteOfTickets):\(index + 1): this is no ticket")
+                throw Failure(
+                    "\(path)/\(Self.noteOfTickets):\(index + 1): malformed ticket entry; restore the file from a backup"
+                )
             }
             return ticket
         }
@@ -242,7 +268,7 @@ extension KeyFolder {
         return stride(from: 0, to: tickets.count, by: most).map { start in
             let some = tickets[start..<min(start + most, tickets.count)]
             return Revocation(
-                of: .zero, created: now, reason: "tickets that nobody uses", cuts: [],
+                of: .zero, created: now, reason: "unused tickets cancelled", cuts: [],
                 serials: some.map(\.serial), key: key, mesh: mesh)
         }
     }

@@ -11,26 +11,35 @@ extension TextEncoding: ExpressibleByArgument {}
 /// Reads a table into a namespace.
 struct Import: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Writes the rows of a CSV or NDJSON file as records.",
+        abstract: "Import records from a CSV, TSV or NDJSON file.",
         discussion: """
-            Each row becomes a JSON object under the key that the key columns give, joined by '/'.
-            After an interruption, run the same command again. In a namespace of kind 'log' what was taken before is not
-            written twice; elsewhere each run puts the file's values in force. Of rows with one key the last one counts.
-            Rows before one that is refused are written. Lines of 'meshctl export' are written as they were (--key key), but not of
-            counters, nor several entries of a log under one key.
+            Each row is stored as a JSON object. Its key is the values of the --key columns, \
+            joined with '/'. If several rows have the same key, the last one wins. If a row is \
+            rejected, earlier batches stay written.
+
+            After an interruption, run the same command again. In a log namespace, rows that were \
+            already imported are not duplicated. In other namespaces, each run overwrites the keys \
+            with the file's values.
+
+            To restore the output of 'meshctl export', use --key key. Counters, and multiple log \
+            entries under one key, cannot be restored this way.
+
+            Example:
+              meshctl import menu dishes.csv --key sku
             """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var place: Place
     @Argument(help: "The namespace.") var namespace: String
-    @Argument(help: "The file: .csv or .tsv, or .ndjson with an object a line.") var file: String
-    @Option(help: "The columns that make the key, with commas between.") var key: String
-    @Option(help: "Rows of one batch.") var batch = 500
-    @Option(help: "What stands between fields: a character, or 'tab'.") var separator: String?
-    @Option(help: "utf8 or latin1.") var encoding = TextEncoding.utf8
+    @Argument(help: "A .csv or .tsv file, or an .ndjson file with one object per line.")
+    var file: String
+    @Option(help: "The columns that form the key, comma-separated.") var key: String
+    @Option(help: "The number of rows per batch (1 to 1000).") var batch = 500
+    @Option(help: "The field separator: one character, or 'tab'.") var separator: String?
+    @Option(help: "The file's text encoding.") var encoding = TextEncoding.utf8
 
     func validate() throws {
-        guard (1...1000).contains(batch) else { throw ValidationError("--batch is 1 to 1000") }
+        guard (1...1000).contains(batch) else { throw ValidationError("--batch must be 1 to 1000") }
         _ = try separatorByte()
     }
 
@@ -39,7 +48,11 @@ struct Import: AsyncParsableCommand {
         if separator == "tab" || separator == "\\t" { return 9 }
         guard separator.utf8.count == 1, let byte = separator.utf8.first,
             byte != 10, byte != 13, byte != UInt8(ascii: "\"")
-        else { throw ValidationError("--separator is one character, or 'tab'") }
+        else {
+            throw ValidationError(
+                "--separator must be 'tab' or one ASCII character other than a quote or a line break"
+            )
+        }
         return byte
     }
 
@@ -81,10 +94,11 @@ struct Import: AsyncParsableCommand {
         switch known.twice() {
         case 0: break
         case let twice?:
-            Console.complain("\(twice) stood more than once: the last row counts")
+            Console.complain(
+                "rows that repeat an earlier key: \(twice) (the last row for each key wins)")
         case nil:
             Console.complain(
-                "keys that stand more than once were not counted: \(known.failure.map { "\($0)" } ?? "")"
+                "could not check for duplicate keys: \(known.failure.map { "\($0)" } ?? "")"
             )
         }
     }
@@ -95,7 +109,7 @@ struct Import: AsyncParsableCommand {
         if let known, known.merge != "log" { return Hex.encode(Sodium.random(8)) }
         if known == nil {
             Console.complain(
-                "this token does not show of which kind \(namespace) is: what this file has written before is not written again"
+                "cannot read the merge kind of \(namespace) with these credentials; rows already imported from this file will not be written again"
             )
         }
         return ""
@@ -148,12 +162,13 @@ struct SeparatedRows: TableRows {
         places = try columns.map { column in
             guard let index = titles.firstIndex(of: column) else {
                 throw Failure(
-                    "\(file):1: no column '\(column)'; there are \(titles.joined(separator: ", "))")
+                    "\(file):1: no column '\(column)' for --key; the columns are \(titles.joined(separator: ", "))"
+                )
             }
             return index
         }
         if let twice = titles.first(where: { title in titles.count { $0 == title } > 1 }) {
-            throw Failure("\(file):1: two columns are called '\(twice)'")
+            throw Failure("\(file):1: duplicate column '\(twice)'")
         }
         names = header.map { name in
             var json: [UInt8] = []
@@ -166,7 +181,7 @@ struct SeparatedRows: TableRows {
         guard let fields = try reader.next() else { return nil }
         guard fields.count == names.count else {
             throw Failure(
-                "\(file):\(reader.line): \(fields.count) fields, but \(names.count) columns")
+                "\(file):\(reader.line): expected \(names.count) fields, found \(fields.count)")
         }
         var row = TableRow()
         row.line = reader.line
@@ -223,13 +238,13 @@ struct ObjectRows: TableRows {
         else { throw Failure("\(file):\(line): not a JSON object") }
         let parts = try columns.map { column in
             guard let value = object[column], !(value is NSNull) else {
-                throw Failure("\(file):\(line): no '\(column)'")
+                throw Failure("\(file):\(line): the key field '\(column)' is missing or null")
             }
             return "\(value)"
         }
         let key = try checked(Array(parts.joined(separator: "/").utf8), file, line: line)
         if object["etag"] is String, object["deleted"] as? Bool == true {
-            throw Failure("\(file):\(line): a deletion; only values are imported")
+            throw Failure("\(file):\(line): a tombstone cannot be imported; remove this line")
         }
         if let exported = Self.exported(object) {
             return TableRow(key: key, member: exported.member, value: exported.value, line: line)

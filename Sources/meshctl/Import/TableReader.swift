@@ -26,7 +26,7 @@ struct FileBytes {
 
     init(_ path: String) throws {
         guard let file = FileHandle(forReadingAtPath: path) else {
-            throw Failure("\(path) cannot be read")
+            throw Failure("cannot read \(path); check the path and its permissions")
         }
         self.file = file
     }
@@ -34,7 +34,7 @@ struct FileBytes {
     /// Names what a file holds, by a chain of hashes over its parts.
     static func name(of path: String) throws -> String {
         guard let file = FileHandle(forReadingAtPath: path) else {
-            throw Failure("\(path) cannot be read")
+            throw Failure("cannot read \(path); check the path and its permissions")
         }
         defer { try? file.close() }
         var name = Digest.zero
@@ -157,7 +157,7 @@ struct CSVReader {
         while true {
             try bytes.run(into: &text) { $0 == UInt8(ascii: "\"") || $0 == 10 }
             guard let byte = try bytes.next() else {
-                throw Failure("\(name):\(line): a quoted field without end")
+                throw Failure("\(name):\(line): unterminated quoted field")
             }
             switch byte {
             case UInt8(ascii: "\""):

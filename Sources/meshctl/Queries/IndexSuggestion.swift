@@ -9,19 +9,23 @@ extension IndexCommand {
     /// Which index answers a question.
     struct Suggest: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Says which index a question needs.",
+            abstract: "Suggest an index for a query.",
             discussion: """
-                Takes the filters of 'meshctl query', and prints the command that defines the index for them, with all that it has
-                now. Prints nothing where the index answers the question as it is.
+                Takes the same filters as 'meshctl query' and prints the command that adds the \
+                missing fields to the namespace's index. Prints nothing if the index already \
+                covers the query.
+
+                Example:
+                  meshctl index suggest menu cents=lt.500 --order name
                 """)
 
         @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var namespace: String
-        @Argument(help: "Filters, as price=lt.4000.") var filters: [String] = []
-        @Option(help: "Fields by which to sort: price.desc,name.") var order: String?
-        @Option(help: "Fields of which each value is counted, with commas between.")
+        @Argument(help: "Filters, such as price=lt.4000.") var filters: [String] = []
+        @Option(help: "Fields to sort by, such as price.desc,name.") var order: String?
+        @Option(help: "Fields to count distinct values of, comma-separated.")
         var facets: String?
-        @Option(help: "A field whose text is searched; may be given again.") var text: [String] = []
+        @Option(help: "A field to index for full-text search. Repeatable.") var text: [String] = []
 
         func run() async throws {
             let all = try await connection.client().indexes().indexes
@@ -47,7 +51,9 @@ extension IndexCommand {
                     let sides = filter.split(
                         separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
                     guard sides.count == 2 else {
-                        throw ValidationError("'\(filter)' is not like price=lt.4000")
+                        throw ValidationError(
+                            "invalid filter '\(filter)'; expected FIELD=OPERATOR.VALUE, such as price=lt.4000"
+                        )
                     }
                     let condition = try FilterReader.condition(
                         String(sides[0]), String(sides[1])

@@ -8,23 +8,28 @@ import MeshClient
 struct IndexCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "index",
-        abstract: "Says by which fields the records of a namespace are found.",
+        abstract: "Manage the indexes that queries and SQL use.",
         subcommands: [Create.self, Suggest.self, ListAll.self, Remove.self])
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Defines the index of a namespace, in the place of the one before.",
+            abstract: "Create or replace the index of a namespace.",
             discussion: """
-                A field is a path into the value: price, size.width, or variants[].colour for a field of each element of a \
-                list. ':number' behind it takes text for numbers, as an import of a table leaves it; ':text' the other way \
-                round. Say it at the centre; each server builds the index once somebody asks there.
+                A field is a path into the JSON value: price, size.width, or variants[].colour for \
+                a field of every array element. Append ':number' to index numeric strings (as a \
+                CSV import produces) as numbers, or ':text' for the reverse. Run this against a \
+                central server. Each server builds the index when it is first queried.
+
+                Example:
+                  meshctl index create menu cents:number name --text name
                 """)
 
         @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var namespace: String
-        @Argument(help: "Fields, as price:number variants[].colour.") var fields: [String] = []
-        @Option(help: "A field whose text is searched; may be given again.") var text: [String] = []
-        @Flag(help: "Find any three letters in a row, not the beginnings of words.")
+        @Argument(help: "The fields to index, such as price:number variants[].colour.")
+        var fields: [String] = []
+        @Option(help: "A field to index for full-text search. Repeatable.") var text: [String] = []
+        @Flag(help: "Match any substring of three or more characters, instead of word prefixes.")
         var trigrams = false
 
         func run() async throws {
@@ -36,7 +41,7 @@ struct IndexCommand: AsyncParsableCommand {
 
     struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "Shows the definitions of all indexes.")
+            commandName: "list", abstract: "List index definitions.")
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output
@@ -55,7 +60,8 @@ struct IndexCommand: AsyncParsableCommand {
     }
 
     struct Remove: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Takes an index away.")
+        static let configuration = CommandConfiguration(
+            abstract: "Remove the index of a namespace.")
 
         @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var namespace: String
@@ -67,32 +73,44 @@ struct IndexCommand: AsyncParsableCommand {
 /// Records by what is in them.
 struct QueryCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "query", abstract: "Finds records by what is in them.",
+        commandName: "query", abstract: "Find records by their indexed fields.",
         discussion: """
-            Filters are those of the API: meshctl query products 'price=lt.4000' 'kind=in.(jeans,shirt)' --order price.desc
-            Operators: eq neq lt lte gt gte in is like ilike match, and not. before each. --selector takes a question as JSON \
-            instead, with all that the article Queries has. The fields need an index: meshctl index create.
+            Filters have the form FIELD=OPERATOR.VALUE, as in the HTTP API. The operators are eq, \
+            neq, lt, lte, gt, gte, in, is, like, ilike and match; prefix one with 'not.' to negate \
+            it. The fields must be indexed (see 'meshctl index create'). Exits with 4 if nothing \
+            matches.
+
+            Examples:
+              meshctl query menu cents=lt.500 --order cents.desc
+              meshctl query menu 'name=in.(soup,salad)'
+              meshctl query menu --text soup
             """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "The namespace.") var namespace: String
-    @Argument(help: "Filters, as price=lt.4000.") var filters: [String] = []
-    @Option(help: "Words that the text holds, as they were typed.") var text: String?
-    @Option(help: "Fields by which to sort: price.desc,name.") var order: String?
-    @Option(help: "The fields that are wanted, with commas between.") var select: String?
-    @Option(help: "Fields of which each value is counted, with commas between.") var facets: String?
-    @Option(help: "How many records at most.") var limit = 20
-    @Option(help: "Another site than the server's own; * for all that are here.") var site: String?
-    @Option(help: "The whole question as JSON, or - for standard input.") var selector: String?
+    @Argument(help: "Filters, such as price=lt.4000.") var filters: [String] = []
+    @Option(help: "Words to find with full-text search.") var text: String?
+    @Option(help: "Fields to sort by, such as price.desc,name.") var order: String?
+    @Option(help: "Fields to return, comma-separated.") var select: String?
+    @Option(help: "Fields to count distinct values of, comma-separated.") var facets: String?
+    @Option(help: "The maximum number of records.") var limit = 20
+    @Option(
+        help:
+            "The site to query, or * for every site stored on the server. Default: the server's own site."
+    ) var site: String?
+    @Option(help: "The complete query as JSON, or - for standard input.") var selector: String?
 
     func validate() throws {
         for filter in filters where !filter.contains("=") {
-            throw ValidationError("'\(filter)' is not like price=lt.4000")
+            throw ValidationError(
+                "invalid filter '\(filter)'; expected FIELD=OPERATOR.VALUE, such as price=lt.4000")
         }
         let others: [Any?] = [text, order, select, facets, site, filters.first]
         guard selector == nil || others.allSatisfy({ $0 == nil }) else {
-            throw ValidationError("--selector is the whole question")
+            throw ValidationError(
+                "--selector cannot be combined with filters, --text, --order, --select, --facets or --site"
+            )
         }
     }
 
@@ -128,7 +146,7 @@ struct QueryCommand: AsyncParsableCommand {
     private func show(_ answer: [UInt8]) throws -> ExitCode {
         guard let object = try JSONSerialization.jsonObject(with: Data(answer)) as? [String: Any],
             let records = object["records"] as? [[String: Any]]
-        else { throw Failure("the server's answer is not one of this API") }
+        else { throw Failure("unexpected response; check that the address is a Holdfast server") }
         switch output.output {
         case .json: Console.write(answer)
         case .ndjson: for record in records { Console.line(Self.text(record)) }
@@ -178,21 +196,23 @@ struct QueryCommand: AsyncParsableCommand {
 /// What people want to know, in SQL.
 struct SQLCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "sql", abstract: "Answers a SELECT over the fields of all indexes.",
+        commandName: "sql", abstract: "Run a SQL SELECT over indexed namespaces.",
         discussion: """
-            Each namespace with an index is a view with key, site, value and the fields of its index as columns; a list is a \
-            view of its own: products, products_variants. For example:
+            Each indexed namespace is a view with the columns key, site and value, plus its \
+            indexed fields. An indexed array has its own view, such as products_variants.
 
-                meshctl sql 'SELECT site, count(*) FROM orders GROUP BY site'
-
-            The server ends a statement that takes longer than --seconds.
+            Example:
+              meshctl sql 'SELECT name, cents FROM menu WHERE cents < ?' 500
             """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
-    @Argument(help: "One SELECT, with ? for each parameter.") var statement: String
-    @Argument(help: "The parameters; digits are numbers.") var parameters: [String] = []
-    @Option(help: "For how long it may run, 1 to 30.") var seconds = 5
+    @Argument(help: "One SELECT statement, with ? for each parameter.") var statement: String
+    @Argument(help: "The parameter values. Numeric values are bound as numbers.")
+    var parameters: [String] = []
+    @Option(
+        name: [.customLong("time-limit"), .long],
+        help: "The time limit for the statement in seconds (1 to 30).") var seconds = 5
     @Flag(help: "Print CSV.") var csv = false
 
     func run() async throws {
@@ -216,12 +236,15 @@ struct SQLCommand: AsyncParsableCommand {
         }
         guard let object = try JSONSerialization.jsonObject(with: Data(answer)) as? [String: Any],
             let columns = object["columns"] as? [String], let rows = object["rows"] as? [[Any]]
-        else { throw Failure("the server's answer is not one of this API") }
+        else { throw Failure("unexpected response; check that the address is a Holdfast server") }
         Console.table(
             columns.map { $0.uppercased() },
             rows.map { $0.map { $0 is NSNull ? "-" : QueryCommand.text($0) } },
             noHeaders: output.noHeaders)
-        if object["cut"] as? Bool == true { Console.complain("there are more rows") }
+        if object["cut"] as? Bool == true {
+            Console.complain(
+                "the result was truncated; narrow the statement, or page with LIMIT and OFFSET")
+        }
         return rows.isEmpty ? ExitCode(4) : .success
     }
 }

@@ -10,26 +10,31 @@ import MeshQuery
 /// Statements in SQL that an operator writes once, and others run.
 struct StatementCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "statement", abstract: "Keeps statements in SQL for others to run.",
+        commandName: "statement", abstract: "Manage and run saved SQL statements.",
         subcommands: [Create.self, Run.self, ListAll.self, Remove.self])
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Writes a statement, in the place of the one before.",
+            abstract: "Create or replace a saved statement.",
             discussion: """
-                Whoever may run it sees what it gives, whatever else he may read: on the server's own host everybody, elsewhere
-                tokens with --allow _statements:r:NAME. For example, at the centre:
+                Run this against a central server. Each server executes the statement over its own \
+                data, for example with GET /v1/statements/cheap?max=500. A parameter that consists \
+                of digits is bound as a number; use --parameter NAME:text to bind it as text.
 
-                    meshctl statement create sales 'SELECT site, sum(cents) FROM orders WHERE day >= ? GROUP BY site' --parameter from
+                A caller who may run the statement sees its full result, whatever their other \
+                permissions. Programs on the server's host may run any statement. Remote clients \
+                need a token with --allow _statements:r:NAME.
 
-                Each server runs it over what it holds: GET /v1/statements/sales?from=20261201. A value of digits is a number; for a
-                field that holds them as text say --parameter code:text.
+                Example:
+                  meshctl statement create cheap --parameter max \\
+                    'SELECT name FROM menu WHERE cents < ?'
                 """)
 
         @OptionGroup var connection: Connection
-        @Argument(help: "Its name.") var name: String
-        @Argument(help: "One SELECT, as 'meshctl sql' takes it.") var statement: String
-        @Option(name: .customLong("parameter"), help: "What fills the next ?; may be given again.")
+        @Argument(help: "The name of the statement.") var name: String
+        @Argument(help: "One SELECT statement, as for 'meshctl sql'.") var statement: String
+        @Option(
+            name: .customLong("parameter"), help: "The name of the next ? placeholder. Repeatable.")
         var parameters: [String] = []
 
         func run() async throws {
@@ -39,12 +44,17 @@ struct StatementCommand: AsyncParsableCommand {
     }
 
     struct Run: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Shows what a statement gives.")
+        static let configuration = CommandConfiguration(
+            abstract: "Run a saved statement.",
+            discussion: """
+                Example:
+                  meshctl statement run cheap max=500
+                """)
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output
-        @Argument(help: "Its name.") var name: String
-        @Argument(help: "Its parameters, as from=20261201.") var values: [String] = []
+        @Argument(help: "The name of the statement.") var name: String
+        @Argument(help: "The parameters, as NAME=VALUE.") var values: [String] = []
         @Flag(help: "Print CSV.") var csv = false
 
         func run() async throws {
@@ -52,7 +62,8 @@ struct StatementCommand: AsyncParsableCommand {
                 let sides = value.split(
                     separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
                 guard sides.count == 2 else {
-                    throw ValidationError("'\(value)' is not like from=20261201")
+                    throw ValidationError(
+                        "invalid parameter '\(value)'; expected NAME=VALUE, such as from=20261201")
                 }
                 return (String(sides[0]), String(sides[1]))
             }
@@ -66,7 +77,7 @@ struct StatementCommand: AsyncParsableCommand {
 
     struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "Shows the statements that you may run.")
+            commandName: "list", abstract: "List the statements that you may run.")
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output
@@ -85,10 +96,10 @@ struct StatementCommand: AsyncParsableCommand {
     }
 
     struct Remove: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Takes a statement away.")
+        static let configuration = CommandConfiguration(abstract: "Remove a saved statement.")
 
         @OptionGroup var connection: Connection
-        @Argument(help: "Its name.") var name: String
+        @Argument(help: "The name of the statement.") var name: String
 
         func run() async throws { try await connection.client().remove(statement: name) }
     }
@@ -98,29 +109,39 @@ extension NamespaceCommand {
     /// What the values of a namespace have to be.
     struct Schema: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows or says what the values of a namespace have to be.",
+            abstract: "Show, set or remove the JSON Schema of a namespace.",
             discussion: """
-                FILE holds JSON Schema (2020-12): type, enum, const, properties, required, additionalProperties, items, and limits of
-                numbers, lengths and counts, and pattern. Each server refuses what its own apps write otherwise. What is there stays, and
-                what other servers send is taken. Say it at the centre.
+                The file holds a subset of JSON Schema 2020-12: type, enum, const, properties, \
+                required, additionalProperties, items, pattern, and limits on numbers, lengths and \
+                counts. Set it on a central server. Each server validates the writes of its own \
+                clients. Existing records and records replicated from peers are not validated.
 
-                An app that was cut off may still hold writes that a new schema refuses. See with --try what of the records that are
-                there would be refused, and change the apps first.
+                An offline client may have queued writes that a new schema rejects. Use --dry-run \
+                to see which existing records would fail, and update the clients first.
+
+                Examples:
+                  meshctl namespace schema menu menu.schema.json --dry-run
+                  meshctl namespace schema menu menu.schema.json
                 """)
 
         @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var name: String
-        @Argument(help: "The file, or - for standard input; without it the schema is shown.")
+        @Argument(
+            help: "The schema file, or - for standard input. Omit it to show the current schema.")
         var file: String?
-        @Flag(help: "Take the schema away.") var remove = false
-        @Flag(name: .customLong("try"), help: "Only show which records would be refused.")
+        @Flag(help: "Remove the schema.") var remove = false
+        @Flag(
+            name: [.customLong("dry-run"), .customLong("try")],
+            help: "List the existing records that fail validation, and change nothing.")
         var isTrial = false
 
         func validate() throws {
             guard !remove || (file == nil && !isTrial) else {
-                throw ValidationError("--remove goes alone")
+                throw ValidationError("--remove cannot be combined with a file or --dry-run")
             }
-            guard !isTrial || file != nil else { throw ValidationError("--try needs FILE") }
+            guard !isTrial || file != nil else {
+                throw ValidationError("--dry-run (--try) needs a schema file")
+            }
         }
 
         func run() async throws {
@@ -132,7 +153,7 @@ extension NamespaceCommand {
                 bytes = FileHandle.standardInput.readDataToEndOfFile()
             } else {
                 guard let data = FileManager.default.contents(atPath: file) else {
-                    throw Failure("\(file) cannot be read")
+                    throw Failure("cannot read \(file); check the path and its permissions")
                 }
                 bytes = data
             }
@@ -146,7 +167,7 @@ extension NamespaceCommand {
 
         private func objection(_ schema: ValueSchema, _ record: RecordView) -> String? {
             guard ValueSchema.isJSON(record.contentType), let text = record.text
-            else { return "it is no JSON, but \(record.contentType)" }
+            else { return "the value is \(record.contentType), not JSON" }
             do throws(ValueSchema.Violation) { try schema.check(Array(text.utf8)) } catch {
                 return error.description
             }
@@ -171,7 +192,7 @@ extension NamespaceCommand {
                     after = page.next
                 } while after != nil
             }
-            Console.complain("\(refused) of \(count) records would be refused")
+            Console.complain("\(refused) of \(count) records would be rejected")
             if refused > 0 { throw ExitCode(2) }
         }
     }

@@ -6,16 +6,20 @@ import MeshClient
 /// Values that contradict each other.
 struct Conflicts: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows keys with several values, whose writers had not seen each other's.",
+        abstract: "List keys with conflicting concurrent writes.",
         discussion: """
-            The first value of a key is the one that apps are shown. 'meshctl put' writes what is right, and replaces all \
-            that this server shows here. Exits with 2 where there is any conflict.
+            The first value listed for a key is the one that reads return. To resolve a conflict, \
+            write the correct value with 'meshctl put', which replaces all the versions listed. \
+            Exits with 2 if there are any conflicts.
+
+            Example:
+              meshctl conflicts menu
             """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var place: Place
     @OptionGroup var output: Output
-    @Argument(help: "Only this namespace.") var namespace: String?
+    @Argument(help: "Show only this namespace.") var namespace: String?
 
     func run() async throws {
         let client = try connection.client()

@@ -10,19 +10,22 @@ extension NamespaceCommand {
     /// Ends a namespace that no app uses any more.
     struct Retire: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Ends a namespace: nobody writes there any more.",
+            abstract: "Make a namespace read-only, and optionally delete its records.",
             discussion: """
-                Signs a policy under which no server takes a write. What is there can be read as before; with --delete it is
-                deleted first, in all scopes that the server that is asked holds: ask the centre. Entries of a log and counters
-                cannot be deleted. Servers that are cut off take writes until they hear of it, and these stay. 'namespace create
-                --change' opens it again. A name is never free for another use.
+                Signs a policy that forbids all writes. Existing records stay readable. With \
+                --delete, they are first deleted from every scope that the connected server holds, \
+                so run this against a central server. Log entries and counters cannot be deleted.
+
+                Offline servers accept writes until they receive the policy, and those writes are \
+                kept. 'meshctl namespace create --change' makes the namespace writable again. Its \
+                name cannot be reused for another namespace.
                 """)
 
         @OptionGroup var connection: Connection
         @Argument(help: "The namespace.") var name: String
         @OptionGroup var keys: KeysOption
         @Flag(help: "Delete all its records first.") var delete = false
-        @Option(help: "The namespace's name once more, instead of typing it when asked.")
+        @Option(help: "Confirm without a prompt by repeating the namespace's name.")
         var confirm: String?
 
         func run() async throws {
@@ -32,13 +35,15 @@ extension NamespaceCommand {
                     $0.name == name && $0.current == true
                 }), let audience = NamespacePolicy.AudienceRule(name: known.audience),
                 let merge = MergeKind(name: known.merge)
-            else { throw Failure("no namespace '\(name)' is known here", code: 4) }
+            else {
+                throw Failure("unknown namespace '\(name)' (run: meshctl namespace list)", code: 4)
+            }
             if known.writers == NamespacePolicy.Writers.nobody.name {
-                return Console.complain("'\(name)' is retired already")
+                return Console.complain("'\(name)' is already retired")
             }
             guard !delete || merge == .register || merge == .fields else {
                 throw Failure(
-                    "'\(name)' is a \(known.merge): what it holds cannot be deleted; retire it without --delete"
+                    "'\(name)' is a \(known.merge) namespace, whose records cannot be deleted; retire it without --delete"
                 )
             }
             // A key that is missing is missed before anything is deleted.
@@ -57,10 +62,10 @@ extension NamespaceCommand {
                     }
                     count += try await empty(client, site)
                 }
-                Console.complain("\(count) records of '\(name)' are deleted")
+                Console.complain("records deleted from '\(name)': \(count)")
             }
             _ = try await client.define(name, document.encoded)
-            Console.complain("'\(name)' is retired: nobody writes there any more")
+            Console.complain("'\(name)' is retired and no longer accepts writes")
         }
 
         /// - Returns: how many keys were deleted.

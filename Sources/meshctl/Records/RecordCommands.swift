@@ -7,7 +7,8 @@ import MeshIdentity
 
 /// Which namespace's part of which site is meant.
 struct Place: ParsableArguments {
-    @Option(help: "The site whose part is meant, where it is not the node's own.") var site: String?
+    @Option(help: "The site, in a per-site namespace. Default: the server's own site.")
+    var site: String?
 }
 
 /// A secret on its way into a file.
@@ -16,12 +17,13 @@ enum SecretFile {
     static func check(_ path: String) throws {
         let folder = URL(fileURLWithPath: path).deletingLastPathComponent().path
         guard FileManager.default.isWritableFile(atPath: folder) else {
-            throw Failure("\(path) cannot be written: \(folder) is not there, or not yours")
+            throw Failure(
+                "cannot write \(path): the directory \(folder) does not exist or is not writable")
         }
         var isFolder: ObjCBool = false
         if FileManager.default.fileExists(atPath: path, isDirectory: &isFolder), isFolder.boolValue
         {
-            throw Failure("\(path) is a folder")
+            throw Failure("\(path) is a directory; give a file name")
         }
     }
 
@@ -35,14 +37,20 @@ enum SecretFile {
 /// Reads a key.
 struct Get: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Prints a key's value as it was written.",
-        discussion: "Exits with 4 where there is none. Tells on standard error of siblings.")
+        abstract: "Print the value of a key.",
+        discussion: """
+            Prints the value exactly as it was written. Exits with 4 if the key has no value. \
+            Warns on standard error if the key has siblings (concurrent versions).
+
+            Example:
+              meshctl get menu soup
+            """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var place: Place
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
-    @Flag(help: "Shows all live versions as JSON.") var siblings = false
+    @Flag(help: "Print all concurrent versions as JSON.") var siblings = false
 
     func run() async throws {
         let client = try connection.client()
@@ -55,21 +63,29 @@ struct Get: AsyncParsableCommand {
         Console.write(value.body)
         if Console.isTerminal, value.body.last != 10 { Console.line() }
         if value.siblings > 0 {
-            Console.complain("\(value.siblings) other versions live (see --siblings)")
+            Console.complain(
+                "other concurrent versions of this key: \(value.siblings) (see --siblings)")
         }
     }
 }
 
 /// Lists keys.
 struct List: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Lists keys with their values.")
+    static let configuration = CommandConfiguration(
+        abstract: "List keys and their values.",
+        discussion: """
+            Exits with 4 if there are none.
+
+            Example:
+              meshctl list menu --prefix s --limit 10
+            """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var place: Place
     @OptionGroup var output: Output
     @Argument(help: "The namespace.") var namespace: String
-    @Option(help: "Only keys that begin so.") var prefix = ""
-    @Option(help: "At most so many.") var limit: Int?
+    @Option(help: "Show only keys with this prefix.") var prefix = ""
+    @Option(help: "The maximum number of keys.") var limit: Int?
 
     func run() async throws {
         let client = try connection.client()
@@ -117,15 +133,18 @@ struct List: AsyncParsableCommand {
 /// Follows changes.
 struct Watch: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Prints changes as they come, one line of JSON each.",
+        abstract: "Stream changes as JSON, one per line.",
         discussion: """
-            Between changes a line tells of a checkpoint: give it as --since to go on from there, at this server or \
-            another of its site. 'now' skips what is there.
+            The stream includes checkpoint lines. Pass a checkpoint to --since to resume from it, \
+            on this server or another server of the same site.
+
+            Example:
+              meshctl watch menu
             """)
 
     @OptionGroup var connection: Connection
-    @Argument(help: "Only this namespace.") var namespace: String?
-    @Option(help: "A cursor, or now.") var since = "now"
+    @Argument(help: "Show only this namespace.") var namespace: String?
+    @Option(help: "A checkpoint to resume from, or 'now' for new changes only.") var since = "now"
 
     func run() async throws {
         let client = try connection.client()
@@ -141,22 +160,26 @@ struct Watch: AsyncParsableCommand {
 /// Prints a namespace.
 struct Export: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Prints all records of a namespace, one line of JSON each.",
+        abstract: "Export a namespace as JSON, one record per line.",
         discussion: """
-            With --signed prints the commits with their signatures and certificates instead, which
-            tools/verify-export.py checks without anything of this program.
-            Values come in the order of their keys. To go on after a break, give --after and the last key that was printed.
+            Records are printed in key order. To resume an interrupted export, pass the last key \
+            printed to --after. With --signed, the output is the signed commits and their \
+            certificates, which tools/verify-export.py can verify independently.
+
+            Example:
+              meshctl export menu > menu.ndjson
             """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var place: Place
     @Argument(help: "The namespace.") var namespace: String
-    @Flag(help: "Signed commits instead of values.") var signed = false
-    @Option(help: "Begin behind this key.") var after: String?
+    @Flag(help: "Export signed commits instead of values.") var signed = false
+    @Option(help: "Start after this key.") var after: String?
 
     func validate() throws {
         if signed, after != nil {
-            throw ValidationError("commits have no order of keys: --after goes without --signed")
+            throw ValidationError(
+                "--after cannot be combined with --signed, because commits are not ordered by key")
         }
     }
 
@@ -195,6 +218,6 @@ extension Place {
         guard !sites.isEmpty else { return }
         let names = sites.prefix(5).joined(separator: ", ") + (sites.count > 5 ? ", …" : "")
         Console.complain(
-            "nothing of this server's own site; there are records of \(names) (--site)")
+            "no records for this server's own site; use --site to read those of \(names)")
     }
 }

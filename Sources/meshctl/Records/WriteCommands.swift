@@ -9,14 +9,19 @@ import MeshCore
 /// How durable a write is to be.
 struct Durability: ParsableArguments {
     static let discussion = """
-        With --ack site:2 it returns when two servers of the site hold it on their disks, with --ack central when a server
-        of the centre does. Where that takes longer than --wait, the write stands, standard error says who holds
-        it, and the exit code is 2.
+        By default, a write returns at the acknowledgement level of its namespace. With --ack \
+        site:2 it waits until two servers of the site have it on disk, and with --ack central \
+        until a central server has. If that takes longer than --wait, the write still takes \
+        effect, standard error lists the servers that have it, and the exit code is 2.
         """
 
-    @Option(help: "Where it is to be durable: local, site:K or central.") var ack: String?
-    @Option(help: "How long to wait for that, such as 500ms (the usual) or 2s.") var wait: String?
-    @Option(help: "A name for the request: under it a retry writes nothing.") var name: String?
+    @Option(help: "The acknowledgement level: local, site:K or central.") var ack: String?
+    @Option(help: "How long to wait for the acknowledgement, such as 2s. Default: 500ms.")
+    var wait: String?
+    @Option(
+        name: [.customLong("idempotency-key"), .long],
+        help: "A unique ID for this write. A retry with the same ID is applied only once.")
+    var name: String?
 
     func options(_ place: Place) -> NodeClient.WriteOptions {
         var options = NodeClient.WriteOptions()
@@ -29,7 +34,7 @@ struct Durability: ParsableArguments {
     static func check(_ answer: WriteView) throws {
         guard !answer.reached else { return }
         Console.complain(
-            "written, but not known to be as durable as \(answer.ack): it is on \(answer.durableOn.joined(separator: ", "))"
+            "written, but the acknowledgement level \(answer.ack) was not reached in time; the write is on \(answer.durableOn.joined(separator: ", "))"
         )
         throw ExitCode(2)
     }
@@ -57,22 +62,29 @@ enum Input {
 /// Writes a key.
 struct Put: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Writes a key; returns when it is durable on the node.",
-        discussion: Durability.discussion)
+        abstract: "Write the value of a key and print its ETag.",
+        discussion: """
+            \(Durability.discussion)
+
+            Examples:
+              meshctl put menu soup '{"name":"soup","cents":450}'
+              meshctl put orders 1042 '{"cents":450}' --idempotency-key order-1042
+            """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var place: Place
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
-    @Argument(help: "The value; standard input where none or - is given.") var value: String?
+    @Argument(help: "The value. Omit it or use - to read standard input.") var value: String?
     @Option(
         help: """
-            The media type. Where none is given: application/json for a JSON object or list, else application/octet-stream.
+            The media type. Default: application/json for a JSON object or array, otherwise \
+            application/octet-stream.
             """)
     var type: String?
-    @Option(help: "Only if the key's state is still this one.") var ifMatch: String?
-    @Flag(help: "Only if the key holds no value.") var ifAbsent = false
+    @Option(help: "Write only if the key's current ETag is this one.") var ifMatch: String?
+    @Flag(help: "Write only if the key has no value.") var ifAbsent = false
 
     func run() async throws {
         var options = durability.options(place)
@@ -89,7 +101,13 @@ struct Put: AsyncParsableCommand {
 /// Deletes a key.
 struct Delete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Deletes a key.", discussion: Durability.discussion)
+        abstract: "Delete a key.",
+        discussion: """
+            \(Durability.discussion)
+
+            Example:
+              meshctl delete menu soup
+            """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var place: Place
@@ -108,12 +126,20 @@ struct Delete: AsyncParsableCommand {
 struct IncrementCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "increment",
-        abstract: "Adds to a counter and prints the value that the server knows.",
+        abstract: "Add to a counter and print its value on this server.",
         discussion: """
-            Of a namespace that merges as a counter. The number can be negative: meshctl increment stock 4711 -1
-            With --floor the call is refused if it would take more than is left, also where servers are cut off from each other: each may take so much, and asks its neighbours for more.
-            Each call counts once more; to try one again that had no answer, give both the same --name.
+            The namespace must use the counter merge kind. Every call is counted, so to retry a \
+            call that timed out, give both attempts the same --idempotency-key.
+
+            With --floor, a decrement that would take the counter below zero is rejected, even \
+            during a partition: each server holds a share of the remaining amount and requests \
+            more from the other servers of its site.
+
             \(Durability.discussion)
+
+            Examples:
+              meshctl increment stock soup 20
+              meshctl increment stock soup -1 --floor --idempotency-key sale-1042
             """)
 
     @OptionGroup var connection: Connection
@@ -121,8 +147,8 @@ struct IncrementCommand: AsyncParsableCommand {
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
-    @Argument(help: "By how much; not 0.") var amount: Int64
-    @Flag(help: "Refuse to take more than is left.") var floor = false
+    @Argument(help: "The amount to add: a positive or negative integer.") var amount: Int64
+    @Flag(help: "Reject a decrement that would take the counter below zero.") var floor = false
 
     func run() async throws {
         let answer = try await connection.client().increment(
@@ -136,10 +162,15 @@ struct IncrementCommand: AsyncParsableCommand {
 struct PatchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "patch",
-        abstract: "Changes fields of an object; fields that it does not name stay.",
+        abstract: "Update some fields of a JSON object.",
         discussion: """
-            Of a namespace that merges by fields. The patch is a JSON object; null takes a field away (RFC 7396).
+            The namespace must use the fields merge kind. The patch is a JSON merge patch (RFC \
+            7396): null removes a field, and fields that it omits are unchanged.
+
             \(Durability.discussion)
+
+            Example:
+              meshctl patch customers c17 '{"phone":"555-0100","fax":null}'
             """)
 
     @OptionGroup var connection: Connection
@@ -147,7 +178,7 @@ struct PatchCommand: AsyncParsableCommand {
     @OptionGroup var durability: Durability
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
-    @Argument(help: "The patch; standard input where none or - is given.") var patch: String?
+    @Argument(help: "The patch. Omit it or use - to read standard input.") var patch: String?
 
     func run() async throws {
         let answer = try await connection.client().patch(

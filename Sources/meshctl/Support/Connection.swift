@@ -5,25 +5,26 @@ import Foundation
 import MeshClient
 import MeshSetup
 
-/// Which server a command asks: what the command line says, else `$MESH_URL` or `$MESH_DATA`, else
-/// the `Target`.
+/// The flags that select a server. `Target` applies their order of precedence.
 struct Connection: ParsableArguments {
-    @Option(help: "The admin socket of the local node.") var socket: String?
-    @Option(help: "The data directory of the local node.") var data: String?
-    @Option(help: "Another node's API, http://HOST:PORT or https://HOST:PORT.") var url: String?
-    @Option(help: "A file with the token for --url.") var tokenFile: String?
-    @Option(help: "A file with the certificate (PEM) that signs those of https:// servers.")
+    @Option(help: "The admin socket of a server on this host.") var socket: String?
+    @Option(help: "The data directory of a server on this host.") var data: String?
+    @Option(help: "The URL of a server: http://HOST:PORT or https://HOST:PORT.") var url: String?
+    @Option(help: "A file that contains the API token for --url.") var tokenFile: String?
+    @Option(
+        name: [.customLong("ca-file"), .long],
+        help: "The CA certificate (PEM file) to trust for an https:// URL.")
     var authority: String?
-    @Option(help: "A mesh by its name in 'meshctl context list'.") var context: String?
-    @Option(help: "Seconds for which the server may be silent before it is given up.")
+    @Option(help: "A saved connection from 'meshctl context list'.") var context: String?
+    @Option(help: "Fail if the server sends nothing for this many seconds.")
     var timeout = 60
 
     func validate() throws {
         guard (1...86_400).contains(timeout) else {
-            throw ValidationError("--timeout is 1 to 86400 seconds")
+            throw ValidationError("--timeout must be 1 to 86400 seconds")
         }
         guard [socket ?? data, url, context].count(where: { $0 != nil }) <= 1 else {
-            throw ValidationError("--url, --context and --socket or --data each name a server")
+            throw ValidationError("give only one of --url, --context, and --socket or --data")
         }
     }
 
@@ -32,21 +33,17 @@ struct Connection: ParsableArguments {
     }
 
     private func endpoint() throws -> Endpoint {
-        let environment = ProcessInfo.processInfo.environment
-        if let url { return try Self.http(url, tokenFile, authority: authority, source: "--url") }
-        if let socket { return .socket(socket) }
-        if let data { return .socket(data + "/admin.sock") }
-        if context == nil, let url = environment["MESH_URL"] {
+        let target = try Target(self)
+        if context == nil { target.warnIfDevelopmentMeshIsHidden() }
+        switch target {
+        case .url(let url, isFromEnvironment: false):
+            return try Self.http(url, tokenFile, authority: authority, source: "--url")
+        case .url(let url, isFromEnvironment: true):
+            let environment = ProcessInfo.processInfo.environment
             return try Self.http(
                 url, tokenFile ?? environment["MESH_TOKEN_FILE"],
                 authority: authority ?? environment["MESH_AUTHORITY"], source: "$MESH_URL")
-        }
-        if context == nil, let data = environment["MESH_DATA"] {
-            return .socket(data + "/admin.sock")
-        }
-        let target = try Target(context: context)
-        if context == nil { target.warnIfDevelopmentMeshIsHidden() }
-        switch target {
+        case .socket(let path): return .socket(path)
         case .installed: return .socket(Target.installedData + "/admin.sock")
         case .development(let mesh): return .socket((mesh.runningNode ?? mesh.path) + "/admin.sock")
         case .context(let name, let context):
@@ -65,14 +62,15 @@ struct Connection: ParsableArguments {
     ) throws -> Endpoint {
         let token = try tokenFile.map { path in
             guard let bytes = FileManager.default.contents(atPath: path) else {
-                throw Failure("\(path) cannot be read")
+                throw Failure(
+                    "cannot read the token file \(path); check the path and its permissions")
             }
             return String(decoding: bytes, as: UTF8.self)
                 .trimmingCharacters(in: .whitespacesAndNewlines)
         }
         guard let endpoint = Endpoint(url: url, token: token, authority: authority) else {
             throw ValidationError(
-                "\(source) is http://HOST:PORT or https://HOST:PORT, not '\(url)'")
+                "\(source) must be http://HOST:PORT or https://HOST:PORT, not '\(url)'")
         }
         return endpoint
     }

@@ -15,10 +15,10 @@ struct Output: ParsableArguments {
 
     var isTable: Bool { output == .table || output == .wide }
 
-    @Option(name: [.short, .customLong("output")], help: "table, wide, json, ndjson or name.")
+    @Option(name: [.short, .customLong("output")], help: "The output format.")
     var output = Format.table
-    @Flag(help: "Leave the header line out.") var noHeaders = false
-    @Flag(help: "Print again every two seconds until interrupted.") var watch = false
+    @Flag(help: "Omit the table header.") var noHeaders = false
+    @Flag(help: "Refresh every two seconds until interrupted.") var watch = false
 
     /// Prints once, or again and again.
     func show(_ body: () async throws -> ExitCode) async throws {
@@ -44,7 +44,7 @@ enum Console {
         let fault = StandardStream.output.write(bytes)
         if fault == 0 { return }
         if fault == EPIPE { Glibc.exit(128 + SIGPIPE) }
-        complain("the output cannot be written: \(String(cString: strerror(fault)))")
+        complain("cannot write to standard output: \(String(cString: strerror(fault)))")
         Glibc.exit(1)
     }
 

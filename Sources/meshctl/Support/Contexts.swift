@@ -38,7 +38,7 @@ struct Contexts: Codable {
         guard FileManager.default.fileExists(atPath: path) else { return Contexts() }
         guard let bytes = FileManager.default.contents(atPath: path),
             let contexts = try? JSONDecoder().decode(Contexts.self, from: bytes)
-        else { throw Failure("\(path) cannot be read; put it right, or remove it") }
+        else { throw Failure("\(path) is unreadable or malformed; fix it or remove it") }
         return contexts
     }
 
@@ -54,45 +54,52 @@ struct Contexts: Codable {
 /// Names the servers that an operator asks.
 struct ContextCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "context", abstract: "Names the servers that you ask: one mesh, or several.",
+        commandName: "context", abstract: "Manage saved connections to servers.",
         discussion: """
-            For example, from a laptop that may log in at hq1:
+            Use --context NAME or $MESH_CONTEXT to select a context for one command.
 
-                meshctl context add hq --ssh root@hq1
-                meshctl context use hq
-                meshctl sites
-
-            --context NAME, or $MESH_CONTEXT, asks another once.
+            Examples, on a laptop with SSH access to hq1:
+              meshctl context add hq --ssh root@hq1
+              meshctl context use hq
+              meshctl context list
             """,
         subcommands: [Add.self, Use.self, ListAll.self, Remove.self])
 
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Adds a context, or changes it.")
+            abstract: "Add or replace a context.")
 
-        @Argument(help: "What you will call it.") var name: String
-        @Option(help: "The server's API, http://HOST:PORT or https://HOST:PORT.") var url: String?
-        @Option(help: "A file with the token for --url.") var tokenFile: String?
-        @Option(help: "A file with the certificate (PEM) that signs that of an https:// server.")
+        @Argument(help: "The name of the context.") var name: String
+        @Option(help: "The URL of the server: http://HOST:PORT or https://HOST:PORT.")
+        var url: String?
+        @Option(help: "A file that contains the API token for --url.") var tokenFile: String?
+        @Option(
+            name: [.customLong("ca-file"), .long],
+            help: "The CA certificate (PEM file) to trust for an https:// URL.")
         var authority: String?
-        @Option(help: "A host that ssh reaches, as a user who may open its admin socket.")
+        @Option(help: "An SSH destination, [USER@]HOST. The user needs access to the admin socket.")
         var ssh: String?
-        @Option(help: "The data directory there; /var/lib/mesh if not given.") var data: String?
+        @Option(help: "The data directory on the SSH host. Default: /var/lib/mesh.")
+        var data: String?
         @Option(help: "The key directory on this host, for commands that sign.") var keys: String?
 
         func validate() throws {
             guard name != Contexts.local, !name.isEmpty else {
-                throw ValidationError("'\(name)' is this host's own server")
+                throw ValidationError(
+                    "'\(name)' cannot name a context: the name must not be empty, and 'local' is reserved for this host's server"
+                )
             }
-            guard (url == nil) != (ssh == nil) else { throw ValidationError("--url or --ssh") }
+            guard (url == nil) != (ssh == nil) else {
+                throw ValidationError("give either --url or --ssh")
+            }
             guard ssh == nil || (tokenFile == nil && authority == nil) else {
-                throw ValidationError("--token-file and --authority belong to --url")
+                throw ValidationError("--token-file and --ca-file (--authority) need --url")
             }
             guard url == nil || data == nil else {
-                throw ValidationError("--data belongs to --ssh")
+                throw ValidationError("--data needs --ssh")
             }
             if let ssh, ssh.isEmpty || ssh.hasPrefix("-") {
-                throw ValidationError("'\(ssh)' is not a host")
+                throw ValidationError("invalid SSH destination '\(ssh)'; expected [USER@]HOST")
             }
             if let url { _ = try Connection.http(url, nil, authority: nil, source: "--url") }
         }
@@ -112,14 +119,14 @@ struct ContextCommand: ParsableCommand {
 
     struct Use: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Has all commands ask one context; 'local' is this host's own server.")
+            abstract: "Set the default context ('local' is this host's server).")
 
-        @Argument(help: "Its name.") var name: String
+        @Argument(help: "The name of the context.") var name: String
 
         func run() throws {
             var contexts = try Contexts.read()
             guard name == Contexts.local || contexts.all[name] != nil else {
-                throw Failure("there is no context '\(name)'", code: 4)
+                throw Failure("unknown context '\(name)' (run: meshctl context list)", code: 4)
             }
             contexts.used = name == Contexts.local ? nil : name
             try contexts.write()
@@ -128,7 +135,7 @@ struct ContextCommand: ParsableCommand {
 
     struct ListAll: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "Shows all contexts; * marks the one in use.")
+            commandName: "list", abstract: "List contexts; * marks the default.")
 
         func run() throws {
             let contexts = try Contexts.read()
@@ -144,14 +151,14 @@ struct ContextCommand: ParsableCommand {
     }
 
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Forgets a context.")
+        static let configuration = CommandConfiguration(abstract: "Remove a context.")
 
-        @Argument(help: "Its name.") var name: String
+        @Argument(help: "The name of the context.") var name: String
 
         func run() throws {
             var contexts = try Contexts.read()
             guard contexts.all.removeValue(forKey: name) != nil else {
-                throw Failure("there is no context '\(name)'", code: 4)
+                throw Failure("unknown context '\(name)' (run: meshctl context list)", code: 4)
             }
             if contexts.used == name { contexts.used = nil }
             try contexts.write()
@@ -171,14 +178,18 @@ enum Tunnel {
     /// - Returns: a socket of this host behind which the other's is.
     static func open(to host: String, socket: String) throws -> String {
         var template = Array("/tmp/meshctl-XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else { throw Failure("/tmp cannot be written to") }
+        guard mkdtemp(&template) != nil else {
+            throw Failure("cannot create a directory in /tmp for the SSH tunnel")
+        }
         let folder = String(
             decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
         let output = try start(["sh", "-c", script, "sh", folder, host, socket])
         defer { close(output) }
         guard FileHandle(fileDescriptor: output).readData(ofLength: 6) == Data("ready\n".utf8)
         else {
-            throw Failure("ssh does not reach \(host)", code: 69)
+            throw Failure(
+                "cannot open an SSH tunnel to \(host); check that you can log in there with ssh",
+                code: 69)
         }
         return folder + "/s"
     }
@@ -191,7 +202,8 @@ enum Tunnel {
     private static func start(_ words: [String]) throws -> Int32 {
         var (input, output): ([Int32], [Int32]) = ([0, 0], [0, 0])
         guard pipe(&input) == 0, pipe(&output) == 0 else {
-            throw Failure("no pipe: \(String(cString: strerror(errno)))")
+            throw Failure(
+                "cannot create a pipe for the SSH tunnel: \(String(cString: strerror(errno)))")
         }
         defer { for end in [input[0], output[1]] { close(end) } }
         // The shell has no ends but its own.
@@ -208,7 +220,10 @@ enum Tunnel {
         defer { for text in arguments + variables { free(text) } }
         var process: pid_t = 0
         let code = posix_spawn(&process, "/bin/sh", &actions, nil, arguments, variables)
-        guard code == 0 else { throw Failure("/bin/sh: \(String(cString: strerror(code)))") }
+        guard code == 0 else {
+            throw Failure(
+                "cannot run /bin/sh for the SSH tunnel: \(String(cString: strerror(code)))")
+        }
         return output[0]
     }
 }

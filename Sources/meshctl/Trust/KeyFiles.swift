@@ -16,7 +16,10 @@ extension KeyFolder {
             let root = try RootDocument(decoding: try read("root"))
             guard let name = root.honoursFile else { return root }
             let whole = try root.with(try Honours(decoding: try read(name)))
-            guard whole.isWhole else { throw Failure("\(path)/\(name) was changed") }
+            guard whole.isWhole else {
+                throw Failure(
+                    "\(path)/\(name) does not match the root document; restore it from a backup")
+            }
             return whole
         } catch let error as TrustError {
             throw Failure("\(path)/root: \(error)")
@@ -47,18 +50,21 @@ extension KeyFolder {
         } catch let error as TrustError {
             throw Failure("\(path)/secrets: \(error)")
         } catch is WireError {
-            throw Failure("\(path)/mesh.secret or \(path)/secrets is not the mesh's secret")
+            throw Failure(
+                "\(path)/mesh.secret or \(path)/secrets is corrupt; restore it from a backup")
         }
     }
 
     /// Makes the next secret.
     func changeSecret(of root: RootDocument) throws -> MeshSecrets {
         let known = try secrets(of: root)
-        guard known.newest.epoch < .max else { throw Failure("the secret has no further epoch") }
+        guard known.newest.epoch < .max else {
+            throw Failure("cannot rotate the mesh secret: its epoch is at the maximum")
+        }
         let next = MeshSecret(epoch: known.newest.epoch + 1, value: try Self.randomBytes32())
         let change = SecretDocument(next, key: try enrolKey(of: root), mesh: root.meshID)
         guard let secrets = known.taking(change, root: root) else {
-            throw Failure("the secret is there already")
+            throw Failure("cannot rotate the mesh secret: the next epoch already exists")
         }
         var writer = WireWriter()
         for change in secrets.changes { writer.medium(change.encoded) }
@@ -86,7 +92,7 @@ extension KeyFolder {
         }
         guard keys.count >= Int(root.current.threshold) else {
             throw Failure(
-                "\(purpose) needs \(root.current.threshold) root keys in \(path); there are \(keys.count) (bring root-*.key, and take them away again)"
+                "\(purpose) needs \(root.current.threshold) root keys in \(path), but found \(keys.count); copy root-*.key there, and remove them afterwards"
             )
         }
         return keys
@@ -99,7 +105,7 @@ extension KeyFolder {
         let files = names(of: role)
         for file in files {
             guard let seed = Bytes32(try readSecret(file)) else {
-                throw Failure("\(path)/\(file) is not a key")
+                throw Failure("\(path)/\(file) is not a valid key file; restore it from a backup")
             }
             let key = SigningKey(seed: seed, isGuarded: true)
             if named.contains(key.publicKey.id) { return (key, file) }
@@ -107,7 +113,8 @@ extension KeyFolder {
         throw Failure(
             files.isEmpty
                 ? "\(path)/\(role).key is missing or cannot be read"
-                : "\(path)/\(files[0]) is not a key that \(path)/root names")
+                : "\(path)/\(files[0]) is not a current key according to \(path)/root; it was rotated or belongs to another mesh"
+        )
     }
 
     /// The files of a role, that of the newest version first.

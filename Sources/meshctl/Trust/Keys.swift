@@ -12,15 +12,19 @@ import MeshTrust
 /// The life of the mesh's own keys.
 struct KeysCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "keys", abstract: "Shows and changes the mesh's own keys.",
+        commandName: "keys", abstract: "Inspect and rotate the mesh's keys.",
         subcommands: [Status.self, Rotate.self, Send.self])
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Shows which keys hold, and which of them are in KEYS.",
+            abstract: "Show the current keys and which of them are in the key directory.",
             discussion: """
-                Where a server answers, it shows the version of the root document that holds there. Servers link only where
-                both have the same version, so all that 'meshctl peers' shows as alive have that of the server asked.
+                If a server is reachable, its root document version is shown too. Servers link \
+                only when their versions match, so every server that 'meshctl peers' shows as \
+                alive has that version.
+
+                Example:
+                  meshctl keys status
                 """)
 
         @OptionGroup var connection: Connection
@@ -32,11 +36,11 @@ struct KeysCommand: AsyncParsableCommand {
             let root = try folder.root()
             let current = root.current
             Console.line("mesh:     \(root.name) (\(root.meshID))")
-            Console.line("version:  \(root.version), made \(Console.date(current.created))")
+            Console.line("version:  \(root.version), created \(Console.date(current.created))")
             let stands =
                 root.versions.count == 1
-                ? "no key was ever retired"
-                : "\(root.honours.count) documents by retired keys stand"
+                ? "none"
+                : "\(root.honours.count) documents signed by retired keys remain valid"
             Console.line("retired:  \(stands)")
             Console.line(
                 "secret:   "
@@ -45,7 +49,7 @@ struct KeysCommand: AsyncParsableCommand {
                 current.rootKeys.contains($0.publicKey.id)
             }
             Console.line(
-                "root:     \(current.threshold) of \(current.rootKeys.count) must sign; \(held.count) of them are in \(folder.path)"
+                "root:     \(current.threshold) of \(current.rootKeys.count) must sign; \(held.count) found in \(folder.path)"
             )
             for (role, named) in [("enrol", current.enrolKeys), ("revoke", current.revokeKeys)] {
                 let text = Self.text { "\(folder.path)/\(try folder.key(role, among: named).file)" }
@@ -56,10 +60,10 @@ struct KeysCommand: AsyncParsableCommand {
                 let isOther = view.meshId != root.meshID.description
                 Console.line(
                     isOther
-                        ? "server:   it is of another mesh, '\(view.name)'"
-                        : "server:   version \(view.version), secret of epoch \(view.secretEpoch)")
+                        ? "server:   belongs to another mesh, '\(view.name)'"
+                        : "server:   version \(view.version), secret epoch \(view.secretEpoch)")
                 if !isOther, view.version < root.version {
-                    Console.line("! the server has an older version (meshctl keys send)")
+                    Console.line("! the server has an older version (run: meshctl keys send)")
                 }
                 if !isOther, view.version > root.version {
                     Console.line("! the server has a newer version than \(folder.path)/root")
@@ -79,11 +83,14 @@ struct KeysCommand: AsyncParsableCommand {
 
     struct Send: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Hands what is in KEYS to a server, from which it goes to all.",
+            abstract: "Send the root document and mesh secret to a server.",
             discussion: """
-                The root document, and over the server's own socket the changes of the mesh's secret. For a site that nobody
-                reaches take the folder there, without its keys: the files root and honours-*, and, for the secret, mesh.secret
-                and secrets.
+                The server replicates them to the rest of the mesh. Changes to the mesh secret are \
+                sent only over the admin socket.
+
+                To update an offline site, take a copy of the key directory there without the \
+                *.key files. It needs the files root and honours-*, and for the secret also \
+                mesh.secret and secrets.
                 """)
 
         @OptionGroup var connection: Connection
@@ -107,11 +114,11 @@ extension NodeClient {
     func take(_ root: RootDocument) async throws {
         let answer = try await bring(root: root.carried)
         guard answer.isNew == true else {
-            return Console.complain("the server had version \(root.version) already")
+            return Console.complain("the server already has version \(root.version)")
         }
-        try await wait("the server took version \(root.version)") { $0.version >= root.version }
+        try await wait("the server accepted version \(root.version)") { $0.version >= root.version }
         Console.complain(
-            "the server has version \(root.version) of the root document now, and gives it to all that it links with"
+            "the server now has version \(root.version) of the root document and will replicate it to its peers"
         )
     }
 
@@ -121,18 +128,18 @@ extension NodeClient {
         let epoch = try await root().secretEpoch
         let news = secrets.changes.filter { $0.secret.epoch > epoch }
         guard !news.isEmpty else {
-            return Console.complain("the server knows the secret of epoch \(epoch) already")
+            return Console.complain("the server already has the secret of epoch \(epoch)")
         }
         for change in news {
             guard try await bring(secret: change.encoded).isNew else { continue }
             // It begins anew with each.
             let epoch = change.secret.epoch
-            try await wait("the server took the secret of epoch \(epoch)") {
+            try await wait("the server accepted the secret of epoch \(epoch)") {
                 $0.secretEpoch >= epoch
             }
         }
         Console.complain(
-            "the server knows the secret of epoch \(secrets.newest.epoch) now, and tells all that it links with"
+            "the server now has the secret of epoch \(secrets.newest.epoch) and will replicate it to its peers"
         )
     }
 
@@ -142,7 +149,7 @@ extension NodeClient {
             try await Task.sleep(for: .milliseconds(200))
             if let view = try? await root(), holds(view) { return }
         }
-        throw Failure("\(done) and does not answer since; see its log")
+        throw Failure("\(done) but has not confirmed that it is in use; check the server's log")
     }
 }
 
@@ -150,25 +157,36 @@ extension KeysCommand {
     /// A further version of the root document.
     struct Rotate: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Takes a key of the mesh out of use and puts a new one in its place.",
+            abstract: "Replace one of the mesh's keys.",
             discussion: """
-                Needs as many root keys in KEYS as must sign. Writes the next version of the root document there, and hands it
-                to a server, from which it goes to all; each begins anew with it, which takes a moment.
+                Signs the next version of the root document, writes it to the key directory and \
+                sends it to the connected server, which replicates it. Each server restarts \
+                briefly to apply it. The key directory must hold the threshold number of root \
+                keys.
 
-                Nobody can tell when a signature was made. So what the old key had signed is listed: what is on the list
-                stands, anything else of that key counts nowhere from now on, and servers that joined by it are out with all
-                that they wrote. 'rotate enrol' lists the certificates of the tickets that KEYS/tickets names, and those of
-                --also; --all takes every one that the server shows. --except leaves something out, such as what a thief has
-                signed: look at each line. Make sure that the server that is asked knows all servers: ask the centre.
-                Tickets that nobody has used are not listed: make new ones.
+                A signature has no trustworthy date, so the new version lists the documents signed \
+                by the old key that remain valid. All others become invalid, and servers whose \
+                certificates are not listed are removed with all their writes. 'rotate enrol' \
+                lists the certificates of the tickets recorded in the key directory, plus those \
+                given with --include. Review every line, and use --exclude for anything that an \
+                attacker signed. Run this against a central server, which knows every server. \
+                Unused tickets become invalid; create new ones.
 
-                enrol    signs tickets and policies: after the theft of the operator's laptop
-                revoke   signs revocations
-                root     signs this document: after the loss of one root key, while enough others are there
-                secret   opens links: after a box was stolen, so that its thief is shut out before any handshake once
-                         eight changes have passed; needs the enrol key alone, and the server's own socket. The last
-                         eight open links, so a site that is cut off meanwhile links again and is told
-                publish  'meshctl content rotate'
+                Roles:
+                  enrol   Signs tickets and policies. Rotate it if the operator's
+                          computer is stolen.
+                  revoke  Signs revocations.
+                  root    Signs the root document. Rotate it if one root key is lost
+                          and enough others remain.
+                  secret  Is required to start a link handshake. Rotate it if a server
+                          is stolen. Needs only the enrol key and the admin socket.
+                          The last eight secrets are accepted, so an offline site can
+                          catch up; a stolen one stops working after eight rotations.
+
+                To rotate publish keys, use 'meshctl content rotate'.
+
+                Example:
+                  meshctl keys rotate enrol --dry-run
                 """)
 
         enum Role: String, ExpressibleByArgument, CaseIterable {
@@ -176,18 +194,21 @@ extension KeysCommand {
         }
 
         @OptionGroup var connection: Connection
-        @Argument(help: "enrol, revoke, root or secret.") var role: Role
+        @Argument(help: "The key to rotate.") var role: Role
         @OptionGroup var keys: KeysOption
         @Option(
+            name: [.customLong("include"), .long],
             help:
-                "A server that stays though KEYS/tickets does not name it: SITE/NAME, or an identity."
+                "Keep a server whose ticket is not recorded in the key directory: SITE/NAME or a node ID. Repeatable."
         )
         var also: [String] = []
-        @Option(help: "What does not stand: the beginning of a name that --dry-run shows.")
+        @Option(
+            name: [.customLong("exclude"), .long],
+            help: "Invalidate a document: a prefix of a name that --dry-run shows. Repeatable.")
         var except: [String] = []
-        @Flag(help: "Let every certificate stand that the server shows.") var all = false
-        @Flag(help: "Show what would stand, and stop.") var dryRun = false
-        @Option(help: "The mesh's name, instead of typing it when asked.") var confirm: String?
+        @Flag(help: "Keep every certificate that the server reports.") var all = false
+        @Flag(help: "Show what would remain valid, and change nothing.") var dryRun = false
+        @Option(help: "Confirm without a prompt by repeating the mesh's name.") var confirm: String?
 
         func run() async throws {
             try Sodium.start()
@@ -206,14 +227,16 @@ extension KeysCommand {
                 let now = try await look(client, folder, root: root)
                 if now.stands == survey.stands { break }
                 survey = now
-                Console.line("What the server knows has changed meanwhile:")
+                Console.line("The server's state changed while waiting for confirmation:")
                 survey.show()
-                if confirm != nil { throw Failure("nothing was done; look at it, and ask again") }
+                if confirm != nil {
+                    throw Failure("nothing was done; review the changes and run the command again")
+                }
             }
             let next = try folder.next(role, after: root, survey.stands, signers: signers)
             try folder.write(next)
             Console.complain(
-                "version \(next.version) of the root document is in \(folder.path)/root")
+                "wrote version \(next.version) of the root document to \(folder.path)/root")
             try await client.take(next)
         }
 
@@ -233,31 +256,33 @@ extension KeysCommand {
         ) async throws {
             guard connection.url == nil else {
                 throw Failure(
-                    "the new secret goes over the server's own socket alone (--socket or --data)")
+                    "the mesh secret can be sent only over the admin socket; use --socket or --data instead of --url"
+                )
             }
             let epoch = try folder.secrets(of: root).newest.epoch
-            Console.line("the mesh's secret is of epoch \(epoch)")
+            Console.line("the mesh secret is at epoch \(epoch)")
             if dryRun { return }
-            try Console.demand(root.name, given: confirm, to: "change the mesh's secret")
+            try Console.demand(root.name, given: confirm, to: "rotate the mesh secret")
             let secrets = try folder.changeSecret(of: root)
             Console.complain(
-                "the secret of epoch \(secrets.newest.epoch) is in \(folder.path)/secrets")
+                "wrote the secret of epoch \(secrets.newest.epoch) to \(folder.path)/secrets")
             try await client.take(secrets)
         }
 
         private static func compare(_ root: RootDocument, _ view: RootView) throws {
             guard view.meshId == root.meshID.description else {
-                throw Failure("the server is of another mesh, '\(view.name)'; nothing was done")
+                throw Failure(
+                    "the server belongs to another mesh, '\(view.name)'; nothing was done")
             }
             let served = Hex.decode(view.document).flatMap { try? RootDocument(carried: $0) }
             guard view.version != root.version || served?.encoded == root.encoded else {
                 throw Failure(
-                    "the server's version \(view.version) of the root document is another than that in KEYS; nothing was done"
+                    "version \(view.version) of the root document differs between the server and the key directory; nothing was done"
                 )
             }
             guard view.version == root.version else {
                 throw Failure(
-                    "the server has version \(view.version) of the root document, and KEYS version \(root.version); nothing was done"
+                    "the server has version \(view.version) of the root document, but the key directory has version \(root.version); nothing was done"
                         + (view.version < root.version ? " (run: meshctl keys send)" : ""))
             }
         }
@@ -272,7 +297,8 @@ extension KeyFolder {
     ) throws -> RootDocument {
         guard stands.count <= Honours.countMax else {
             throw Failure(
-                "\(stands.count) documents would stand; a list has at most \(Honours.countMax)")
+                "\(stands.count) documents would remain valid, but the limit is \(Honours.countMax); leave some out with --exclude"
+            )
         }
         let (number, current) = (root.version + 1, root.current)
         var signers = signers

@@ -19,7 +19,7 @@ struct KeysOption: ParsableArguments {
         let environment: [String: String] = ProcessInfo.processInfo.environment
         if let keys { return KeyFolder(keys) }
         if let path = environment["MESH_KEYS"], !path.isEmpty { return KeyFolder(path) }
-        if let path = try Self.keys(ofServer: connection, environment) { return KeyFolder(path) }
+        if let path = try Self.keys(ofServer: connection) { return KeyFolder(path) }
         if FileManager.default.fileExists(atPath: "keys") { return KeyFolder("keys") }
         if case .development(let mesh) = try Target(context: connection?.context) {
             Console.complain("using the keys of the development mesh")
@@ -31,17 +31,12 @@ struct KeysOption: ParsableArguments {
     }
 
     /// A context's keys apply only when the command addresses that context.
-    private static func keys(
-        ofServer connection: Connection?, _ environment: [String: String]
-    ) throws -> String? {
-        let defaults: [String: String] = connection?.context == nil ? environment : [:]
-        let named: String? = connection?.socket.map(DataDirectory.folder) ?? connection?.data
-        if connection?.url != nil || (named == nil && defaults["MESH_URL"] != nil) { return nil }
-        if let data = named ?? defaults["MESH_DATA"] {
+    private static func keys(ofServer connection: Connection?) throws -> String? {
+        switch try Target(connection) {
+        case .url, .installed: return nil
+        case .socket(let path):
+            let data: String = DataDirectory.folder(of: path)
             return [data, data + "/.."].map(DevDirectory.init).first(where: \.exists)?.keys
-        }
-        switch try Target(context: connection?.context) {
-        case .installed: return nil
         case .context(_, let context): return context.keys
         // A ticket made beside ./keys is meant for that mesh.
         case .development(let mesh): return connection == nil ? nil : mesh.keys

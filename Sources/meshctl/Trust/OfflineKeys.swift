@@ -22,22 +22,27 @@ extension KeyFolder {
         var all: [Certificate] = []
         for text in view.certificates {
             guard let bytes = Hex.decode(text) else {
-                throw Failure("the server's answer is no certificate of '\(subject)'")
+                throw Failure("the server returned a malformed certificate for '\(subject)'")
             }
             let certificate: Certificate
             do { certificate = try Certificate(decoding: bytes, root: root) } catch {
-                throw Failure("the server's certificate of '\(subject)' does not verify: \(error)")
+                throw Failure(
+                    "the certificate that the server returned for '\(subject)' failed verification: \(error)"
+                )
             }
             let ticket = certificate.ticket
             all.append(certificate)
             if let newest, newest.node != certificate.node {
-                throw Failure("the server's answer names two servers; nothing was done")
+                throw Failure(
+                    "the server returned certificates of two different servers; nothing was done")
             }
             if newest.map({ $0.ticket.serial.lexicographicallyPrecedes(ticket.serial) }) ?? true {
                 newest = certificate
             }
         }
-        guard let newest else { throw Failure("the server gave no certificate of '\(subject)'") }
+        guard let newest else {
+            throw Failure("the server returned no certificate for '\(subject)'")
+        }
         let ticket = newest.ticket
         let id = newest.node.description
         guard
@@ -45,7 +50,7 @@ extension KeyFolder {
                 || (subject.count >= 8 && id.hasPrefix(subject))
         else {
             throw Failure(
-                "'\(subject)' was asked for, and the server answered with \(ticket.site)/\(ticket.node) (\(id)); nothing was done"
+                "requested '\(subject)', but the server returned \(ticket.site)/\(ticket.node) (\(id)); nothing was done"
             )
         }
         return (newest, all)
@@ -58,7 +63,7 @@ extension Console {
         let ticket = certificate.ticket
         Console.line("server:    \(ticket.site)/\(ticket.node)")
         Console.line(
-            "role:      \(ticket.isCentral ? "central: it may write policies and content" : "edge")"
+            "role:      \(ticket.isCentral ? "central (can write policies and content)" : "edge")"
         )
         if !ticket.groups.isEmpty {
             Console.line("groups:    \(ticket.groups.joined(separator: ", "))")
@@ -74,7 +79,7 @@ extension Console {
     {
         if let given {
             guard given == name else {
-                throw Failure("--confirm is not '\(name)'; nothing was done")
+                throw Failure("--confirm must be '\(name)'; nothing was done")
             }
             return
         }

@@ -28,11 +28,11 @@ enum Passphrase {
         let first = try ask("passphrase for the keys: ")
         guard first.count >= SealedBytes.passphraseBytesMin else {
             throw Failure(
-                "a passphrase has at least \(SealedBytes.passphraseBytesMin) bytes; better five words by chance"
+                "the passphrase must have at least \(SealedBytes.passphraseBytesMin) bytes; five random words make a good one"
             )
         }
-        guard try ask("once more: ") == first else {
-            throw Failure("the two are not the same; nothing was made")
+        guard try ask("repeat the passphrase: ") == first else {
+            throw Failure("the passphrases do not match; nothing was created")
         }
         known.withLock { $0 = first }
         return true
@@ -42,7 +42,7 @@ enum Passphrase {
     static func seal(_ secret: [UInt8]) throws -> [UInt8] {
         guard let known = known.withLock({ $0 }) else { return secret }
         do { return try SealedBytes.seal(secret, under: known) } catch {
-            throw Failure("the keys cannot be sealed: \(error)")
+            throw Failure("cannot encrypt the keys: \(error)")
         }
     }
 
@@ -56,7 +56,7 @@ enum Passphrase {
         }
         guard let passphrase = try fromFile() ?? atTerminal(path) else {
             throw Failure(
-                "\(path) is sealed: run this at a terminal, or name a file with its passphrase in $\(variable)"
+                "\(path) is encrypted: run this on a terminal, or set $\(variable) to a file that contains the passphrase"
             )
         }
         do {
@@ -77,7 +77,7 @@ enum Passphrase {
         let line = Array(bytes.prefix { $0 != 10 && $0 != 13 })
         guard line.count >= SealedBytes.passphraseBytesMin else {
             throw Failure(
-                "\(path): the first line is the passphrase, with at least \(SealedBytes.passphraseBytesMin) bytes"
+                "\(path): the passphrase on the first line must have at least \(SealedBytes.passphraseBytesMin) bytes"
             )
         }
         return line
@@ -95,7 +95,9 @@ enum Passphrase {
     private static func ask(_ prompt: String) throws -> [UInt8] {
         StandardStream.errors.write(prompt.visible.utf8)
         var shown = termios()
-        guard tcgetattr(STDIN_FILENO, &shown) == 0 else { throw Failure("this is no terminal") }
+        guard tcgetattr(STDIN_FILENO, &shown) == 0 else {
+            throw Failure("cannot prompt for the passphrase: standard input is not a terminal")
+        }
         var hidden = shown
         // An interrupt ends the line, so that the terminal shows again what is typed.
         hidden.c_lflag &= ~tcflag_t(ECHO | ISIG)

@@ -20,12 +20,16 @@ struct RevocationSigner {
         let cuts = try plan.logs.filter { $0.through > 0 }.map { log -> Revocation.Cut in
             guard let scope = Scope(log.scope), let life = UInt64(log.life, radix: 16) else {
                 throw Failure(
-                    "the server's answer names no log: '\(log.scope)', life '\(log.life)'")
+                    "the server's revocation plan has an invalid log: scope '\(log.scope)', writer generation '\(log.life)'"
+                )
             }
             let lists = log.lists.compactMap { Hex.decode($0) }
             guard lists.count == log.lists.count, lists.count <= Inventory.listsMax,
                 lists.allSatisfy({ $0.count == Inventory.nameByteCount })
-            else { throw Failure("the server's answer names no lists of commits of \(log.scope)") }
+            else {
+                throw Failure(
+                    "the server's revocation plan has invalid commit lists for \(log.scope)")
+            }
             return Revocation.Cut(
                 scope: scope, life: Life(life), through: log.through, lists: lists)
         }
@@ -36,7 +40,9 @@ struct RevocationSigner {
     func sign(_ cuts: [Revocation.Cut], of victim: [Certificate]) throws -> [Revocation] {
         let (key, mesh) = try folder.revokeKey()
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
-        guard let node = victim.first?.node else { throw Failure("no server is named") }
+        guard let node = victim.first?.node else {
+            throw Failure("cannot sign a revocation without the server's certificate")
+        }
         // A copy of any of its tickets makes no member any more.
         let tickets = Set(victim.map(\.ticket.serial)).prefix(Revocation.serialsMax)
         let serials = keepsTicket ? [] : Array(tickets)
@@ -59,7 +65,7 @@ struct RevocationSigner {
                 if place == 0 { throw error }
                 let left = revocations.count - place
                 throw Failure(
-                    "\(name) is out of the mesh, but \(left) of \(revocations.count) documents that say what stands of its writes were not taken (\(error)): run 'meshctl revoke \(revocation.node)', with the same options"
+                    "\(name) is revoked, but \(left) of the \(revocations.count) documents that list its retained writes were not accepted (\(error)); run 'meshctl revoke \(revocation.node)' again with the same options"
                 )
             }
         }
@@ -70,7 +76,7 @@ struct RevocationSigner {
     func refuseEmpty(_ cuts: [Revocation.Cut], of name: String) throws {
         guard cuts.isEmpty, !erases else { return }
         throw Failure(
-            "nothing that '\(name)' wrote would stand, since the server that is asked knows none of it, or says so; ask another server (--url), or give --erase if that is meant"
+            "all writes of '\(name)' would be discarded, because the connected server reports none; use another server (--url), or give --erase if you intend this"
         )
     }
 }

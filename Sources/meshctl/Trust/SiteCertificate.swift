@@ -8,35 +8,49 @@ import MeshTrust
 
 struct SiteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "site", abstract: "Prepares the servers of a site, and closes it.",
+        commandName: "site", abstract: "Issue a site's TLS certificate, or close a site.",
         subcommands: [CertificateCommand.self, Close.self, Rename.self])
 
     struct CertificateCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "certificate", abstract: "Makes a certificate for HTTP over TLS.",
+            commandName: "certificate",
+            abstract: "Issue a TLS certificate for the HTTP API of a site.",
             discussion: """
-                One certificate serves all servers of a site: name each address and name by which apps call them.
-                The first call makes the authority that signs all of them: tls.key and tls.crt with the keys. Apps and browsers have to be told to believe tls.crt; whoever has tls.key can speak to them for any server, so keep it like the other keys.
-                On each server: http: {tls: {certificate: SITE.crt, key: SITE.key}}. A new certificate counts as soon as its files are there.
+                One certificate covers all servers of a site, so give --host for every name and \
+                address that clients use.
+
+                The first call creates a certificate authority in the key directory: tls.key and \
+                tls.crt. Configure clients and browsers to trust tls.crt. Protect tls.key like the \
+                other keys, because it can impersonate any server.
+
+                On each server, set http.tls.certificate to SITE.crt and http.tls.key to SITE.key. \
+                Servers load replaced files automatically.
+
+                Example:
+                  meshctl site certificate shop1 --host 10.1.2.50 --host shop1.example
                 """)
 
         @Argument(help: "The site.") var site: String
         @OptionGroup var keys: KeysOption
-        @Option(name: .customLong("host"), help: "A name or an address of a server; repeat it.")
+        @Option(
+            name: .customLong("host"), help: "A host name or IP address of a server. Repeatable.")
         var hosts: [String] = []
         @Option(
-            help: "For how long it counts. Some devices take none that is longer than 825 days.")
+            help: "The validity period in days. Some devices reject more than 825.")
         var days = 820
-        @Option(help: "Where SITE.crt and SITE.key are written.") var out = "."
+        @Option(help: "The directory to write SITE.crt and SITE.key to.") var out = "."
 
         func validate() throws {
             guard Name.isValid(site) else {
-                throw ValidationError("'\(site)' is not a site's name")
+                throw ValidationError(
+                    "invalid site name '\(site)': use letters, digits, '.', '_' and '-'")
             }
-            guard !hosts.isEmpty else { throw ValidationError("--host is missing") }
-            guard (1...7300).contains(days) else { throw ValidationError("--days is 1 to 7300") }
+            guard !hosts.isEmpty else { throw ValidationError("give at least one --host") }
+            guard (1...7300).contains(days) else {
+                throw ValidationError("--days must be 1 to 7300")
+            }
             for host in hosts where AppHost(host) == nil {
-                throw ValidationError("--host: '\(host)' is no name and no address")
+                throw ValidationError("--host: '\(host)' is not a valid host name or IP address")
             }
         }
 
@@ -47,7 +61,7 @@ struct SiteCommand: AsyncParsableCommand {
             let file = "\(out)/\(site)"
             try authority.issue(to: file, for: site, names, days: days)
             Console.complain(
-                "\(file).crt and \(file).key are for the site's servers; apps believe \(folder.path)/tls.crt"
+                "install \(file).crt and \(file).key on the site's servers, and configure clients to trust \(folder.path)/tls.crt"
             )
         }
     }
@@ -158,10 +172,10 @@ struct TLSAuthority {
         let said = errors.fileHandleForReading.readDataToEndOfFile()
         process.waitUntilExit()
         if process.terminationStatus == 127 {
-            throw Failure("openssl is missing (Debian: apt install openssl)")
+            throw Failure("openssl is not installed (on Debian, run: apt install openssl)")
         }
         guard process.terminationStatus == 0 else {
-            throw Failure("openssl \(words[0]): \(String(decoding: said, as: UTF8.self))")
+            throw Failure("openssl \(words[0]) failed: \(String(decoding: said, as: UTF8.self))")
         }
         return Array(made)
     }

@@ -3,14 +3,38 @@
 import Foundation
 import MeshSetup
 
-/// The server that a command addresses when no flag or variable gives its address.
+/// The server that a command addresses.
 enum Target {
+    case url(String, isFromEnvironment: Bool)
+    case socket(String)
     case installed
     case context(name: String, Contexts.Context)
     case development(DevDirectory)
 
     /// The data directory of the installed server.
     static let installedData: String = "/var/lib/mesh"
+
+    /// Chooses the server that a flag names, then `$MESH_URL`, then `$MESH_DATA`, then the default.
+    ///
+    /// - Parameter connection: the command's flags; nil for a command that has none.
+    init(_ connection: Connection?) throws {
+        let environment: [String: String] = ProcessInfo.processInfo.environment
+        if let url = connection?.url {
+            self = .url(url, isFromEnvironment: false)
+        } else if let socket = connection?.socket {
+            self = .socket(socket)
+        } else if let data = connection?.data {
+            self = .socket(data + "/admin.sock")
+        } else if let context = connection?.context {
+            self = try Target(context: context)
+        } else if let url = environment["MESH_URL"] {
+            self = .url(url, isFromEnvironment: true)
+        } else if let data = environment["MESH_DATA"] {
+            self = .socket(data + "/admin.sock")
+        } else {
+            self = try Target(context: nil)
+        }
+    }
 
     /// Chooses the named context, the context in use, the installed server or a development mesh,
     /// in that order. Starting `meshd --dev` never redirects commands meant for a real server.
@@ -33,7 +57,7 @@ enum Target {
         } else if name == "dev", let mesh = try Self.runningMesh() {
             self = .development(mesh)
         } else {
-            throw Failure("there is no context '\(name)'; 'meshctl context list' shows them")
+            throw Failure("unknown context '\(name)' (run: meshctl context list)")
         }
     }
 
@@ -52,7 +76,7 @@ enum Target {
     func warnIfDevelopmentMeshIsHidden() {
         let chosen: String
         switch self {
-        case .development: return
+        case .url, .socket, .development: return
         case .installed: chosen = "the installed server"
         case .context(let name, _): chosen = "the context '\(name)'"
         }

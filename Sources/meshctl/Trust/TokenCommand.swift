@@ -7,37 +7,45 @@ import MeshClient
 /// Tokens of a site's apps.
 struct TokenCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Makes and takes back the tokens of a site's apps.",
-        discussion: "A token counts at all servers of its site, as soon as they hear of it.",
+        commandName: "token", abstract: "Create, list and revoke API tokens.",
+        discussion: "A token is valid on every server of its site once it has replicated there.",
         subcommands: [Create.self, ListAll.self, Revoke.self])
 
     /// Of which site.
     struct Site: ParsableArguments {
-        @Option(help: "The site, where it is not the node's own; a central server's may be any.")
+        @Option(
+            help:
+                "The token's site. Default: the server's own site. Only a central server can manage other sites' tokens."
+        )
         var site: String?
     }
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes a token.",
+            abstract: "Create an API token and write its secret to a file.",
             discussion: """
-                --allow NAMESPACE:RIGHT:PREFIX, of which the last two can be left out. RIGHT is r (read), a (read, and write keys that \
-                hold nothing: an app that can only add) or w (read, write and delete). PREFIX is what the keys begin with. * stands for every \
-                namespace of apps; _mesh:r is for peers, status and metrics, _mesh:w for policies that an operator has signed.
+                A permission has the form NAMESPACE[:RIGHT[:PREFIX]]. RIGHT is r (read), a (read, \
+                and write keys that have no value) or w (read, write and delete). PREFIX restricts \
+                it to keys with that prefix. The namespace * matches every application namespace. \
+                _mesh:r allows reading peers, status and metrics, and _mesh:w allows submitting \
+                signed policies.
+
+                Example:
+                  meshctl token create --allow orders:a --allow menu:r --out pos.token
                 """)
 
         @OptionGroup var connection: Connection
         @OptionGroup var site: Site
-        @Option(help: "What it allows; may be given again: --allow orders:a --allow menu:r")
+        @Option(help: "A permission, such as orders:a. Repeatable.")
         var allow: [String]
-        @Option(help: "Days after which it counts no more.") var days: Int?
-        @Option(help: "A name to know it by; the file's name where none is given.") var name:
-            String?
+        @Option(help: "Expire the token after this many days. Default: never.") var days: Int?
+        @Option(help: "The name of the token. Default: the name of the output file.")
+        var name: String?
         @Option(help: "The file to write the secret to.") var out: String
 
         func validate() throws {
             if let days, !(1...36_500).contains(days) {
-                throw ValidationError("--days is 1 to 36500")
+                throw ValidationError("--days must be 1 to 36500")
             }
         }
 
@@ -50,7 +58,9 @@ struct TokenCommand: AsyncParsableCommand {
             let client = try connection.client()
             let token = try await client.makeToken(
                 TokenView(name: name ?? file, allow: allow, expiresMs: expires), site: site.site)
-            guard let secret = token.secret else { throw Failure("the node gave no secret") }
+            guard let secret = token.secret else {
+                throw Failure("the server's response contains no token secret")
+            }
             do { try SecretFile.write(secret, to: out) } catch {
                 // Nobody has it, and its name is to be free.
                 try? await client.revokeToken(name ?? file, site: site.site)
@@ -60,14 +70,14 @@ struct TokenCommand: AsyncParsableCommand {
             guard let known = try? await client.namespaces().namespaces.map(\.name) else { return }
             for namespace in Set(allow.map { String($0.prefix { $0 != ":" }) }).sorted()
             where namespace != "*" && !namespace.hasPrefix("_") && !known.contains(namespace) {
-                Console.complain("! no namespace '\(namespace)' is known here yet")
+                Console.complain("! namespace '\(namespace)' does not exist on this server yet")
             }
         }
     }
 
     struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "Shows all tokens, without their secrets.")
+            commandName: "list", abstract: "List tokens, without their secrets.")
 
         @OptionGroup var connection: Connection
         @OptionGroup var site: Site
@@ -94,11 +104,15 @@ struct TokenCommand: AsyncParsableCommand {
 
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Takes a token back, at all servers of its site.")
+            abstract: "Revoke a token on all servers of its site.",
+            discussion: """
+                Example:
+                  meshctl token revoke pos.token
+                """)
 
         @OptionGroup var connection: Connection
         @OptionGroup var site: Site
-        @Argument(help: "Its name.") var name: String
+        @Argument(help: "The name of the token.") var name: String
 
         func run() async throws {
             try await connection.client().revokeToken(name, site: site.site)

@@ -10,39 +10,49 @@ import MeshTrust
 /// Takes a server out of the mesh, whether it agrees or not.
 struct Revoke: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Takes a stolen or broken server out of the mesh for ever.",
+        abstract: "Permanently remove a stolen or broken server.",
         discussion: """
-            Signs with the revoke key in the directory of 'mesh create', and hands the revocation to a server, from which
-            it goes to all. No server links with NODE again. Writes of NODE that the server that is asked has seen are
-            kept; all others are discarded. So ask a server that holds all that NODE may write: the centre, or a neighbour
-            of NODE. Apps that follow changes are to list anew afterwards. With --since, only writes with an earlier time
-            are kept. NODE's own clock gave that time, and a thief may have set it back: look at what is left.
+            Signs a revocation with the revoke key and sends it to the connected server, which \
+            replicates it. No server links with the revoked one again. An offline site receives \
+            the revocation when it reconnects, or from a file (see 'meshctl trust export').
 
-            Nobody is a member by NODE's tickets any more, also no other server that was made with a copy of one. Where
-            NODE is the copy, and the other server is yours, give --keep-ticket; better still, replace the other too.
+            Writes of the revoked server that the connected server has received are kept. All \
+            others are discarded, even if they were acknowledged. So run this against a server \
+            that replicates everything the revoked one can write: a central server, or another \
+            server of its site. Change-feed consumers must resync afterwards.
 
-            A site that is cut off learns of it once its line is back, or from a stick: meshctl trust export.
+            With --since, only earlier writes are kept. Their timestamps come from the revoked \
+            server's clock, which an attacker may have set back, so review what remains.
+
+            The server's tickets are cancelled too, which removes any other server that joined \
+            with a copy of one. If you are revoking the copy, use --keep-ticket to keep your own \
+            server, or better, replace that server as well.
+
+            Example:
+              meshctl revoke shop1/server1 --reason stolen --dry-run
             """)
 
     @OptionGroup var connection: Connection
-    @Argument(help: "The server's name, SITE/NAME, or the beginning of its identity.")
+    @Argument(help: "The server: NAME, SITE/NAME or its node ID.")
     var node: String
     @OptionGroup var keys: KeysOption
-    @Option(help: "Why, for those who ask 'meshctl why'.") var reason = ""
-    @Option(help: "Nothing that NODE wrote since then stands: 2026-05-01T18:00:00Z.")
+    @Option(help: "The reason, which 'meshctl why' shows.") var reason = ""
+    @Option(
+        help: "Also discard the server's writes from this time on, such as 2026-05-01T18:00:00Z.")
     var since: String?
-    @Flag(help: "Let others be members that joined with the same ticket.") var keepTicket = false
-    @Flag(help: "Show what would stand, and stop.") var dryRun = false
-    @Flag(help: "Revoke NODE also where nothing that it wrote would stand.") var erase = false
-    @Option(help: "The server's name once more, instead of typing it when asked.")
+    @Flag(help: "Keep other servers that joined with the same ticket.") var keepTicket = false
+    @Flag(help: "Show which writes would be kept, and change nothing.") var dryRun = false
+    @Flag(help: "Proceed even if all of the server's writes would be discarded.") var erase = false
+    @Option(help: "Confirm without a prompt by repeating the server's name.")
     var confirm: String?
 
     func validate() throws {
         guard reason.utf8.count <= Revocation.reasonBytesMax else {
-            throw ValidationError("--reason has at most \(Revocation.reasonBytesMax) bytes")
+            throw ValidationError("--reason must be at most \(Revocation.reasonBytesMax) bytes")
         }
         if let since, Self.milliseconds(since) == nil {
-            throw ValidationError("'\(since)' is not a time such as 2026-05-01T18:00:00Z")
+            throw ValidationError(
+                "invalid time '\(since)' for --since; use ISO 8601, such as 2026-05-01T18:00:00Z")
         }
     }
 
@@ -75,18 +85,19 @@ struct Revoke: AsyncParsableCommand {
             // Somebody may have thought for long: what has come meanwhile is shown, and asked for.
             let now = try await client.revocationPlan(victim.node.description, since: time)
             if try signer.cuts(of: now) == cuts { break }
-            Console.line("What the server knows has changed meanwhile:")
+            Console.line("The server's state changed while waiting for confirmation:")
         }
         let documents = try signer.sign(cuts, of: certificates)
         let name = victim.ticket.node
         // With the first of several it links with nobody any more, and keeps the others to itself.
         if isSelf, documents.count > 1 {
-            throw Failure("\(name) is the very server that is asked: ask another (--url)")
+            throw Failure(
+                "\(name) is the connected server; run this against another server (--url)")
         }
         let isNew = try await signer.bring(
             documents, of: "\(victim.ticket.site)/\(name)", to: client)
         Console.complain(
-            isNew ? "\(name) is revoked" : "\(name) was revoked like this before")
+            isNew ? "\(name) is revoked" : "\(name) was already revoked with the same cutoff")
     }
 
     /// The server says what it likes: a sum ends with the range.
@@ -104,7 +115,7 @@ struct Revoke: AsyncParsableCommand {
     }
 
     private func show(_ plan: RevocationPlanView, of victim: Certificate) {
-        Console.line("What stands of its writes, as the server that is asked says:")
+        Console.line("Writes that will be kept, according to the connected server:")
         // A server has a log for each day on which it was switched on.
         let rows = Dictionary(grouping: plan.logs, by: \.scope).sorted { $0.key < $1.key }.map {
             scope, logs in
@@ -114,7 +125,7 @@ struct Revoke: AsyncParsableCommand {
         if rows.isEmpty { Console.line("  nothing") }
         Console.table(["  SCOPE", "LOGS", "RECORDS"], rows, noHeaders: rows.isEmpty)
         let (name, site) = (victim.ticket.node, victim.ticket.site)
-        if plan.isSelf { warn("! \(name) is the very server that is asked") }
+        if plan.isSelf { warn("! \(name) is the connected server") }
         if plan.neighbours.isEmpty { warn("! \(name) is the last server of \(site)") }
         if !plan.isSelf {
             warn(
@@ -122,15 +133,17 @@ struct Revoke: AsyncParsableCommand {
             )
         }
         for neighbour in plan.absent {
-            warn("! \(neighbour) of \(site) is not there: what only it has of \(name) goes")
+            warn(
+                "! \(neighbour) of \(site) is unreachable: writes of \(name) that only it has received will be discarded"
+            )
         }
         if !plan.unheld.isEmpty {
             warn(
-                "! the server that is asked does not hold \(plan.unheld.joined(separator: ", ")): all that \(name) wrote there goes; better ask the centre, or a server of \(site) (--url)"
+                "! the connected server does not replicate \(plan.unheld.joined(separator: ", ")): everything that \(name) wrote there will be discarded; use a central server or a server of \(site) instead (--url)"
             )
         }
         if plan.logs.contains(where: { $0.through < $0.known }) {
-            warn("! records that were acknowledged go")
+            warn("! acknowledged records will be discarded")
         }
     }
 }
@@ -139,12 +152,12 @@ struct Revoke: AsyncParsableCommand {
 struct TrustCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "trust",
-        abstract: "Shows revocations, and carries them and the root document by hand.",
+        abstract: "List revocations, or carry them to an offline site.",
         subcommands: [ListAll.self, ExportAll.self, ImportAll.self])
 
     struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "Shows the servers that were revoked.")
+            commandName: "list", abstract: "List revoked servers.")
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output
@@ -171,7 +184,13 @@ struct TrustCommand: AsyncParsableCommand {
     struct ExportAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "export",
-            abstract: "Writes the root document and all revocations to a file; nothing is secret.")
+            abstract: "Write the root document and all revocations to a file.",
+            discussion: """
+                The file contains no secrets.
+
+                Example:
+                  meshctl trust export trust.json
+                """)
 
         @OptionGroup var connection: Connection
         @Argument(help: "The file to write.") var file: String
@@ -183,10 +202,10 @@ struct TrustCommand: AsyncParsableCommand {
             view.root = root.document
             let data = try MeshJSON.encode(view) + [10]
             guard FileManager.default.createFile(atPath: file, contents: Data(data)) else {
-                throw Failure("\(file) cannot be written")
+                throw Failure("cannot write \(file); check the directory and its permissions")
             }
             Console.complain(
-                "version \(root.version) of the root document and \(view.revocations.count) revocations are in \(file)"
+                "wrote version \(root.version) of the root document and \(view.revocations.count) revocations to \(file)"
             )
         }
     }
@@ -194,17 +213,21 @@ struct TrustCommand: AsyncParsableCommand {
     struct ImportAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "import",
-            abstract: "Hands what is in a file to a node, which verifies each document.")
+            abstract: "Send an exported file to a server, which verifies each document.",
+            discussion: """
+                Example:
+                  meshctl trust import trust.json
+                """)
 
         @OptionGroup var connection: Connection
-        @Argument(help: "The file.") var file: String
+        @Argument(help: "A file written by 'meshctl trust export'.") var file: String
 
         func run() async throws {
             guard let data = FileManager.default.contents(atPath: file) else {
-                throw Failure("\(file) cannot be read")
+                throw Failure("cannot read \(file); check the path and its permissions")
             }
             guard let view = try? MeshJSON.decode(RevocationsView.self, from: data) else {
-                throw Failure("\(file) is not a file of 'meshctl trust export'")
+                throw Failure("\(file) was not written by 'meshctl trust export', or is corrupt")
             }
             let client = try connection.client()
             try Sodium.start()
@@ -226,7 +249,7 @@ struct TrustCommand: AsyncParsableCommand {
         /// First of all, since later documents may be by keys that only it names.
         private func bring(_ text: String, _ client: NodeClient) async throws {
             guard let bytes = Hex.decode(text), let root = try? RootDocument(carried: bytes) else {
-                throw Failure("\(file): the root document in it is malformed")
+                throw Failure("\(file): the root document is malformed")
             }
             guard root.version > 1 else { return }
             do { try await client.take(root) } catch let problem as Problem {
