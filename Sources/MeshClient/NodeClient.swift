@@ -289,7 +289,7 @@ public struct NodeClient: Sendable {
 
     static func decode<T: Decodable>(_ answer: Answer) throws -> T {
         do { return try MeshJSON.decode(T.self, from: Data(answer.body)) } catch {
-            throw ClientError.unexpected("the answer is not of this API: \(error)")
+            throw ClientError.unexpected("cannot decode the response: \(error)")
         }
     }
 

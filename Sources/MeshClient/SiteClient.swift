@@ -59,7 +59,7 @@ public actor SiteClient {
         let name = UUID().uuidString
         var pause = Duration.milliseconds(50)
         while true {
-            var failure: any Error = ClientError.unreachable("no server was asked")
+            var failure: any Error = ClientError.unreachable("no server was tried")
             var mayChange = false
             for url in urls where ContinuousClock.now < end {
                 // Of what is left of the time, so that a host without power does not take it all.

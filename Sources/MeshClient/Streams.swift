@@ -111,7 +111,7 @@ public struct AnswerLines: AsyncSequence, Sendable {
         private mutating func take(_ bytes: [UInt8]) throws {
             rest += bytes
             guard rest.count <= HTTPConnection.lineBytesMax else {
-                throw ClientError.unexpected("a line has no end")
+                throw ClientError.unexpected("a line of the response exceeds the length limit")
             }
             guard failure == nil, bytes.contains(10) else { return }
             let all = rest.split(separator: 10, omittingEmptySubsequences: false)

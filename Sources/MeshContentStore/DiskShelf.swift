@@ -72,7 +72,7 @@ package final class DiskShelf: ContentShelf {
             try FileManager.default.createDirectory(
                 atPath: path, withIntermediateDirectories: true,
                 attributes: [.posixPermissions: 0o755])
-        } catch { throw .unusable("\(path) cannot be made: \(error)") }
+        } catch { throw .unusable("cannot create \(path): \(error)") }
     }
 
     func names(_ path: String) -> [String] {

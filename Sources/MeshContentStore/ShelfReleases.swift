@@ -19,7 +19,7 @@ extension DiskShelf {
             throw .limit("\(error)")
         }
         guard decoded.channel == channel else {
-            throw .limit("the manifest is of channel '\(decoded.channel)'")
+            throw .limit("the manifest belongs to channel '\(decoded.channel)'")
         }
         let layout = Layout(decoded)
         let folder = "\(root)/\(channel)/trees"
@@ -53,7 +53,7 @@ extension DiskShelf {
         let free = UInt64(system.f_bavail) * UInt64(system.f_frsize)
         guard needed &+ reserve <= free else {
             throw .limit(
-                "the release needs \(needed) bytes on disk; \(free) are free, of which \(reserve) are kept for records"
+                "the release needs \(needed) bytes on disk, but only \(free) are free, of which \(reserve) are reserved for records"
             )
         }
     }
@@ -120,7 +120,7 @@ extension DiskShelf {
         restoreModes(tree)
         try syncAll(tree)
         guard rename(tree.path, place) == 0 else {
-            throw .unusable("\(place) cannot be made: \(String(cString: strerror(errno)))")
+            throw .unusable("cannot create \(place): \(String(cString: strerror(errno)))")
         }
         try sync("\(root)/\(tree.channel)/trees")
         tree.path = place
@@ -191,7 +191,7 @@ extension DiskShelf {
         let temporary = path + ".new"
         unlink(temporary)
         guard symlink(target, temporary) == 0, rename(temporary, path) == 0 else {
-            throw .unusable("\(path) cannot be made: \(String(cString: strerror(errno)))")
+            throw .unusable("cannot create \(path): \(String(cString: strerror(errno)))")
         }
     }
 

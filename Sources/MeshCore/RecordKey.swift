@@ -77,13 +77,13 @@ extension KeyError: CustomStringConvertible {
     public var description: String {
         switch self {
         case .empty: "the key is empty"
-        case .tooLong(let count): "the key has \(count) bytes; at most \(RecordKey.byteCountMax)"
+        case .tooLong(let count): "the key has \(count) bytes; the limit is \(RecordKey.byteCountMax)"
         case .containsNUL: "the key contains a NUL byte"
         case .invalidUTF8: "the key is not valid UTF-8"
         case .tooManyComponents(let count):
-            "the key has \(count) components; at most \(RecordKey.componentsMax)"
-        case .emptyComponent: "the key has an empty component (a slash at an end, or two in a row)"
-        case .dotComponent: "the key has a component '.' or '..'"
+            "the key has \(count) components; the limit is \(RecordKey.componentsMax)"
+        case .emptyComponent: "the key has an empty component (a leading, trailing or double slash)"
+        case .dotComponent: "the key has '.' or '..' as a component"
         }
     }
 }

@@ -74,7 +74,7 @@ package struct StrictJSON {
 
     private mutating func expect(_ byte: UInt8) throws(Failure) {
         guard next == byte else {
-            throw failure("'\(Character(UnicodeScalar(byte)))' is missing")
+            throw failure("expected '\(Character(UnicodeScalar(byte)))'")
         }
         offset += 1
     }
@@ -82,14 +82,14 @@ package struct StrictJSON {
     private mutating func descend() throws(Failure) {
         depth += 1
         guard depth <= limit else {
-            throw failure("nested deeper than \(limit)")
+            throw failure("nested more than \(limit) levels deep")
         }
     }
 
     /// Nothing may follow the value.
     package mutating func end() throws(Failure) {
         skipSpace()
-        guard offset == bytes.count else { throw failure("bytes after the value") }
+        guard offset == bytes.count else { throw failure("unexpected data after the value") }
     }
 
     // MARK: Objects and arrays
@@ -129,7 +129,7 @@ package struct StrictJSON {
             skipSpace()
         }
         let name = try string()
-        guard members.insert(name) else { throw failure("a key stands twice") }
+        guard members.insert(name) else { throw failure("duplicate key") }
         skipSpace()
         try expect(UInt8(ascii: ":"))
         skipSpace()
@@ -166,10 +166,10 @@ package struct StrictJSON {
         if elements.count > 0 { try expect(UInt8(ascii: ",")) }
         elements.count += 1
         guard elements.count <= most else {
-            throw failure("an array of more than \(most) elements")
+            throw failure("array has more than \(most) elements")
         }
         skipSpace()
-        if elements.count > 1, next == UInt8(ascii: "]") { throw failure("not a value") }
+        if elements.count > 1, next == UInt8(ascii: "]") { throw failure("expected a value") }
         return true
     }
 
@@ -261,15 +261,15 @@ package struct StrictJSON {
                 offset += 1
                 try escape(&text)
                 start = offset
-            case 0..<0x20: throw failure("a control character in a string")
+            case 0..<0x20: throw failure("unescaped control character in a string")
             default: offset += 1
             }
         }
-        throw failure("a string without end")
+        throw failure("unterminated string")
     }
 
     private mutating func escape(_ text: inout [UInt8]) throws(Failure) {
-        guard let byte = next else { throw failure("a string without end") }
+        guard let byte = next else { throw failure("unterminated string") }
         offset += 1
         switch byte {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): return text.append(byte)
@@ -279,18 +279,18 @@ package struct StrictJSON {
         case UInt8(ascii: "r"): return text.append(13)
         case UInt8(ascii: "t"): return text.append(9)
         case UInt8(ascii: "u"): break
-        default: throw failure("an unknown escape")
+        default: throw failure("unknown escape sequence")
         }
         var scalar = UInt32(try hex4())
         if (0xd800..<0xdc00).contains(scalar) {
-            guard next == UInt8(ascii: "\\") else { throw failure("a lone surrogate") }
+            guard next == UInt8(ascii: "\\") else { throw failure("unpaired surrogate") }
             offset += 1
             try expect(UInt8(ascii: "u"))
             let low = UInt32(try hex4())
-            guard (0xdc00..<0xe000).contains(low) else { throw failure("a lone surrogate") }
+            guard (0xdc00..<0xe000).contains(low) else { throw failure("unpaired surrogate") }
             scalar = 0x10000 + (scalar - 0xd800) << 10 + (low - 0xdc00)
         }
-        guard let unicode = UnicodeScalar(scalar) else { throw failure("a lone surrogate") }
+        guard let unicode = UnicodeScalar(scalar) else { throw failure("unpaired surrogate") }
         text += Array(String(Character(unicode)).utf8)
     }
 
@@ -299,7 +299,7 @@ package struct StrictJSON {
             let value = UInt16(
                 String(decoding: bytes[offset..<offset + 4], as: UTF8.self), radix: 16),
             bytes[offset] != UInt8(ascii: "+"), bytes[offset] != UInt8(ascii: "-")
-        else { throw failure("a malformed escape") }
+        else { throw failure("malformed escape sequence") }
         offset += 4
         return value
     }
@@ -310,20 +310,20 @@ package struct StrictJSON {
         if next == UInt8(ascii: "-") { offset += 1 }
         let whole = digits()
         guard whole > 0, whole == 1 || bytes[offset - whole] != UInt8(ascii: "0") else {
-            throw failure("not a value")
+            throw failure("expected a value")
         }
         if next == UInt8(ascii: ".") {
             offset += 1
-            guard digits() > 0 else { throw failure("a malformed number") }
+            guard digits() > 0 else { throw failure("malformed number") }
         }
         if next == UInt8(ascii: "e") || next == UInt8(ascii: "E") {
             offset += 1
             if next == UInt8(ascii: "+") || next == UInt8(ascii: "-") { offset += 1 }
-            guard digits() > 0 else { throw failure("a malformed number") }
+            guard digits() > 0 else { throw failure("malformed number") }
         }
         let text = String(decoding: bytes[start..<offset], as: UTF8.self)
         guard let value = Double(text), value.isFinite else {
-            throw failure("a number beyond what can be held")
+            throw failure("number out of range")
         }
     }
 
@@ -336,7 +336,7 @@ package struct StrictJSON {
         // 1.0 is a whole number, too.
         let value = Int64(text) ?? Double(text).flatMap { Int64(exactly: $0) }
         guard let value, (-Self.integerMax...Self.integerMax).contains(value) else {
-            throw failure("no whole number of 53 bits")
+            throw failure("expected an integer of at most 53 bits")
         }
         return value
     }

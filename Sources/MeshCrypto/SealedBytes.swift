@@ -111,10 +111,10 @@ extension SealError: CustomStringConvertible {
     /// What happened, for a person.
     package var description: String {
         switch self {
-        case .malformed: "it is no sealed secret, or was cut off"
-        case .tooDear: "it asks for more memory or time than any that meshctl has sealed"
-        case .wrongPassphrase: "the passphrase is wrong, or the file was changed"
-        case .noMemory: "there is too little memory: sealing takes 256 MiB for a moment"
+        case .malformed: "the encrypted file is truncated or malformed"
+        case .tooDear: "its key derivation parameters need more memory or time than meshctl allows"
+        case .wrongPassphrase: "the passphrase is wrong, or the file is corrupt"
+        case .noMemory: "out of memory: key derivation needs 256 MiB"
         }
     }
 }

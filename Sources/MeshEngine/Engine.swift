@@ -238,7 +238,7 @@ extension Engine {
             if let address = origin.dialled {
                 let reason =
                     own.isApproved
-                    ? "who answers there is turned away" : "this server waits to be approved"
+                    ? "the server at this address was rejected" : "this server is waiting for approval"
                 let failure = DialFailure(.certificateRefused, reason)
                 dials.met(peer.certificate.node, at: address)
                 dials.failed(address, failure, now: now)
@@ -314,7 +314,7 @@ extension Engine {
         {
             dials.failed(
                 address,
-                DialFailure(.certificateRefused, "another server joined with this one's ticket"),
+                DialFailure(.certificateRefused, "another server joined with this server's ticket"),
                 now: now)
         }
         part(link, now)

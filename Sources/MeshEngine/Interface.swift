@@ -273,16 +273,16 @@ package enum Notice: Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .linkEnded(let peer, let reason):
-            "The link with \(peer.ticket.site)/\(peer.ticket.node) has ended: \(reason)"
-        case .fork: "A server wrote two things in one place: a copy of it runs, or did"
+            "The link to \(peer.ticket.site)/\(peer.ticket.node) closed: \(reason)"
+        case .fork: "Detected a fork: a server signed two commits with the same sequence number, so a copy of it is or was running"
         case .member(let node, let name, let state):
             "\(name ?? "\(node.description.prefix(8))") is \(state.rawValue)"
         case .revoked(let reason): "This server was revoked: \(reason)"
         case .ticketUsedTwice(let double): double.description
         case .keyHanded(let card):
-            "\(card.ticket.site)/\(card.ticket.node) was locked, and has got the key of its records"
+            "Released the encryption key to the locked server \(card.ticket.site)/\(card.ticket.node)"
         case .waitsForApproval(let card):
-            "\(card.ticket.site)/\(card.ticket.node) waits to be approved (run: meshctl approve)"
+            "\(card.ticket.site)/\(card.ticket.node) is waiting for approval (run: meshctl approve)"
         }
     }
 }

@@ -73,7 +73,8 @@ package struct DataDirectory: Sendable {
         for name in ["certificate", "mesh.sqlite"]
         where FileManager.default.fileExists(atPath: file(name)) {
             throw DirectoryError.unusable(
-                "\(file(name)) is here already: a node has joined in \(path)")
+                "a server has already joined in \(path) (\(file(name)) exists); use another data directory"
+            )
         }
         // Keys without a certificate are of a join that was cut off: it goes on with them.
         let nodeSeed = try secretOrNew("node.key")
@@ -100,7 +101,7 @@ package struct DataDirectory: Sendable {
     package func identity() throws -> Identity {
         guard isJoined else {
             throw DirectoryError.unusable(
-                "no node has joined in \(path) (run: meshctl join TICKET --data \(path))")
+                "no server has joined in \(path) (run: meshctl join TICKET --data \(path))")
         }
         let root = try decoding("root") { try self.root() }
         let certificate = try decoding("certificate") {
@@ -111,7 +112,7 @@ package struct DataDirectory: Sendable {
         let nodeKey = SigningKey(seed: try secret("node.key"), isGuarded: true)
         let linkKey = AgreementKey(secret: try secret("link.key"), isGuarded: true)
         guard nodeKey.publicKey.node == certificate.node, linkKey.publicKey == certificate.linkKey
-        else { throw identityError("the keys in \(path) do not belong to its certificate") }
+        else { throw identityError("the keys in \(path) do not match its certificate") }
         let seeds = String(
             decoding: try decoding("seeds") { try Self.read(file("seeds")) }, as: UTF8.self
         )
@@ -196,7 +197,7 @@ package struct DataDirectory: Sendable {
     private func secretOrNew(_ name: String) throws -> Bytes32 {
         if FileManager.default.fileExists(atPath: file(name)) { return try secret(name) }
         guard let value = Bytes32(Sodium.random(32)) else {
-            throw DirectoryError.unusable("no random bytes")
+            throw DirectoryError.unusable("the random number generator failed")
         }
         return value
     }
@@ -205,7 +206,7 @@ package struct DataDirectory: Sendable {
         var bytes = try decoding(name) { try readSecret(name) }
         defer { Sodium.wipe(&bytes) }
         guard let value = Bytes32(bytes) else {
-            throw identityError("\(name) in \(path) is not a key")
+            throw identityError("\(name) in \(path) is not a valid key")
         }
         return value
     }
@@ -243,7 +244,9 @@ package struct DataDirectory: Sendable {
         }
         let isOfOther = status.st_uid != geteuid() && status.st_uid != 0
         guard !isOfOther || (isBrought && geteuid() == 0) else {
-            throw DirectoryError.unusable("\(path) is another user's (owner \(status.st_uid))")
+            throw DirectoryError.unusable(
+                "\(path) is owned by another user (uid \(status.st_uid)); run as that user, or change the owner"
+            )
         }
         let mode = status.st_mode & 0o777
         guard mode & forbidden == 0 else {
@@ -252,7 +255,8 @@ package struct DataDirectory: Sendable {
             )
         }
         guard status.st_size <= secretBytesMax else {
-            throw DirectoryError.unusable("\(path) has \(status.st_size) bytes; it is no key")
+            throw DirectoryError.unusable(
+                "\(path) is too large to be a key file (\(status.st_size) bytes)")
         }
         let size = Int(status.st_size)
         let bytes = [UInt8](unsafeUninitializedCapacity: size) { space, count in
@@ -341,7 +345,9 @@ package struct DataDirectory: Sendable {
             throw DirectoryError.unusable("\(path): \(String(cString: strerror(errno)))")
         }
         guard status.st_uid == geteuid() || status.st_uid == 0 else {
-            throw DirectoryError.unusable("\(path) is another user's (owner \(status.st_uid))")
+            throw DirectoryError.unusable(
+                "\(path) is owned by another user (uid \(status.st_uid)); run as that user, or change the owner"
+            )
         }
         guard status.st_mode & 0o066 == 0 else {
             let mode = String(status.st_mode & 0o777, radix: 8)

@@ -26,7 +26,7 @@ extension DataDirectory {
         guard let text = try text(of: sealingFile) else { return .none }
         if text == "new" { return .new }
         guard let name = Hex.decode(text).flatMap({ Digest($0) }) else {
-            throw DirectoryError.unusable("\(sealingFile) names no key")
+            throw DirectoryError.unusable("\(sealingFile) is corrupt: it contains no key ID")
         }
         return .under(name)
     }

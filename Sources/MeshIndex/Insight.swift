@@ -160,7 +160,7 @@ final class Insight {
 
     private func refusal() -> InsightRefusal {
         InsightRefusal(
-            reason: sqlite3_errmsg(connection).map { String(cString: $0) } ?? "no memory")
+            reason: sqlite3_errmsg(connection).map { String(cString: $0) } ?? "out of memory")
     }
 
     // MARK: What may be done
@@ -227,10 +227,10 @@ final class Insight {
             return (code, rest.map { String(cString: $0) } ?? "")
         }
         guard code == SQLITE_OK else { throw refusal() }
-        guard let statement else { throw InsightRefusal(reason: "there is no statement") }
+        guard let statement else { throw InsightRefusal(reason: "the statement is empty") }
         defer { sqlite3_finalize(statement) }
         guard left.allSatisfy({ $0.isWhitespace || $0 == ";" }) else {
-            throw InsightRefusal(reason: "one statement at a time")
+            throw InsightRefusal(reason: "only one statement is allowed per request")
         }
         guard sqlite3_stmt_isexplain(statement) == 0, sqlite3_stmt_readonly(statement) != 0 else {
             throw InsightRefusal(reason: "only SELECT is answered")
@@ -238,7 +238,7 @@ final class Insight {
         guard Int(sqlite3_bind_parameter_count(statement)) == arguments.count else {
             throw InsightRefusal(
                 reason:
-                    "the statement has \(sqlite3_bind_parameter_count(statement)) places for params"
+                    "wrong number of params: the statement takes \(sqlite3_bind_parameter_count(statement))"
             )
         }
         try checkWhatOpens(sql)
@@ -275,7 +275,7 @@ final class Insight {
             case SQLITE_DONE: return InsightRows(columns: columns, rows: rows, isCut: false)
             case SQLITE_ROW: break
             case SQLITE_INTERRUPT:
-                throw InsightRefusal(reason: "the statement takes too long, or too much memory")
+                throw InsightRefusal(reason: "the statement exceeded its time or memory limit")
             default: throw refusal()
             }
             guard rows.count < Self.rowsMax, bytes < Self.bytesMax else {
@@ -306,7 +306,7 @@ extension FieldIndex {
     ) throws -> InsightRows {
         guard let path else {
             throw InsightRefusal(
-                reason: "the records of this server are sealed, and its indexes in memory")
+                reason: "SQL is not available on a server with encryption at rest, which keeps its indexes in memory; use another server")
         }
         // The others are built when somebody asks for them.
         let text = sql.lowercased()
@@ -318,7 +318,7 @@ extension FieldIndex {
         guard !views.isEmpty else {
             throw InsightRefusal(
                 reason:
-                    "the statement names no namespace that you may read and that has an index (meshctl index create)"
+                    "the statement uses no indexed namespace that you may read (see: meshctl index create)"
             )
         }
         try catchUp()

@@ -66,27 +66,27 @@ extension LinkError: CustomStringConvertible {
     /// What happened, for a person.
     package var description: String {
         switch self {
-        case .notAPeer: "the other side does not speak the mesh's protocol"
+        case .notAPeer: "the remote end does not speak the mesh protocol"
         case .noCommonVersion(let low, let high):
-            "no common version: the peer speaks \(low) to \(high)"
-        case .unknownEpoch(let epoch): "the peer's mesh secret is of epoch \(epoch)"
+            "no common protocol version: the peer supports \(low) to \(high)"
+        case .unknownEpoch(let epoch): "the peer uses mesh secret epoch \(epoch), which this server does not accept"
         case .handshake(.notAuthentic):
-            "the handshake failed: the peer is of another mesh or has another secret"
+            "the handshake failed: the peer belongs to another mesh or has a different secret"
         case .handshake(let error): "the handshake failed: \(error)"
         case .turnedAway:
-            "the other side closed during the handshake: it is of another mesh, has another secret, or is too busy"
+            "the remote end closed the connection during the handshake: it belongs to another mesh, has a different secret or is overloaded"
         case .certificate(let reason): "the peer's certificate was refused: \(reason)"
-        case .keyMismatch: "the peer's certificate is for another link key"
-        case .selfConnect: "the address is this node's own"
+        case .keyMismatch: "the peer's certificate does not match its link key"
+        case .selfConnect: "the address belongs to this server"
         case .rootIsOlder(let version):
-            "the peer had version \(version) of the root document, and was sent the newer one"
-        case .rootWasTaken(let version): "version \(version) of the root document was taken"
+            "the peer had version \(version) of the root document and was sent the newer one"
+        case .rootWasTaken(let version): "received version \(version) of the root document from the peer"
         case .root(let reason): "the peer's root document was refused: \(reason)"
-        case .badLength(let count): "a length of \(count) is outside its limits"
-        case .badFrame: "a frame was changed, repeated or out of order"
-        case .badPacking: "a packed message cannot be unpacked, or may not be packed"
+        case .badLength(let count): "invalid length \(count)"
+        case .badFrame: "a frame was corrupt, replayed or out of order"
+        case .badPacking: "a compressed message is corrupt, or compression is not allowed for it"
         case .badMessage(let error): "a message is malformed: \(error)"
-        case .unexpected(let what): "\(what) came out of turn"
+        case .unexpected(let what): "\(what) arrived unexpectedly"
         }
     }
 

@@ -13,7 +13,7 @@ package enum FilterReader {
     package static func condition(
         _ name: String, _ text: String, kind: (FieldPath) -> IndexDefinition.Kind?
     ) throws(QueryRefusal) -> Condition {
-        guard let path = FieldPath(name) else { throw QueryRefusal("'\(name)' is no field") }
+        guard let path = FieldPath(name) else { throw QueryRefusal("'\(name)' is not a valid field path") }
         return try condition(path, text, kind: kind(path) ?? .any)
     }
 
@@ -22,7 +22,7 @@ package enum FilterReader {
     ) throws(QueryRefusal) -> Condition {
         let parts = text.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2 else {
-            throw QueryRefusal("\(path)=\(text): an operator is missing, as in \(path)=eq.\(text)")
+            throw QueryRefusal("\(path)=\(text): the operator is missing; for equality, use \(path)=eq.\(text)")
         }
         let (word, operand) = (parts[0], String(parts[1]))
         func value() -> Scalar { scalars(operand, kind)[0] }
@@ -45,14 +45,14 @@ package enum FilterReader {
             case "null": return .field(path, .exists(false))
             case "true": return .field(path, .equals(.bool(true)))
             case "false": return .field(path, .equals(.bool(false)))
-            default: throw QueryRefusal("\(path)=\(text): is null, true or false")
+            default: throw QueryRefusal("\(path)=\(text): 'is' takes null, true or false")
             }
         case "in":
             let all = try items(operand).flatMap { scalars($0, kind) }
             return .field(path, .among(all))
         default:
             throw QueryRefusal(
-                "\(path)=\(text): there is no operator '\(word)'; there are eq, neq, lt, lte, gt, gte, in, is, like, ilike, match and not"
+                "\(path)=\(text): unknown operator '\(word)'; use eq, neq, lt, lte, gt, gte, in, is, like, ilike, match or not"
             )
         }
     }
@@ -60,7 +60,7 @@ package enum FilterReader {
     /// `(a,"b,c",d)`.
     private static func items(_ text: String) throws(QueryRefusal) -> [String] {
         guard text.hasPrefix("("), text.hasSuffix(")"), text.count >= 2 else {
-            throw QueryRefusal("'\(text)' is not like (one,two)")
+            throw QueryRefusal("expected a list such as (one,two), not '\(text)'")
         }
         var (all, item, isQuoted) = ([String](), "", false)
         for character in text.dropFirst().dropLast() {
@@ -72,9 +72,9 @@ package enum FilterReader {
             default: item.append(character)
             }
         }
-        guard !isQuoted else { throw QueryRefusal("'\(text)': a quote without end") }
+        guard !isQuoted else { throw QueryRefusal("'\(text)': unterminated quote") }
         all.append(item)
-        guard all.count <= valuesMax else { throw QueryRefusal("at most \(valuesMax) values") }
+        guard all.count <= valuesMax else { throw QueryRefusal("a list can have at most \(valuesMax) values") }
         return all
     }
 
@@ -97,12 +97,12 @@ package enum FilterReader {
             let words = part.split(separator: ".", omittingEmptySubsequences: false)
             let isDirected = ["asc", "desc"].contains(words.last)
             let name = (isDirected ? words.dropLast() : words[...]).joined(separator: ".")
-            guard let path = FieldPath(name) else { throw QueryRefusal("'\(part)' is no field") }
+            guard let path = FieldPath(name) else { throw QueryRefusal("'\(part)' is not a valid field path") }
             orders.append(
                 try QueryReader.order(path, isDirected ? words.last.map(String.init) : nil))
         }
         guard orders.count <= Query.ordersMax else {
-            throw QueryRefusal("at most \(Query.ordersMax) fields in order")
+            throw QueryRefusal("a query can sort by at most \(Query.ordersMax) fields")
         }
         return orders
     }
@@ -113,9 +113,9 @@ package enum FilterReader {
     ) throws(QueryRefusal) -> [FieldPath] {
         var paths: [FieldPath] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            guard let path = FieldPath(part) else { throw QueryRefusal("'\(part)' is no field") }
+            guard let path = FieldPath(part) else { throw QueryRefusal("'\(part)' is not a valid field path") }
             if !paths.contains(path) { paths.append(path) }
-            guard paths.count <= most else { throw QueryRefusal("at most \(most) fields") }
+            guard paths.count <= most else { throw QueryRefusal("too many fields; the limit is \(most)") }
         }
         return paths
     }

@@ -108,28 +108,28 @@ package struct IndexDefinition: Hashable, Sendable {
             case "fields":
                 fields = try list(&json, atMost: fieldsMax) {
                     guard let field = Field($0) else {
-                        throw Refusal(description: "'\($0)' is no field")
+                        throw Refusal(description: "'\($0)' is not a valid field path")
                     }
                     return field
                 }
             case "text":
                 texts = try list(&json, atMost: textsMax) {
                     guard let path = FieldPath($0), path.list == nil, !path.isBuiltIn else {
-                        throw Refusal(description: "'\($0)' is no field of text")
+                        throw Refusal(description: "'\($0)' is not a valid text field")
                     }
                     return path
                 }
             case "parts":
                 let word = try json.text()
                 guard let known = Parts(rawValue: word) else {
-                    throw Refusal(description: "parts: '\(word)' is neither words nor trigrams")
+                    throw Refusal(description: "parts must be words or trigrams, not '\(word)'")
                 }
                 parts = known
-            default: throw Refusal(description: "there is no member '\(name)' here")
+            default: throw Refusal(description: "unknown member '\(name)'")
             }
         }
         if let twice = fields.map(\.path).firstTwice ?? texts.firstTwice {
-            throw Refusal(description: "'\(twice)' stands twice")
+            throw Refusal(description: "'\(twice)' is listed twice")
         }
         return IndexDefinition(fields: fields, texts: texts, parts: parts)
     }

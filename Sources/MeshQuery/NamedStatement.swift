@@ -56,10 +56,10 @@ package struct NamedStatement: Hashable, Sendable {
                     let text = try json.text()
                     guard let parameter = Parameter(text),
                         !parameters.contains(where: { $0.name == parameter.name })
-                    else { throw QueryRefusal("'\(text)' is no parameter, or stands twice") }
+                    else { throw QueryRefusal("invalid or duplicate parameter '\(text)'") }
                     parameters.append(parameter)
                 }
-            default: throw QueryRefusal("there is no member '\(name)' here")
+            default: throw QueryRefusal("unknown member '\(name)'")
             }
         }
         guard (1...bytesMax).contains(sql.utf8.count) else {
@@ -78,7 +78,7 @@ package struct NamedStatement: Hashable, Sendable {
                 let names = parameters.map(\.name).joined(separator: ", ")
                 let known = names.isEmpty ? "none" : names
                 throw QueryRefusal(
-                    "'\(name)' is no parameter of this statement, which has \(known)")
+                    "unknown parameter '\(name)'; the statement takes \(known)")
             }
             values[name] = parameter.isText ? .text(text) : Scalar(word: text)
         }

@@ -44,7 +44,7 @@ package struct Pattern: Hashable, Sendable {
     /// Reads an expression.
     package init(_ text: String) throws(QueryRefusal) {
         guard text.utf8.count <= Self.byteCountMax else {
-            throw QueryRefusal("an expression has at most \(Self.byteCountMax) bytes")
+            throw QueryRefusal("a regular expression can have at most \(Self.byteCountMax) bytes")
         }
         self.text = text
         var (rest, weight) = (text.unicodeScalars[...], 0)
@@ -62,7 +62,7 @@ package struct Pattern: Hashable, Sendable {
             let all = max(least, most ?? (least + 1))
             weight += all * max(characters.ranges.count, 1)
             guard weight <= Self.weightMax else {
-                throw QueryRefusal("'\(text)' counts too far, or has too many ranges")
+                throw QueryRefusal("'\(text)' is too complex; use smaller repeat counts or fewer ranges")
             }
             for number in 1...max(all, 1) where number <= all {
                 steps.append(
@@ -80,9 +80,9 @@ package struct Pattern: Hashable, Sendable {
         case ".": return .any
         case "\\": return try escaped(&rest)
         case "[": return try characterClass(&rest)
-        case "(", ")", "|": throw QueryRefusal("'\(text)': groups and alternatives are not known")
+        case "(", ")", "|": throw QueryRefusal("'\(text)': groups and alternation are not supported")
         case "*", "+", "?", "{", "}", "]", "^", "$":
-            throw QueryRefusal("'\(text)': '\(first)' has to stand behind '\\' there")
+            throw QueryRefusal("'\(text)': '\(first)' must be escaped with '\\' here")
         default: return Characters(ranges: [first.value...first.value])
         }
     }
@@ -107,7 +107,7 @@ package struct Pattern: Hashable, Sendable {
         case "n": return Characters(ranges: [range("\n", "\n")])
         case "t": return Characters(ranges: [range("\t", "\t")])
         case "a"..."z", "A"..."Z", "0"..."9":
-            throw QueryRefusal("'\(text)': '\\\(next)' is not known")
+            throw QueryRefusal("'\(text)': the escape '\\\(next)' is not supported")
         default: return Characters(ranges: [next.value...next.value])
         }
     }
@@ -125,7 +125,7 @@ package struct Pattern: Hashable, Sendable {
             if first == "\\" {
                 let some = try escaped(&rest)
                 guard !some.isInverted else {
-                    throw QueryRefusal("'\(text)': that is not known between brackets")
+                    throw QueryRefusal("'\(text)': a negated class is not supported inside brackets")
                 }
                 all.ranges += some.ranges
                 continue
@@ -135,10 +135,10 @@ package struct Pattern: Hashable, Sendable {
                 rest.removeFirst(2)
                 last = end == "\\" ? try escapedEnd(&rest) : end
             }
-            guard first <= last else { throw QueryRefusal("'\(text)': a range is upside down") }
+            guard first <= last else { throw QueryRefusal("'\(text)': a character range is out of order") }
             all.ranges.append(first.value...last.value)
         }
-        throw QueryRefusal("'\(text)': a bracket is left open")
+        throw QueryRefusal("'\(text)': missing ']'")
     }
 
     /// The end of a range that stands behind `\\`.
@@ -148,7 +148,7 @@ package struct Pattern: Hashable, Sendable {
         let some = try escaped(&rest)
         guard !some.isInverted, some.ranges.count == 1, let range = some.ranges.first,
             range.count == 1, let end = Unicode.Scalar(range.lowerBound)
-        else { throw QueryRefusal("'\(text)': a range ends with one character") }
+        else { throw QueryRefusal("'\(text)': a range must end with a single character") }
         return end
     }
 

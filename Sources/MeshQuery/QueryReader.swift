@@ -39,7 +39,7 @@ package struct QueryReader {
             case "page": query.offset = try Self.offset(try json.text())
             case "total": query.wantsTotal = try json.bool()
             case "site": query.sites = try Self.sites(try json.text())
-            default: throw QueryRefusal("there is no member '\(name)' here")
+            default: throw QueryRefusal("unknown member '\(name)'")
             }
         }
         return query
@@ -52,20 +52,20 @@ package struct QueryReader {
     package static func offset(_ page: String) throws(QueryRefusal) -> Int {
         guard page.hasPrefix("p"), let offset = Int(page.dropFirst()),
             (0...Query.offsetMax).contains(offset)
-        else { throw QueryRefusal("'\(page)' is no page of an answer") }
+        else { throw QueryRefusal("'\(page)' is not a valid page token") }
         return offset
     }
 
     /// Reads the site of a question: `*` stands for all that are here.
     package static func sites(_ text: String) throws(QueryRefusal) -> Query.Sites {
         if text == "*" { return .all }
-        guard Name.isValid(text) else { throw QueryRefusal("'\(text)' is not a site") }
+        guard Name.isValid(text) else { throw QueryRefusal("'\(text)' is not a valid site name") }
         return .one(text)
     }
 
     private mutating func number(_ range: ClosedRange<Int>, _ name: String) throws -> Int {
         guard let number = Int(exactly: try json.integer()), range.contains(number) else {
-            throw QueryRefusal("\(name) is \(range.lowerBound) to \(range.upperBound)")
+            throw QueryRefusal("\(name) must be \(range.lowerBound) to \(range.upperBound)")
         }
         return number
     }
@@ -88,7 +88,7 @@ package struct QueryReader {
     private mutating func path() throws -> FieldPath { try Self.path(try json.text()) }
 
     private static func path(_ text: String) throws(QueryRefusal) -> FieldPath {
-        guard let path = FieldPath(text) else { throw QueryRefusal("'\(text)' is no field") }
+        guard let path = FieldPath(text) else { throw QueryRefusal("'\(text)' is not a valid field path") }
         return path
     }
 
@@ -96,10 +96,10 @@ package struct QueryReader {
     private mutating func order() throws -> Query.Order {
         guard json.kind == .object else { return try Self.order(try path(), nil) }
         var members = try json.beginObject()
-        guard let name = try json.nextMember(&members) else { throw QueryRefusal("sort: no field") }
+        guard let name = try json.nextMember(&members) else { throw QueryRefusal("sort: an object must name a field") }
         let order = try Self.order(try Self.path(name), try json.text())
         guard try json.nextMember(&members) == nil else {
-            throw QueryRefusal("sort: one field in each object")
+            throw QueryRefusal("sort: each object must have exactly one field")
         }
         return order
     }
@@ -109,12 +109,12 @@ package struct QueryReader {
         _ path: FieldPath, _ direction: String?
     ) throws(QueryRefusal) -> Query.Order {
         guard path.list == nil else {
-            throw QueryRefusal("sort: '\(path)' has several values of one record")
+            throw QueryRefusal("sort: cannot sort by '\(path)', because it has several values per record")
         }
         switch direction {
         case nil, "asc": return Query.Order(path)
         case "desc": return Query.Order(path, descends: true)
-        case .some(let other): throw QueryRefusal("sort: '\(other)' is neither asc nor desc")
+        case .some(let other): throw QueryRefusal("sort: the direction must be asc or desc, not '\(other)'")
         }
     }
 
@@ -129,13 +129,13 @@ package struct QueryReader {
             case "key":
                 let text = try json.text()
                 key = Query.KeyTemplate(text)
-                if key == nil { throw QueryRefusal("join: '\(text)' is not like {sku}") }
+                if key == nil { throw QueryRefusal("join: '\(text)' is not a key template such as {sku}") }
             case "selector": condition = try selector()
-            default: throw QueryRefusal("join: there is no member '\(name)' here")
+            default: throw QueryRefusal("join: unknown member '\(name)'")
             }
         }
         guard let namespace, let key, Name.isValidNamespace(namespace) else {
-            throw QueryRefusal("join: it needs namespace and key")
+            throw QueryRefusal("join: namespace and key are required")
         }
         return Query.Join(namespace: namespace, key: key, condition: condition)
     }
@@ -147,7 +147,7 @@ package struct QueryReader {
     /// Conditions that all have to hold: fields with what they are to be, and operators that join
     /// conditions.
     private mutating func object(_ above: [String], depth: Int) throws -> Condition {
-        guard depth < Self.depthMax else { throw QueryRefusal("the selector is nested too deep") }
+        guard depth < Self.depthMax else { throw QueryRefusal("the selector is nested too deeply") }
         var (parts, members) = ([Condition](), try json.beginObject())
         while let name = try json.nextMember(&members) {
             guard parts.count < Self.partsMax else {
@@ -158,7 +158,7 @@ package struct QueryReader {
             case "$or": parts.append(.any(try conditions(depth)))
             case "$nor": parts.append(.not(.any(try conditions(depth))))
             case "$not": parts.append(.not(try object(above, depth: depth + 1)))
-            case _ where name.hasPrefix("$"): throw QueryRefusal("'\(name)' does not stand here")
+            case _ where name.hasPrefix("$"): throw QueryRefusal("'\(name)' is not allowed here")
             default:
                 let text = (above + [name]).joined(separator: ".")
                 parts.append(try field(try Self.path(text), depth: depth))
@@ -189,20 +189,20 @@ package struct QueryReader {
             case "$regex": parts.append(.field(path, .contains(try Pattern(try json.text()))))
             case "$not": parts.append(.not(try field(path, depth: depth + 1)))
             case "$elemMatch":
-                guard path.list == nil else { throw QueryRefusal("$elemMatch within a list") }
+                guard path.list == nil else { throw QueryRefusal("$elemMatch cannot be nested inside an array") }
                 let inner =
                     try isOfElements()
                     ? try field(FieldPath(list: nil, names: []), depth: depth + 1)
                     : try object([], depth: depth + 1)
                 parts.append(.element(path.names, inner))
-            case _ where name.hasPrefix("$"): throw QueryRefusal("there is no operator '\(name)'")
+            case _ where name.hasPrefix("$"): throw QueryRefusal("unknown operator '\(name)'")
             default:
                 // An object without operators describes what is below.
                 let below = "\(path).\(name)"
                 parts.append(try field(try Self.path(below), depth: depth + 1))
             }
             guard parts.count <= Self.partsMax, depth < Self.depthMax else {
-                throw QueryRefusal("the selector is too long, or nested too deep")
+                throw QueryRefusal("the selector is too long or nested too deeply")
             }
         }
         return parts.count == 1 ? parts[0] : .all(parts)
@@ -237,11 +237,11 @@ package struct QueryReader {
             return .null
         case .number:
             guard let number = Double(String(decoding: try json.raw(), as: UTF8.self)) else {
-                throw QueryRefusal("a number cannot be read")
+                throw QueryRefusal("invalid number")
             }
             return .number(number)
         case .object, .array:
-            throw QueryRefusal("a field is compared with text, numbers, true, false or null")
+            throw QueryRefusal("a field can be compared only with a string, a number, true, false or null")
         }
     }
 }

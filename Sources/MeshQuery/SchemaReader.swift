@@ -27,7 +27,7 @@ struct SchemaReader {
             if Self.remarks.contains(name) {
                 try json.skipValue()
             } else if try !readStructure(name, &node), try !readLimit(name, &node) {
-                throw QueryRefusal("'\(name)' is not checked here: leave it out")
+                throw QueryRefusal("the keyword '\(name)' is not supported; remove it")
             }
         }
         return node
@@ -42,7 +42,7 @@ struct SchemaReader {
             node.kinds = try Set(
                 words.map { word in
                     guard let kind = ValueSchema.Kind(rawValue: word) else {
-                        throw QueryRefusal("type: '\(word)' is no type")
+                        throw QueryRefusal("unknown type '\(word)'")
                     }
                     return kind
                 })
@@ -87,14 +87,14 @@ struct SchemaReader {
 
     private mutating func number(_ name: String) throws -> Double {
         guard case .number(let number) = try ValueSchema.scalar(&json) else {
-            throw QueryRefusal("\(name) is a number")
+            throw QueryRefusal("\(name) must be a number")
         }
         return number
     }
 
     private mutating func count(_ name: String) throws -> Int {
         guard let count = Int(exactly: try json.integer()), count >= 0 else {
-            throw QueryRefusal("\(name) is a number from 0")
+            throw QueryRefusal("\(name) must be a non-negative integer")
         }
         return count
     }
@@ -103,7 +103,7 @@ struct SchemaReader {
         from known: ClosedRange<Int>, _ name: String
     ) throws -> ClosedRange<Int> {
         let least = try count(name)
-        guard least <= known.upperBound else { throw QueryRefusal("\(name) is more than the most") }
+        guard least <= known.upperBound else { throw QueryRefusal("\(name) is greater than the maximum") }
         return least...known.upperBound
     }
 
@@ -111,7 +111,7 @@ struct SchemaReader {
         to known: ClosedRange<Int>, _ name: String
     ) throws -> ClosedRange<Int> {
         let most = try count(name)
-        guard most >= known.lowerBound else { throw QueryRefusal("\(name) is less than the least") }
+        guard most >= known.lowerBound else { throw QueryRefusal("\(name) is less than the minimum") }
         return known.lowerBound...most
     }
 }

@@ -84,14 +84,14 @@ package struct ValueSchema: Sendable {
         _ json: inout StrictJSON, _ node: Node, place: String, isPatch: Bool
     ) throws {
         func refuse(_ why: String) -> Violation { Violation(description: "\(place) \(why)") }
-        if node.isNever { throw refuse("is not to be there") }
+        if node.isNever { throw refuse("is not allowed") }
         let kind = json.kind
         if kind == .object || kind == .array {
             let known: Kind = kind == .object ? .object : .array
             guard node.kinds.isEmpty || node.kinds.contains(known) else {
                 throw refuse("is an \(known.rawValue), not \(names(node.kinds))")
             }
-            guard node.options.isEmpty else { throw refuse("is none of what it may be") }
+            guard node.options.isEmpty else { throw refuse("is not one of the allowed values") }
             return kind == .object
                 ? try checkObject(&json, node, place: place, isPatch: isPatch)
                 : try checkArray(&json, node, place: place)
@@ -102,27 +102,27 @@ package struct ValueSchema: Sendable {
         }
         guard node.options.isEmpty || node.options.contains(value) else {
             let options = node.options.map { "\"\($0.words)\"" }.joined(separator: ", ")
-            throw refuse("is \"\(value.words)\", none of \(options)")
+            throw refuse("is \"\(value.words)\", not one of \(options)")
         }
         switch value {
         case .number(let number):
             guard number >= node.least, number > node.above else {
-                throw refuse("is \(value.words), less than it may be")
+                throw refuse("is \(value.words), below the allowed range")
             }
             guard number <= node.most, number < node.below else {
-                throw refuse("is \(value.words), more than it may be")
+                throw refuse("is \(value.words), above the allowed range")
             }
         case .text(let text):
             guard node.lengths.contains(text.unicodeScalars.count) else {
-                throw refuse("has \(text.unicodeScalars.count) characters")
+                throw refuse("has \(text.unicodeScalars.count) characters, outside the allowed range")
             }
             guard let pattern = node.pattern else { break }
             guard text.unicodeScalars.count <= Pattern.textLengthMax else {
                 throw refuse(
-                    "is too long for a pattern: at most \(Pattern.textLengthMax) characters")
+                    "is too long to match against a pattern; the limit is \(Pattern.textLengthMax) characters")
             }
             if !pattern.isFound(in: text) {
-                throw refuse("is not like \(pattern.text)")
+                throw refuse("does not match \(pattern.text)")
             }
         case .bool, .null: break
         }
@@ -136,7 +136,7 @@ package struct ValueSchema: Sendable {
         while let name = try json.nextMember(&members) {
             if isPatch, json.kind == .null {
                 guard !node.required.contains(name) else {
-                    throw Violation(description: "\(prefix)\(name) cannot be taken away")
+                    throw Violation(description: "\(prefix)\(name) is required and cannot be removed")
                 }
                 _ = try json.isNull()
                 continue
@@ -164,7 +164,7 @@ package struct ValueSchema: Sendable {
             count += 1
         }
         guard node.itemCounts.contains(count) else {
-            throw Violation(description: "\(place) has \(count) elements")
+            throw Violation(description: "\(place) has \(count) elements, outside the allowed range")
         }
     }
 
@@ -181,7 +181,7 @@ package struct ValueSchema: Sendable {
             return .null
         case .number, .object, .array:
             guard let number = Double(String(decoding: try json.raw(), as: UTF8.self)) else {
-                throw json.failure("text, a number, true, false or null has to stand here")
+                throw json.failure("expected a string, a number, true, false or null")
             }
             return .number(number)
         }

@@ -343,7 +343,7 @@ extension FloorShortage: CustomStringConvertible {
     package var description: String {
         let left = "'\(lacking.key)' has \(value) left"
         return holders.isEmpty
-            ? left : left + "; this server may sell \(own) of them, and no other has given it more"
+            ? left : left + "; this server holds the rights to \(own) and could not obtain more from its peers"
     }
 }
 

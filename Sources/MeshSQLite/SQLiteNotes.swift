@@ -82,7 +82,7 @@ package final class SQLiteNotes: NoteStore {
         let moved = path.withCString { old in
             (path + "-damaged").withCString { new in rename(old, new) }
         }
-        guard moved == 0 else { throw StoreError.unusable("\(path) is damaged and stays") }
+        guard moved == 0 else { throw StoreError.unusable("\(path) is corrupt and cannot be moved aside; check the directory's permissions") }
     }
 
     /// Keeps a note; nil takes it away.

@@ -42,7 +42,9 @@ package struct InitialKeys {
 
     /// Random bytes for a key or a secret.
     package static func randomSeed() throws -> Bytes32 {
-        guard let seed = Bytes32(Sodium.random(32)) else { throw SetupError("no random bytes") }
+        guard let seed = Bytes32(Sodium.random(32)) else {
+            throw SetupError("the random number generator failed")
+        }
         return seed
     }
 }

@@ -26,10 +26,10 @@ package struct TicketOrder {
     /// Why the order is invalid; nil if it is valid.
     package var fault: String? {
         for name in [site, node] + groups where !Name.isValid(name) {
-            return "'\(name)' is not a name: letters, digits, '.', '_', '-'"
+            return "'\(name)' is not a valid name: use letters, digits, '.', '_' and '-'"
         }
         guard groups.count <= Ticket.groupsMax, seeds.count <= TicketFile.seedsMax else {
-            return "at most \(Ticket.groupsMax) groups and \(TicketFile.seedsMax) seeds"
+            return "a ticket can have at most \(Ticket.groupsMax) groups and \(TicketFile.seedsMax) seeds"
         }
         if let address = seeds.first(where: { Address($0) == nil }) {
             return "'\(address)' is not HOST:PORT"
@@ -50,7 +50,7 @@ package struct TicketOrder {
             needsApproval: needsApproval)
         guard ticket.fits else {
             throw SetupError(
-                "\(site)/\(node): the names of the site, the server and its groups are too long together"
+                "\(site)/\(node): the site, server and group names are too long in total; shorten them"
             )
         }
         return TicketFile(

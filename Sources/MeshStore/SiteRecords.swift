@@ -96,10 +96,10 @@ extension Store {
     ) async throws -> String {
         let known = try tokens(of: site).all.filter { $0.token.stands(at: milliseconds) }
         guard !known.contains(where: { $0.token.name == name }) else {
-            throw StoreError.limit("a token '\(name)' exists already")
+            throw StoreError.limit("a token named '\(name)' already exists; revoke it or choose another name")
         }
         guard known.count < StoreLimits.tokens else {
-            throw StoreError.limit("the site has \(known.count) tokens")
+            throw StoreError.limit("the site already has \(known.count) tokens, which is the limit; revoke unused ones")
         }
         let secret = Base32.encode(Sodium.random(32))
         let token = AppToken(

@@ -97,32 +97,32 @@ extension StoreError: CustomStringConvertible {
         case .database(let code, let message): "database error \(code): \(message)"
         case .diskFull: "the disk is full"
         case .newerSchema(let found, let known):
-            "the data was written by a newer version (schema \(found)); this one knows schema \(known): install that version again, or replace this server (meshctl replace)"
+            "the data was written by a newer version (schema \(found)), but this version supports schema \(known): reinstall the newer version, or replace this server (meshctl replace)"
         case .olderSchema(4, let known):
             "the data was written by an earlier release (schema 4) and this version needs schema \(known); nothing was changed (run: meshctl migrate --data DIR --keys KEYS)"
         case .olderSchema(let found, let known):
             "the data was written by an unreleased version (schema \(found)); this program knows schema \(known): move the data directory aside and join with a new ticket"
-        case .leaseLost: "another process has taken the database over"
-        case .otherNode: "the database belongs to another node than the key in this directory"
+        case .leaseLost: "another process has taken over the database"
+        case .otherNode: "the database belongs to a different server than the key in this directory"
         case .inUse(let pid): DirectoryError.inUse(pid: pid).description
         case .unusable(let why): why
-        case .unknownNamespace(let name): "no namespace '\(name)' is known here"
+        case .unknownNamespace(let name): "unknown namespace '\(name)' (run: meshctl namespace list)"
         case .notGranted(let scope):
             "this server may not write to \(scope)"
-                + (scope.isOfMesh ? "; ask a central server" : "")
-        case .revoked: "this server was revoked: no other takes what is written here"
+                + (scope.isOfMesh ? "; write to a central server instead" : "")
+        case .revoked: "this server was revoked and accepts no writes; use another server"
         case .preconditionFailed(let current):
-            "the key's version is \(current ?? "none"), not the one asked for"
-        case .exists(let key): "'\(key)' is already written, and the namespace is write-once"
-        case .idempotencyMismatch: "the idempotency key was used for another request"
+            "the key's current version is \(current ?? "none"), which does not match the condition"
+        case .exists(let key): "'\(key)' already exists, and the namespace is write-once"
+        case .idempotencyMismatch: "the idempotency key was already used for a different request"
         case .wrongMerge(let what), .notFields(let what), .amount(let what),
             .counterFull(let what), .limit(let what), .objection(let what):
             what
         case .floor(let shortage): "\(shortage)"
         case .unnamed(let key):
-            "an increment of '\(key)' needs an Idempotency-Key, by which a retry is known"
+            "an increment of '\(key)' needs an Idempotency-Key, so that a retry counts only once"
         case .busy: "too many writes are waiting; try again"
-        case .leaving: "this server leaves the mesh and takes no writes any more; use another"
+        case .leaving: "this server is leaving the mesh and accepts no writes; use another server"
         case .closed: "the store is closed"
         }
     }

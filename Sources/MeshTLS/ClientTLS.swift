@@ -20,7 +20,7 @@ package struct ClientTLS: Sendable {
             configuration.minimumTLSVersion = .tlsv12
             if let authority { configuration.trustRoots = .file(authority) }
             do { context = try NIOSSLContext(configuration: configuration) } catch {
-                throw TLSError("\(authority ?? "this host") has no certificates that can be read")
+                throw TLSError("cannot read CA certificates from \(authority ?? "this host")")
             }
         #else
             throw .left

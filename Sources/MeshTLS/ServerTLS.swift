@@ -20,10 +20,10 @@ package struct TLSError: Error, CustomStringConvertible {
     package static func reason(of error: any Error) -> String? {
         #if TLS
             if "\(error)".contains("CERTIFICATE_VERIFY_FAILED") {
-                return "its certificate is signed by nobody who is believed here, or has ended"
+                return "its certificate has expired or is not signed by a trusted CA"
             }
             if let error = error as? NIOSSLExtraError, error == .failedToValidateHostname {
-                return "its certificate is for another host"
+                return "its certificate is for a different host"
             }
         #endif
         return nil
@@ -80,7 +80,7 @@ package final class ServerTLS: Sendable {
                 guard now != state.seen else { return state.context }
                 state.seen = now
                 do throws(TLSError) { state = try Self.read(certificate, key) } catch {
-                    complain("\(error); the certificate of before goes on")
+                    complain("\(error); keeping the previous certificate")
                 }
                 return state.context
             }
@@ -107,14 +107,14 @@ package final class ServerTLS: Sendable {
             let seen = stamp(certificate, key)
             let chain: [NIOSSLCertificate]
             do { chain = try NIOSSLCertificate.fromPEMFile(certificate) } catch {
-                throw TLSError("\(certificate) has no certificate in PEM that can be read")
+                throw TLSError("cannot read a PEM certificate from \(certificate)")
             }
             let secret: NIOSSLPrivateKey
             do { secret = try NIOSSLPrivateKey(file: key, format: .pem) } catch {
-                throw TLSError("\(key) has no key in PEM that can be read")
+                throw TLSError("cannot read a PEM private key from \(key)")
             }
             guard let first = chain.first else {
-                throw TLSError("\(certificate) has no certificate")
+                throw TLSError("\(certificate) contains no certificate")
             }
             var configuration = TLSConfiguration.makeServerConfiguration(
                 certificateChain: chain.map { .certificate($0) }, privateKey: .privateKey(secret))
@@ -127,7 +127,7 @@ package final class ServerTLS: Sendable {
                     context: try NIOSSLContext(configuration: configuration), seen: seen,
                     end: Int(first.notValidAfter))
             } catch {
-                throw TLSError("the key in \(key) is not that of the certificate in \(certificate)")
+                throw TLSError("the key in \(key) does not match the certificate in \(certificate)")
             }
         }
 

@@ -65,7 +65,7 @@ final class Dialler: Sendable {
             return channel
         } catch ChannelError.connectTimeout {
             history.withLock { $0.timedOut(address) }
-            throw DialError("no answer within \(limit.components.seconds) s")
+            throw DialError("no response within \(limit.components.seconds) s")
         } catch {
             let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
             throw DialError(
@@ -83,7 +83,7 @@ final class Dialler: Sendable {
             }
             let prepared = channel.eventLoop.flatSubmit { initializer(channel) }
             try await prepared.flatMapThrowing { () -> EventLoopFuture<Void> in
-                guard channel.isActive else { throw DialError("it closed the connection") }
+                guard channel.isActive else { throw DialError("the remote end closed the connection") }
                 let opened = channel.eventLoop.makePromise(of: Void.self)
                 try channel.pipeline.syncOperations.addHandler(
                     ProxyHandler(handshake, opened: opened), position: .first)

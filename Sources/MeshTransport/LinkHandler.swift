@@ -99,7 +99,7 @@ final class LinkHandler: ChannelDuplexHandler {
         let loopBound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         deadline = context.eventLoop.scheduleTask(in: time) {
             let (handler, context) = loopBound.value
-            handler.reason = "the handshake took too long"
+            handler.reason = "the handshake timed out"
             handler.isLate = true
             handler.reportStall()
             context.close(promise: nil)
@@ -241,7 +241,7 @@ final class LinkHandler: ChannelDuplexHandler {
     }
 
     private func dropSlowReader(_ context: ChannelHandlerContext) {
-        reason = "the peer does not read"
+        reason = "the peer stopped reading"
         retireMultiplexer()
         context.close(promise: nil)
     }

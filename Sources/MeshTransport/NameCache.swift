@@ -61,7 +61,7 @@ final class NameCache: Sendable {
         let status = getaddrinfo(host, "\(address.port)", &hints, &list)
         guard status == 0, let list else {
             let cause = status == EAI_AGAIN ? ": no DNS server answers" : ""
-            throw DialError("the name '\(host)' is not known\(cause)")
+            throw DialError("cannot resolve '\(host)'\(cause)")
         }
         defer { freeaddrinfo(list) }
         return sequence(first: list) { $0.pointee.ai_next }.compactMap { entry -> SocketAddress? in

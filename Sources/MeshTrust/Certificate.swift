@@ -357,21 +357,21 @@ extension TrustError: CustomStringConvertible {
         case .malformed(let what, let error): "the \(what) is malformed: \(error)"
         case .unsupportedVersion(let version): "root document version \(version) is not supported"
         case .badThreshold: "the root document is not signed by enough of its keys"
-        case .badSignature(let what): "the \(what) has a signature that does not verify"
+        case .badSignature(let what): "the \(what) has an invalid signature"
         case .unknownEnrolKey:
-            "the ticket, or its approval, is by a key that this mesh does not know"
+            "the ticket or its approval was signed by a key that this mesh does not know"
         case .retiredEnrolKey:
-            "the ticket was issued by a key that the mesh has retired, and is not among those that stand"
-        case .notApproved: "an operator has to approve it first (meshctl approve)"
+            "the ticket was signed by a key that has since been rotated; create a new ticket"
+        case .notApproved: "the server needs an operator's approval (run: meshctl approve)"
         case .notASuccessor:
-            "a version of the root document does not follow the one before"
+            "a version of the root document is not a valid successor of the previous one"
         case .wrongHonours:
-            "the list of what stands is not the one that the root document names"
+            "the list of retained signatures does not match the root document"
         case .tooManyVersions:
             "the root document has more than \(RootDocument.versionsMax) versions"
         case .unknownRevokeKey:
             "the revocation is signed by a key that this mesh does not know"
-        case .weakKey: "the certificate holds a key that is not safe"
+        case .weakKey: "the certificate contains a weak key"
         case .notATicket(let why): "not a ticket: \(why)"
         }
     }

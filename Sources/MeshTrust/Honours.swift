@@ -29,7 +29,7 @@ package struct Honours: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(TrustError) {
         guard bytes.count <= Self.countMax * 32 else {
             throw .malformed(
-                "list of what stands", .tooLong("entries", bytes.count / 32, limit: Self.countMax))
+                "list of retained signatures", .tooLong("entries", bytes.count / 32, limit: Self.countMax))
         }
         var list: Set<Digest> = []
         do throws(WireError) {
@@ -42,7 +42,7 @@ package struct Honours: Hashable, Sendable {
                 last = entry
             }
         } catch {
-            throw .malformed("list of what stands", error)
+            throw .malformed("list of retained signatures", error)
         }
         entries = list
         hash = Blake2b.hash(bytes)

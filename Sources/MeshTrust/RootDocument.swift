@@ -188,7 +188,7 @@ package struct RootDocument: Sendable {
         do throws(WireError) {
             var reader = WireReader(bytes)
             document = try reader.long("root document", limit: Self.chainBytesMax)
-            list = try reader.long("list of what stands", limit: Honours.countMax * 32)
+            list = try reader.long("list of retained signatures", limit: Honours.countMax * 32)
             try reader.finish()
         } catch {
             throw .malformed("root document", error)

@@ -68,11 +68,11 @@ package struct TicketFile: Sendable {
         }
         let payload = text.dropFirst(Self.prefix.count).filter { !$0.isWhitespace }
         guard let bytes = Base32.decode(payload), bytes.count > 4 else {
-            throw .notATicket("it has characters that do not belong, or was cut off")
+            throw .notATicket("it contains invalid characters or is truncated")
         }
         let body = Array(bytes.dropLast(4))
         guard Blake2b.hash(body).array.prefix(4).elementsEqual(bytes.suffix(4)) else {
-            throw .notATicket("its checksum is wrong: it was cut off or mistyped")
+            throw .notATicket("its checksum is wrong, so it was truncated or mistyped")
         }
         let rootBytes: [UInt8]
         let ticketBody: [UInt8]
@@ -116,9 +116,9 @@ package struct TicketFile: Sendable {
         _ reader: inout WireReader
     ) throws(WireError) -> [[UInt8]] {
         let count = Int(try reader.u8())
-        guard count > 0 else { throw .invalid("changes of the secret") }
+        guard count > 0 else { throw .invalid("mesh secret changes") }
         guard count <= MeshSecrets.epochsMax else {
-            throw .tooLong("changes of the secret", count, limit: MeshSecrets.epochsMax)
+            throw .tooLong("mesh secret changes", count, limit: MeshSecrets.epochsMax)
         }
         var list: [[UInt8]] = []
         for _ in 0..<count {

@@ -53,7 +53,7 @@ struct Main: AsyncParsableCommand {
     var meshMetered: String?
     @Option(help: "Discover servers on the LAN by multicast (true or false). Default: true.")
     var discoveryEnabled: String?
-    @Option(help: "The network interfaces for discovery beacons, comma-separated.")
+    @Option(help: "The network interfaces for discovery beacons, comma-separated. Default: all.")
     var discoveryInterfaces: String?
     @Option(
         help: """
@@ -61,9 +61,9 @@ struct Main: AsyncParsableCommand {
             learned from peers. Seeds, beacon senders and this host's own networks are always \
             allowed. Default: all private networks.
             """) var discoveryNetworks: String?
-    @Option(help: "The IPv4 multicast group for discovery beacons.") var discoveryGroup: String?
-    @Option(help: "The IPv6 multicast group for discovery beacons.") var discoveryGroup6: String?
-    @Option(help: "The UDP port for discovery beacons.") var discoveryPort: String?
+    @Option(help: "The IPv4 multicast group for discovery beacons. Default: 239.255.73.74.") var discoveryGroup: String?
+    @Option(help: "The IPv6 multicast group for discovery beacons. Default: ff15::7374.") var discoveryGroup6: String?
+    @Option(help: "The UDP port for discovery beacons. Default: 7375.") var discoveryPort: String?
     @Option(help: "The multicast TTL of discovery beacons (1 to 255). Default: 1.")
     var discoveryTtl: String?
     @Option(help: "Priority in the site's gateway election (0 to 255; higher wins). Default: 0.")
@@ -75,7 +75,7 @@ struct Main: AsyncParsableCommand {
     var siteAddress: String?
     @Option(help: "The directory for content releases. Default: content in the data directory.")
     var contentDirectory: String?
-    @Option(help: "The number of releases to keep per channel (2 to 100).") var contentKeep: String?
+    @Option(help: "The number of releases to keep per channel (2 to 100). Default: 3.") var contentKeep: String?
     @Option(
         name: [.long, .customLong("content-activation-timeout")],
         help:

@@ -26,13 +26,14 @@ import Testing
             let row = try #require(rows[code.rawValue])
             let again =
                 switch entry.again {
-                case .changed: "change it"
-                case .same: "the same"
-                case .later: "later"
-                case .operators: "an operator first"
+                case .changed: "fix the request"
+                case .same: "retry"
+                case .later: "retry later"
+                case .operators: "needs an operator"
                 }
             #expect(row[1] == "\(entry.status)" && row[2] == entry.meaning, "\(code)")
-            #expect(row[3] == "\(entry.remains)" && row[4] == again, "\(code)")
+            let effect = entry.remains == .nothing ? "none" : "unknown"
+            #expect(row[3] == effect && row[4] == again, "\(code)")
         }
     }
 

@@ -60,7 +60,7 @@ import Testing
             enrol: [TestMesh.key(90, 3).publicKey.id], revoke: [], honours: Honours([]),
             signers: mesh.roots)
         var pair = Pair(mesh, roots: (mine, fork))
-        #expect(throws: LinkError.root("it does not go on where this node's ends")) {
+        #expect(throws: LinkError.root("it is not a successor of this server's version")) {
             try pair.run()
         }
         #expect(pair.taken.dialler == nil)
@@ -74,7 +74,7 @@ import Testing
                 try mesh.rotated(enrol: [TestMesh.key(90, 1)], honours: listed(mesh)),
                 try mesh.rotated(enrol: [TestMesh.key(90, 2)], honours: listed(mesh))
             ))
-        #expect(throws: LinkError.root("it is another version 2 than this node's")) {
+        #expect(throws: LinkError.root("its version 2 differs from this server's")) {
             try pair.run()
         }
     }

@@ -46,14 +46,14 @@ import Testing
     }
 
     @Test(arguments: [
-        (#"{"selector":{"price":{"$near":1}}}"#, "no operator '$near'"),
-        (#"{"selector":{"a b":1}}"#, "'a b' is no field"),
-        (#"{"selectr":{}}"#, "no member 'selectr'"),
+        (#"{"selector":{"price":{"$near":1}}}"#, "unknown operator '$near'"),
+        (#"{"selector":{"a b":1}}"#, "'a b' is not a valid field path"),
+        (#"{"selectr":{}}"#, "unknown member 'selectr'"),
         (#"{"sort":["sizes[]"]}"#, "several values"),
-        (#"{"limit":0}"#, "limit is 1 to 1000"),
-        (#"{"page":"x"}"#, "no page"),
-        (#"{"selector":{"a":[1]}}"#, "compared with"),
-        (#"{"join":{"namespace":"stock","key":"sku"}}"#, "not like {sku}"),
+        (#"{"limit":0}"#, "limit must be 1 to 1000"),
+        (#"{"page":"x"}"#, "not a valid page token"),
+        (#"{"selector":{"a":[1]}}"#, "compared only with"),
+        (#"{"join":{"namespace":"stock","key":"sku"}}"#, "not a key template such as {sku}"),
     ]) func `that makes no sense is refused with a word on it`(json: String, reason: String) {
         #expect { try read(json) } throws: { "\($0)".contains(reason) }
     }

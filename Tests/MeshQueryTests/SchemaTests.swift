@@ -43,16 +43,22 @@ import Testing
             (#"{"name":"Leek","cents":450,"of":"1950"}"#, nil),
             (#"{"name":"Leek"}"#, "cents is missing"),
             (#"{"name":7,"cents":1}"#, "name is number, not string"),
-            (#"{"name":"","cents":1}"#, "name has 0 characters"),
+            (#"{"name":"","cents":1}"#, "name has 0 characters, outside the allowed range"),
             (#"{"name":"x","cents":1.5}"#, "cents is number, not integer"),
-            (#"{"name":"x","cents":-1}"#, "cents is -1, less than it may be"),
-            (#"{"name":"x","cents":100000}"#, "cents is 100000, more than it may be"),
-            (#"{"name":"x","cents":1,"kind":"coat"}"#, #"kind is "coat", none of "soup", "salad""#),
+            (#"{"name":"x","cents":-1}"#, "cents is -1, below the allowed range"),
+            (#"{"name":"x","cents":100000}"#, "cents is 100000, above the allowed range"),
+            (
+                #"{"name":"x","cents":1,"kind":"coat"}"#,
+                #"kind is "coat", not one of "soup", "salad""#
+            ),
             (
                 #"{"name":"x","cents":1,"sizes":[{"code":"M"},{"code":"m"}]}"#,
-                "sizes[1].code is not like ^[A-Z]+$"
+                "sizes[1].code does not match ^[A-Z]+$"
             ),
-            (#"{"name":"x","cents":1,"sizes":[{},{},{}]}"#, "sizes has 3 elements"),
+            (
+                #"{"name":"x","cents":1,"sizes":[{},{},{}]}"#,
+                "sizes has 3 elements, outside the allowed range"
+            ),
             ("[]", "the value is an array, not object"), ("7", "the value is number, not object"),
         ] as [(String, String?)])
     func `refuses what is otherwise, and says where`(value: String, reason: String?) throws {
@@ -80,9 +86,9 @@ import Testing
     }
 
     @Test(arguments: [
-        (#"{"anyOf":[]}"#, "'anyOf' is not checked here"), (#"{"type":"money"}"#, "no type"),
-        (#"{"properties":{"a":{"pattern":"(a)"}}}"#, "groups"), ("[]", "'{' is missing"),
-        (#"{"minItems":3,"maxItems":2}"#, "less than the least"),
+        (#"{"anyOf":[]}"#, "'anyOf' is not supported"), (#"{"type":"money"}"#, "unknown type"),
+        (#"{"properties":{"a":{"pattern":"(a)"}}}"#, "groups"), ("[]", "expected '{'"),
+        (#"{"minItems":3,"maxItems":2}"#, "less than the minimum"),
     ]) func `that asks what is not checked is refused`(text: String, reason: String) {
         #expect { try ValueSchema(decoding: Array(text.utf8)) } throws: {
             "\($0)".contains(reason)

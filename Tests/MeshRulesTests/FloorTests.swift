@@ -38,7 +38,7 @@ private func give(_ shortage: FloorShortage, from giver: Store, to receiver: Sto
         let shortage = try #require(try await sell(at: site.other, "early"))
         #expect(shortage.value == 3 && shortage.lacking.amount == 1)
         #expect(shortage.holders.map(\.amount) == [3])
-        #expect("\(shortage)".contains("'a' has 3 left; this server may sell 0 of them"))
+        #expect("\(shortage)".contains("'a' has 3 left; this server holds the rights to 0 and"))
         await give(shortage, from: site.one, to: site.other)
         try await site.meet()
         // One was given: half of three.

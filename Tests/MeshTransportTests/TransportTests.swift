@@ -94,7 +94,7 @@ private final class DeafPeer: ChannelInboundHandler {
             sent += 1
             try await Task.sleep(for: .milliseconds(1))
         }
-        #expect(told.reason.withLock { $0 } == "the peer does not read")
+        #expect(told.reason.withLock { $0 } == "the peer stopped reading")
         try await peer.close().get()
         for listener in listeners { try await listener.close().get() }
     }

@@ -92,7 +92,8 @@ import Testing
         writer.long(Honours([.zero]).encoded)
         #expect(throws: TrustError.wrongHonours) { try RootDocument(carried: writer.bytes) }
         let descending = Honours([name, .zero]).encoded
-        #expect(throws: TrustError.malformed("list of what stands", .unordered("entries"))) {
+        #expect(throws: TrustError.malformed("list of retained signatures", .unordered("entries")))
+        {
             try Honours(decoding: Array(descending.suffix(32) + descending.prefix(32)))
         }
     }

@@ -188,8 +188,9 @@ import Testing
         }
         var characters = Array(text)
         characters[40] = characters[40] == "a" ? "b" : "a"
-        #expect(throws: TrustError.notATicket("its checksum is wrong: it was cut off or mistyped"))
-        {
+        #expect(
+            throws: TrustError.notATicket("its checksum is wrong, so it was truncated or mistyped")
+        ) {
             try TicketFile(text: String(characters))
         }
     }

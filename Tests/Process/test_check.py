@@ -35,7 +35,7 @@ class Check(unittest.TestCase):
         self.assert_both_fail("both use port", f"--metrics-listen={self.server.address}")
         self.assert_both_fail("content.directory", "--content-directory=keys/root/content")
         self.assert_both_fail("content.directory", "--content-directory=/proc/content")
-        self.assert_both_fail("no node has joined", "--data=nothing")
+        self.assert_both_fail("no server has joined", "--data=nothing")
         self.assert_both_fail("admin socket", "--data=" + "d" * 100)
         self.assert_both_fail("join.ticket", "--data=nothing", "--join-ticket=keys/root")
 

@@ -22,7 +22,7 @@ class HealthTests(unittest.TestCase):
         self.site.start("--mesh-seeds", self.centre.address)
         eventually(lambda: self.shop().get("behind") == 0, "a comparison")
         self.site.stop()
-        self.centre.wait_for_log("has ended")
+        self.centre.wait_for_log("link_ended")
         for name in ("menu", "a", "b", "c"):
             self.mesh.namespace(self.centre, name, "register")
         self.centre.http("PUT", "/v1/records/menu/soup", b"1")

@@ -27,7 +27,7 @@ class GatewayTests(unittest.TestCase):
         centre.http("PUT", "/v1/records/menu/first", b"1")
         gateway.start("--mesh-seeds", centre.address, "--gateway-priority=9")
         neighbour.start("--mesh-seeds", f"{centre.address},{gateway.address}")
-        neighbour.wait_for_log("The link with hq/centre has ended")
+        neighbour.wait_for_log("The link to hq/centre closed")
         eventually(lambda: neighbour.http("GET", "/v1/records/menu/first").status == 200, "the first record")
 
         with (disk / "filler").open("wb") as filler:

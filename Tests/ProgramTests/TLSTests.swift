@@ -71,9 +71,9 @@
             #expect(try ask("127.0.0.1", "--authority", authority).code == 0)
             #expect(try ask("localhost", "--authority", authority).code == 0)
             let stranger = try ask("127.0.0.1")
-            #expect(stranger.code == 69 && stranger.errors.contains("signed by nobody"))
+            #expect(stranger.code == 69 && stranger.errors.contains("not signed by a trusted CA"))
             let other = try ask("[::ffff:127.0.0.1]", "--authority", authority)
-            #expect(other.code == 69 && other.errors.contains("for another host"))
+            #expect(other.code == 69 && other.errors.contains("for a different host"))
         }
 
         @Test func `takes a new one as it runs, and none that is broken`() throws {
@@ -106,7 +106,10 @@
             _ = node.stop()
             for (words, said) in [
                 (["--http-tls-key", "x"], "http.tls.certificate and http.tls.key"),
-                (["--http-tls-key", "x", "--http-tls-certificate", "y"], "y has no certificate"),
+                (
+                    ["--http-tls-key", "x", "--http-tls-certificate", "y"],
+                    "cannot read a PEM certificate from y"
+                ),
             ] {
                 let refused = try Programs.run("meshd", ["--data", node.data] + words)
                 #expect(refused.code != 0 && refused.errors.contains(said), "\(refused.errors)")

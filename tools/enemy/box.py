@@ -100,12 +100,12 @@ def guess_the_keys_of_a_laptop(bed):
     expect(run().returncode == 0, "the file is not read")
     whole = secrets[3].read_bytes()
     for offset, value, says in ((14, b"\xff\xff\xff\x7f", "more memory or time"), (18, b"\xff\xff\xff\x7f", "more memory or time"),
-                                (14, b"\0\0\0\0", "no sealed secret"), (30, b"?", "passphrase is wrong")):
+                                (14, b"\0\0\0\0", "truncated or malformed"), (30, b"?", "passphrase is wrong")):
         secrets[3].write_bytes(whole[:offset] + value + whole[offset + len(value):])
         done = run()
         expect(done.returncode == 1 and says in done.stderr, f"{offset}: {done.returncode} {done.stderr}")
     secrets[3].write_bytes(whole[:40])
-    expect("no sealed secret" in run().stderr, "a file that was cut off")
+    expect("truncated or malformed" in run().stderr, "a file that was cut off")
 
 
 def opened(path, passphrase):

@@ -45,7 +45,7 @@ class Holdfast:
         return self.site.log.read_text().count("Link up")
 
     def drops(self) -> int:
-        return max(server.log.read_text().count("has ended") for server in self.servers.values())
+        return max(server.log.read_text().count("link_ended") for server in self.servers.values())
 
     def write(self, host: str, namespace: str, values: Mapping[str, bytes]) -> None:
         writes = [{"op": "put", "key": key, "base64": base64.b64encode(data).decode()} for key, data in values.items()]

@@ -60,7 +60,7 @@ package enum CloseReason: Hashable, Sendable {
         case message = "a message"
         case records
         case rumours
-        case turn = "a turn"
+        case turn = "a sync message"
     }
 
     /// What does not verify.
@@ -75,24 +75,24 @@ extension CloseReason: CustomStringConvertible {
         switch self {
         case .selfRevoked: "this server was revoked"
         case .peerRevoked: "the peer was revoked"
-        case .ticketUsed: "another server joined with the peer's ticket before"
-        case .notApproved: "it waits to be approved"
-        case .silence: "the peer fell silent"
-        case .endGone: "the peer's end of the link is gone"
-        case .goodbye: "the peer said goodbye"
-        case .away: "the peer is away"
-        case .twin: "another link with the same peer"
+        case .ticketUsed: "another server already joined with the peer's ticket"
+        case .notApproved: "the peer is waiting for approval"
+        case .silence: "the peer timed out"
+        case .endGone: "the peer no longer has this link open"
+        case .goodbye: "the peer closed the link"
+        case .away: "the peer is unreachable"
+        case .twin: "duplicate link to the same peer"
         case .tooMany: "too many links"
         case .otherGateway: "another server is this site's gateway"
-        case .noNeighbour: "the peer is no neighbour any more"
+        case .noNeighbour: "the peer is no longer a gossip neighbour"
         case .malformed(let part, let error): "\(part.rawValue) cannot be decoded: \(error)"
-        case .overCredit: "the peer sends more than it has credit for"
-        case .turnUnasked: "a turn was not asked for"
-        case .turnTooEarly: "a turn came before its summary"
-        case .turnsTooMany: "too many turns at once"
-        case .sync(let refusal): "the peer breaks the sync protocol: \(refusal)"
+        case .overCredit: "the peer exceeded its flow-control credit"
+        case .turnUnasked: "the peer sent an unsolicited sync message"
+        case .turnTooEarly: "a sync message arrived before its summary"
+        case .turnsTooMany: "too many concurrent sync messages"
+        case .sync(let refusal): "the peer violated the sync protocol: \(refusal)"
         case .transport(let words): words
-        case .strikes(let forgery): "the peer keeps sending \(forgery.rawValue) that do not verify"
+        case .strikes(let forgery): "the peer keeps sending \(forgery.rawValue) that fail verification"
         }
     }
 }

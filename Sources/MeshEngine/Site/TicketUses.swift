@@ -81,7 +81,7 @@ extension TicketDouble: CustomStringConvertible {
     package var description: String {
         let ticket = second.ticket
         return "two servers joined with the ticket of \(ticket.node) at \(ticket.site): "
-            + "\(first.node.description.prefix(8)), known here first, "
-            + "and \(second.node.description.prefix(8)), which gets no link"
+            + "\(first.node.description.prefix(8)) (seen first) "
+            + "and \(second.node.description.prefix(8)) (rejected)"
     }
 }

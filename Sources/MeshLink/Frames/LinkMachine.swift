@@ -253,7 +253,7 @@ package struct LinkMachine: ~Copyable {
         let certificate: Certificate?
         let root = identity.root
         if hello.rootVersion == root.version, let tag = hello.rootTag, tag != root.tag {
-            throw .root("it is another version \(root.version) than this node's")
+            throw .root("its version \(root.version) differs from this server's")
         }
         let isOlder = (hello.rootVersion, hello.isRootWhole ? 1 : 0) < (root.version, 1)
         let isNewer = (root.version, root.isWhole ? 1 : 0) < (hello.rootVersion, 1)
@@ -289,7 +289,7 @@ package struct LinkMachine: ~Copyable {
         let isRead = try readFrame(&frames)
         guard case .message(let bytes)? = frames.first else { return isRead }
         guard let message = try? LinkMessage(decoding: bytes), case .root(let carried) = message
-        else { throw .unexpected("another message than the root document") }
+        else { throw .unexpected("a message other than the root document") }
         let root: RootDocument
         do throws(TrustError) {
             root = try RootDocument(carried: carried, of: identity.root.meshID)
@@ -297,7 +297,7 @@ package struct LinkMachine: ~Copyable {
             throw .root("\(error)")
         }
         guard identity.root.isSucceeded(by: root) else {
-            throw .root("it does not go on where this node's ends")
+            throw .root("it is not a successor of this server's version")
         }
         events.append(.newRoot(root))
         events.append(.ended(.rootWasTaken(root.version)))
@@ -320,7 +320,7 @@ package struct LinkMachine: ~Copyable {
         guard certificate.linkKey == provenKey else { throw .keyMismatch }
         guard certificate.node != identity.certificate.node else { throw .selfConnect }
         if let expected, certificate.node != expected {
-            throw .certificate("another node answers at this address")
+            throw .certificate("a different server is at this address")
         }
         return certificate
     }

@@ -13,7 +13,7 @@ extension RecordTransaction {
     ) throws(WriteRefusal) -> Increment {
         let most = CounterSpecification.amountMax
         guard amount != 0, (-most...most).contains(amount) else {
-            throw .amount("an increment is a whole number from -\(most) to \(most), and not 0")
+            throw .amount("an increment must be a non-zero integer from -\(most) to \(most)")
         }
         guard let increment = request.increment(at: index) else { throw .unnamed(write.key) }
         return increment
@@ -133,11 +133,11 @@ extension RecordTransaction {
         guard totals.allSatisfy(range.contains),
             range.contains(after) || after.magnitude < before.magnitude,
             present.allSatisfy({ $0.count < Dot.sequenceMax - UInt64(key.added.count) })
-        else { throw .counterFull("'\(name)' would pass \(most), more than a counter holds") }
+        else { throw .counterFull("'\(name)' would exceed the counter limit of \(most)") }
         // A retry of more would find the first of them named no longer.
         guard key.added.count < CounterSpecification.recentMax else {
             throw .limit(
-                "a batch adds to '\(name)' \(CounterSpecification.recentMax) times at most")
+                "a batch can increment '\(name)' at most \(CounterSpecification.recentMax) times")
         }
         key.added = (added, key.added.count + 1)
         key.cellBytes += CounterSpecification.incrementBytesMax

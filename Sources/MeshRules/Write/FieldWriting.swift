@@ -88,12 +88,12 @@ struct FieldDraft {
         let members: [FieldObject.Member]
         do throws(StrictJSON.Failure) { members = try FieldObject.members(of: body) } catch {
             throw .notFields(
-                "'\(key)' takes a JSON object: byte \(error.offset): \(error.reason)")
+                "the value of '\(key)' must be a JSON object: byte \(error.offset): \(error.reason)")
         }
         for (name, _) in members {
             guard (1...FieldSpecification.nameBytesMax).contains(name.count) else {
                 throw .notFields(
-                    "the name of a field has 1 to \(FieldSpecification.nameBytesMax) bytes")
+                    "a field name must have 1 to \(FieldSpecification.nameBytesMax) bytes")
             }
         }
         return members
@@ -116,22 +116,21 @@ struct FieldDraft {
         for name in added {
             guard let value = next[name], value.count > Record.bodyBytesMax else { continue }
             throw .limit(
-                "a field of '\(key)' would have \(value.count) bytes; at most \(Record.bodyBytesMax)"
+                "a field of '\(key)' would have \(value.count) bytes; the limit is \(Record.bodyBytesMax)"
             )
         }
         var after = self
         after.values = next
         guard after.byteCount <= max(Record.bodyBytesMax, byteCount) else {
             throw .limit(
-                "'\(key)' would have \(after.byteCount) bytes; at most \(Record.bodyBytesMax)")
+                "'\(key)' would have \(after.byteCount) bytes; the limit is \(Record.bodyBytesMax)")
         }
         let new = added.count { places[$0] == nil }
         let count = places.count { !$0.key.isEmpty } + new
         guard new == 0 || count <= FieldSpecification.fieldsMax else {
             throw .limit(
                 """
-                '\(key)' would have more than \(FieldSpecification.fieldsMax) fields, removed ones \
-                included
+                '\(key)' would have more than \(FieldSpecification.fieldsMax) fields, including removed ones
                 """)
         }
     }

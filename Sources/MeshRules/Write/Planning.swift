@@ -82,12 +82,12 @@ extension RecordTransaction {
         }
         guard plan.byteCount <= CommitHeader.recordBytesMax else {
             throw .limit(
-                "a batch has at most \(CommitHeader.recordBytesMax) bytes of records, not \(plan.byteCount)"
+                "the batch has \(plan.byteCount) bytes of records; the limit is \(CommitHeader.recordBytesMax)"
             )
         }
         guard plan.recordCount <= CommitHeader.recordsMax else {
             throw .limit(
-                "a batch writes at most \(CommitHeader.recordsMax) fields, not \(plan.recordCount)")
+                "the batch writes \(plan.recordCount) fields; the limit is \(CommitHeader.recordsMax)")
         }
         return plan
     }
@@ -135,7 +135,7 @@ extension RecordTransaction {
         let scope = request.scope
         guard write.effect.isOf(merge) else {
             throw .wrongMerge(
-                "\(scope.namespace) merges as \(merge.name), which does not take \(write.effect.name)"
+                "\(scope.namespace) is a \(merge.name) namespace, which does not support \(write.effect.name)"
             )
         }
         if case .increment(let amount, let hasFloor) = write.effect {

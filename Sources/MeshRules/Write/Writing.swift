@@ -78,7 +78,7 @@ extension RecordTransaction {
     /// Applies an app's writes to the drafts of their scopes, or refuses all of them.
     mutating func write(_ request: WriteRequest) throws(WriteRefusal) -> [Receipt] {
         guard (1...RuleLimits.batchWrites).contains(request.count) else {
-            throw .limit("a batch has 1 to \(RuleLimits.batchWrites) writes")
+            throw .limit("a batch must have 1 to \(RuleLimits.batchWrites) writes")
         }
         let parts = request.parts
         // All is judged before anything is made.
@@ -154,14 +154,14 @@ extension RecordTransaction {
         guard !isRevoked || DocumentAdmission.appliesTo(scope) else { throw .revoked }
         for write in request.writes where write.body.count > Record.bodyBytesMax {
             throw .limit(
-                "'\(write.key)' has \(write.body.count) bytes; at most \(Record.bodyBytesMax)")
+                "'\(write.key)' has \(write.body.count) bytes; the limit is \(Record.bodyBytesMax)")
         }
         for write in request.writes where scope.isOfMesh {
             do throws(Refusal) {
                 try DocumentAdmission.judge(
                     write.kind, write.key, body: write.body, in: scope, root: context.root)
             } catch {
-                throw .limit("'\(write.key)' is not a document with the signatures it needs")
+                throw .limit("'\(write.key)' is not a correctly signed document")
             }
         }
         guard let policy = work.policies(of: scope.namespace, root: context.root).first else {

@@ -24,7 +24,7 @@ package enum PageLayer {
     /// - Throws: where the layer is not SQLite's default, or the path is none.
     static func watch(_ path: String) throws(StoreError) -> PageWatch {
         guard isRegistered, let full = fullPath(path) else {
-            throw .unusable("SQLite cannot open \(path) with sums of its pages")
+            throw .unusable("SQLite cannot open \(path) with page checksums")
         }
         return PageWatch.watching(full)
     }

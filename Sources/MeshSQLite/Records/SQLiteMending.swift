@@ -60,7 +60,7 @@ enum SQLiteMending {
         try db.execute(sql: "VACUUM")
         guard try PageLayer.hasRoom(db.sqliteConnection) && isInOrder("sqlite_master", db) else {
             throw StoreError.database(
-                code: SQLITE_CORRUPT, message: "the first page of the database is damaged")
+                code: SQLITE_CORRUPT, message: "the first page of the database is corrupt")
         }
     }
 

@@ -264,7 +264,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     private static let changing = StoreError.database(
-        code: SQLITE_CORRUPT, message: "the disk changes what it holds")
+        code: SQLITE_CORRUPT, message: "the disk returns different data from what was written")
 
     /// Has the next start look at everything where SQLite finds the file broken.
     private func noting<T>(_ body: () throws -> T) throws -> T {

@@ -98,10 +98,10 @@ enum Schema {
             try db.execute(sql: "PRAGMA wal_autocheckpoint = 4000")
             try db.execute(sql: "PRAGMA journal_size_limit = 67108864")
             guard try Int.fetchOne(db, sql: "PRAGMA synchronous") == 2 else {
-                throw StoreError.unusable("SQLite does not keep synchronous=FULL")
+                throw StoreError.unusable("SQLite rejected synchronous=FULL")
             }
             guard PageLayer.hasRoom(db.sqliteConnection) else {
-                throw StoreError.unusable("the first page of the database is damaged")
+                throw StoreError.unusable("the first page of the database is corrupt")
             }
         }
         try history.migrate(pool, from: found, watch: watch)
