@@ -94,6 +94,7 @@ let package = Package(
         target(
             "Mesh",
             [
+                "MeshAPI", "MeshQuery", "MeshIndex",
                 "MeshIdentity", "MeshProcess", "MeshSQLite", "MeshContentStore",
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication", "MeshLink",
                 "MeshDiscovery", "MeshMembership", "MeshContent", "MeshEngine", "MeshStore",
@@ -145,7 +146,7 @@ let package = Package(
             dependencies: [
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication",
                 "MeshMembership",
-                "MeshContent", "MeshEngine", "MeshStore", "MeshQuery", "MeshIndex", "Mesh",
+                "MeshContent", "MeshEngine", "MeshStore", "MeshQuery", "Mesh",
                 "MeshAPI", "MeshTLS", "MeshHTTPServer",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -296,14 +297,18 @@ let package = Package(
                 .product(name: "NIOPosix", package: "swift-nio"),
             ], swiftSettings: settings),
         .testTarget(
-            name: "ProgramTests", dependencies: ["meshd", "meshctl", "evilpeer", "MeshClient"],
+            name: "ProgramTests",
+            dependencies: [
+                "meshd", "meshctl", "evilpeer", "MeshClient", "Mesh",
+                .product(name: "Logging", package: "swift-log"),
+            ],
             swiftSettings: settings),
         .testTarget(
             name: "VectorTests",
             dependencies: [
                 "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshLink",
                 "MeshDiscovery", "MeshMembership", "MeshContent", "MeshRules", "MeshStore",
-                "MeshAPI", "MeshHTTP",
+                "MeshAPI", "Mesh",
             ], exclude: ["Vectors"], swiftSettings: settings),
     ],
     swiftLanguageModes: [.v6]

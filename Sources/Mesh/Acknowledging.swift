@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
+internal import MeshCore
 internal import MeshEngine
-package import MeshReplication
+internal import MeshReplication
 internal import MeshTrust
 internal import NIOCore
 internal import NIOPosix
@@ -44,7 +44,7 @@ extension MeshNode {
     ///   - dot: the last of its places.
     ///   - wait: how long the app is ready to wait.
     ///   - reply: takes who holds it then, on any thread, once.
-    package func acknowledge(
+    func acknowledge(
         _ dot: Dot, in scope: Scope, _ level: AckLevel, within wait: Duration,
         reply: @escaping @Sendable (Acknowledgements.Reached) -> Void
     ) {

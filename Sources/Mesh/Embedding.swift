@@ -1,16 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshAPI
 internal import MeshCore
-internal import MeshReplication
-internal import MeshRules
 internal import MeshStore
-internal import MeshTrust
-
-/// Why a program that embeds a node was refused.
-public struct MeshError: Error, CustomStringConvertible {
-    /// What happened, for a person.
-    public let description: String
-}
 
 /// A key's value, as a program that embeds a node reads it.
 public struct MeshValue: Sendable {
@@ -24,7 +16,7 @@ public struct MeshValue: Sendable {
     public let siblings: Int
 }
 
-/// Records, for a program that runs a node within itself.
+/// Shorthands for `records`.
 ///
 /// A namespace whose audience is a site means this node's site unless another is named.
 extension MeshNode {
@@ -40,9 +32,8 @@ extension MeshNode {
         _ body: [UInt8], for key: String, in namespace: String, site: String? = nil,
         contentType: String = "application/octet-stream", ifVersion version: String? = nil
     ) async throws(MeshError) -> String {
-        try await write(
-            .put, key, namespace: namespace, site: site, contentType: contentType, body: body,
-            version: version)
+        let write = MeshWrite.put(body, for: key, in: namespace, contentType: contentType)
+        return try await writeLocally(write, site: site, ifVersion: version)
     }
 
     /// Deletes a key; the deletion stays as evidence that it was.
@@ -50,57 +41,30 @@ extension MeshNode {
         _ key: String, in namespace: String, site: String? = nil,
         ifVersion version: String? = nil
     ) async throws(MeshError) {
-        _ = try await write(
-            .delete, key, namespace: namespace, site: site, contentType: "", body: [],
-            version: version)
+        _ = try await writeLocally(.delete(key, in: namespace), site: site, ifVersion: version)
     }
 
-    /// Reads a value from this node's own disk; nil if there is none.
+    /// Reads a value, blocking the thread; nil if there is none. Prefer `records.get`.
     public func value(
         for key: String, in namespace: String, site: String? = nil
     ) throws(MeshError) -> MeshValue? {
-        let (scope, key) = try resolve(namespace, key, site: site)
         do {
-            guard let state = try store.get(key, in: scope), let value = state.value else {
-                return nil
-            }
-            return MeshValue(
-                body: value.record.body, contentType: value.record.contentType,
-                version: state.etag, siblings: state.versions.count - 1)
-        } catch {
-            throw MeshError(description: "\(error)")
-        }
+            guard !namespace.hasPrefix("_") else { throw StoreError.unknownNamespace(namespace) }
+            return try records.reader
+                .versions(of: try RecordKey(key), in: namespace, site: site, as: .local).value.map {
+                    MeshValue(
+                        body: $0.body, contentType: $0.contentType, version: $0.version,
+                        siblings: $0.siblings)
+                }
+        } catch { throw MeshError(error) }
     }
 
-    private func write(
-        _ kind: Record.Kind, _ key: String, namespace: String, site: String?,
-        contentType: String, body: [UInt8], version: String?
+    private func writeLocally(
+        _ write: MeshWrite, site: String?, ifVersion version: String?
     ) async throws(MeshError) -> String {
-        let (scope, key) = try resolve(namespace, key, site: site)
-        let write = Write(
-            kind, key, contentType: contentType, body: body,
-            condition: version.map { $0 == "*" ? .holdsValue : .matches([$0]) } ?? .none)
-        do throws(StoreError) {
-            let receipts = try await store.write(WriteRequest(scope: scope, writes: [write]))
-            return receipts.first?.etag ?? ""
-        } catch {
-            throw MeshError(description: "\(error)")
-        }
-    }
-
-    private func resolve(
-        _ namespace: String, _ key: String, site: String?
-    ) throws(MeshError) -> (Scope, RecordKey) {
-        let site = site ?? certificate.ticket.site
-        guard !namespace.hasPrefix("_"), Name.isValid(site),
-            let policy = try? store.policy(of: namespace)
-        else { throw MeshError(description: "no namespace '\(namespace)' is known here") }
-        let scope = policy.scope(of: namespace, site: site)
-        guard certificate.allows(.read, scope) else {
-            throw MeshError(description: "this node does not hold \(scope)")
-        }
-        do throws(KeyError) { return (scope, try RecordKey(key)) } catch {
-            throw MeshError(description: "\(error)")
-        }
+        var write = write
+        if let version { write.conditions = [version == "*" ? .exists : .matches([version])] }
+        let options = MeshWriteOptions(site: site, acknowledgement: .local)
+        return try await records.write(write, options: options).versions.first ?? ""
     }
 }

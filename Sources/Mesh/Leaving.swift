@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshStore
@@ -36,7 +37,7 @@ extension MeshNode {
             post(.stay)
             leaving.withLock { $0 = .stays }
             store.refuseWrites(false)
-            throw MeshError(description: "\(error)")
+            throw MeshError(.notHandedOver, "\(error)")
         }
         leaving.withLock { $0 = .left }
         let name = await name(of: heir)
@@ -58,7 +59,7 @@ extension MeshNode {
             case .left: return "this server has left the mesh"
             }
         }
-        if let obstacle { throw MeshError(description: obstacle) }
+        if let obstacle { throw MeshError(.notHandedOver, obstacle) }
     }
 
     /// - Returns: the peer that holds everything, or nil where nobody does and that was forced.
@@ -77,8 +78,8 @@ extension MeshNode {
         case .toNobody: return nil
         case .refused:
             throw MeshError(
-                description:
-                    "no linked peer was proven to hold everything that this node holds; what is only here would be lost (run: meshctl peers; or leave with --force)"
+                .notHandedOver,
+                "no linked peer was proven to hold everything that this node holds; what is only here would be lost (run: meshctl peers; or leave with --force)"
             )
         }
     }
@@ -92,8 +93,8 @@ extension MeshNode {
         }
         guard absent.isEmpty else {
             throw MeshError(
-                description:
-                    "this server keeps the keys of sealed records of \(absent.count) servers that are not linked now (\(absent.map { "\($0.description.prefix(8))" }.sorted().joined(separator: ", "))); start them first, or leave with --force"
+                .notHandedOver,
+                "this server keeps the keys of sealed records of \(absent.count) servers that are not linked now (\(absent.map { "\($0.description.prefix(8))" }.sorted().joined(separator: ", "))); start them first, or leave with --force"
             )
         }
     }

@@ -49,7 +49,9 @@ public final class MeshNode: Sendable {
     package let content: ContentLane
     private let started = ContinuousClock.now
     private let failure = Mutex<(any Error)?>(nil)
-    private let changeHub = ChangeHub()
+    let changeHub = ChangeHub()
+    let schemaCache = SchemaCache()
+    let queryEngine: QueryEngine
     let discoveryLog = Mutex(DiscoveryLog())
     let hasLeft = Mutex(false)
     let leaving = Mutex(LeavePhase.stays)
@@ -73,6 +75,7 @@ public final class MeshNode: Sendable {
         store = storage.store
         self.configuration = configuration
         self.logger = logger
+        queryEngine = QueryEngine(store, directory: configuration.dataDirectory)
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         (inbox, feed) = AsyncStream.makeStream(of: Item.self)
         let feed = feed
@@ -126,7 +129,7 @@ public final class MeshNode: Sendable {
         // As long as another has what has rotted here, it is one disk from being lost.
         observers.damaged = { _ = feed.yield(.input(.syncNow)) }
         observers.changed = { news in
-            hub.advance(to: news.through)
+            hub.notify()
             content.changed(news)
         }
         observers.failed = { error in
@@ -135,7 +138,7 @@ public final class MeshNode: Sendable {
             self.logger.log(.diskFailed, "The disk failed", metadata: ["error": "\(error)"])
             feed.finish()
         }
-        observers.mayWait = { [loop = group.next()] in !loop.inEventLoop }
+        observers.mayWait = { MultiThreadedEventLoopGroup.currentEventLoop == nil }
         store.observe(observers)
         store.judgeAnew()
         store.bringBackRevocations()
@@ -243,9 +246,6 @@ public final class MeshNode: Sendable {
 
     /// Compares with every peer now.
     package func syncNow() { post(.syncNow) }
-
-    /// The position of the change feed, waited for.
-    package var changes: ChangeHub { changeHub }
 
     /// Where to begin: those of the settings and those of the ticket.
     private func seeds(of identity: DataDirectory.Identity) -> [Address] {

@@ -7,7 +7,6 @@ package import MeshDiscovery
 package import MeshEngine
 internal import MeshLink
 package import MeshMembership
-package import MeshRules
 internal import MeshStore
 internal import MeshTransport
 internal import NIOCore
@@ -174,75 +173,6 @@ final class LoopExecutor: TaskExecutor {
     func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
         loop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
-    }
-}
-
-/// Wakes those who wait for changes.
-package final class ChangeHub: Sendable {
-    /// Most feeds that wait at once.
-    package static let waitersMax = 4096
-    /// Seconds after which a feed is woken where nothing changes.
-    package static let beatSeconds = 15
-
-    private struct State {
-        var position = FeedPosition.beginning
-        var waiters: [Int: AsyncStream<FeedPosition>.Continuation] = [:]
-        var next = 0
-        var second = 0
-        var isClosed = false
-    }
-
-    private let state = Mutex(State())
-
-    func advance(to position: FeedPosition) {
-        let waiters = state.withLock { state in
-            state.position = max(state.position, position)
-            return Array(state.waiters.values)
-        }
-        for waiter in waiters { waiter.yield(position) }
-    }
-
-    /// Wakes the feeds whose turn it is: each second others, so that they do not all write at once.
-    ///
-    /// - Parameter second: of the node's time.
-    func beat(at second: Int) {
-        let (position, waiters) = state.withLock { state in
-            guard second > state.second else {
-                return (state.position, [AsyncStream<FeedPosition>.Continuation]())
-            }
-            let turns = Set(
-                (max(state.second + 1, second - Self.beatSeconds + 1)...second)
-                    .map { $0 % Self.beatSeconds })
-            state.second = second
-            let due = state.waiters.filter { turns.contains($0.key % Self.beatSeconds) }
-            return (state.position, Array(due.values))
-        }
-        for waiter in waiters { waiter.yield(position) }
-    }
-
-    func close() {
-        let waiters = state.withLock { state in
-            state.isClosed = true
-            defer { state.waiters = [:] }
-            return Array(state.waiters.values)
-        }
-        for waiter in waiters { waiter.finish() }
-    }
-
-    /// Wakes whoever listens after a change, and every fifteen seconds without one; of several that
-    /// come at once one waits. Nil if too many listen already.
-    package func wakes() -> AsyncStream<FeedPosition>? {
-        let (stream, continuation) = AsyncStream.makeStream(
-            of: FeedPosition.self, bufferingPolicy: .bufferingNewest(1))
-        let number: Int? = state.withLock { state in
-            guard !state.isClosed, state.waiters.count < Self.waitersMax else { return nil }
-            state.next += 1
-            state.waiters[state.next] = continuation
-            return state.next
-        }
-        guard let number else { return nil }
-        continuation.onTermination = { _ in self.state.withLock { $0.waiters[number] = nil } }
-        return stream
     }
 }
 

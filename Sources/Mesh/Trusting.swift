@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Logging
-package import MeshCore
+internal import MeshCore
 internal import MeshCrypto
 internal import MeshEngine
 internal import MeshStore
-package import MeshTrust
+internal import MeshTrust
 internal import Synchronization
 
 /// Whether a new process is to take the place of this one, since the mesh's own keys or the
@@ -29,7 +29,7 @@ extension MeshNode {
     ///
     /// - Returns: whether it is new here.
     /// - Throws: where the files cannot be written.
-    package func adopt(_ root: RootDocument) throws -> Bool {
+    func adopt(_ root: RootDocument) throws -> Bool {
         try renewal.withLock { renewal in
             guard try changingFiles({ try $0.adopt(root) }) else { return false }
             renewal = .now
@@ -66,12 +66,6 @@ extension MeshNode {
         }
     }
 
-    /// Keeps a change of the secret that the operator brought.
-    ///
-    /// - Returns: whether it is new here, and follows the newest that is known.
-    /// - Throws: where the files cannot be written.
-    package func bring(_ change: SecretDocument) throws -> Bool { try adopt(change) }
-
     /// A peer shows a change of the secret.
     func take(secret bytes: [UInt8]) {
         do {
@@ -105,7 +99,7 @@ extension MeshNode {
     }
 
     /// Takes an operator's word for a box that waits. The box has it with its next call.
-    package func approve(_ approved: Certificate) throws {
+    func approve(_ approved: Certificate) throws {
         try store.keep(approved)
         post(.known([KnownNode(approved)]))
     }
@@ -124,7 +118,7 @@ extension MeshNode {
     }
 
     /// An operator has a locked server's key handed out, once, to one host.
-    package func unlock(_ node: NodeID, host: String) { post(.unlock(node, host: host)) }
+    func unlock(_ node: NodeID, host: String) { post(.unlock(node, host: host)) }
 
     /// The key of this node's sealed records, for the process that comes next.
     public var key: UnlockedKey? { store.seal.map { UnlockedKey($0.key) } }

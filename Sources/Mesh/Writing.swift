@@ -3,8 +3,8 @@
 internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
-package import MeshRules
-package import MeshStore
+internal import MeshRules
+internal import MeshStore
 internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
@@ -15,7 +15,7 @@ extension MeshNode {
     /// - Parameters:
     ///   - wait: how long the app is ready to wait for them.
     ///   - reply: takes the outcome, on any thread, once.
-    package func write(
+    func write(
         _ request: WriteRequest, within wait: Duration,
         reply: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
     ) {

@@ -22,8 +22,15 @@ struct APIHandler: RequestHandler {
     let resources: Routes
 
     func admit(_ request: Request, mayBlock: Bool) -> Admission? {
-        let headers = gate.crossOriginFields(request)
-        do { return Admission(try verdict(request), headers: headers) } catch {
+        mayBlock ? admit(request) : try? node.withoutBlocking { admit(request) }
+    }
+
+    private func admit(_ request: Request) -> Admission {
+        var headers: Fields = [:]
+        do {
+            headers = try gate.crossOriginFields(request)
+            return Admission(try verdict(request), headers: headers)
+        } catch {
             return Admission(.respond(Response(error: error)), headers: headers)
         }
     }
@@ -92,9 +99,10 @@ struct APIHandler: RequestHandler {
             Acceptance(
                 limit: match.route.body, memory: Claim(on: limits.bodies, for: access.owner),
                 isUrgent: match.route.need == .anybody
-            ) { [resources] request in
+            ) { [node, resources] request in
                 let call = Call(request: request, names: match.names, access: access)
-                return try match.route.act(resources, call)
+                return try node.withoutBlocking { try match.route.act(resources, call) }
+                    ?? .blocking { try match.route.act(resources, call) }
             })
     }
 

@@ -5,9 +5,8 @@ public import Logging
 public import Mesh
 internal import MeshAPI
 internal import MeshCore
-internal import MeshIndex
+internal import MeshHTTPServer
 internal import MeshReplication
-internal import MeshStore
 internal import MeshTLS
 internal import NIOCore
 
@@ -93,9 +92,6 @@ public struct APIServer: Sendable {
     private let logger: Logger
     private let limits: APILimits
     private let meter = RequestMeter()
-    private let index: FieldIndex
-    private let schemas: SchemaBook
-    private let live = LiveAnswers()
     private let turns = AskingTurns()
 
     /// Makes a server for a node.
@@ -107,11 +103,6 @@ public struct APIServer: Sendable {
         self.configuration = configuration
         self.logger = logger
         limits = APILimits { node.count($0) }
-        // Where records do not lie on the disk in the clear, what is found by them does not either.
-        schemas = SchemaBook(node.store)
-        index = FieldIndex(
-            of: node.store,
-            path: node.store.seal == nil ? node.dataDirectory + "/index.sqlite" : nil)
     }
 
     /// How many endpoints are opened.
@@ -134,7 +125,7 @@ public struct APIServer: Sendable {
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await serveSocket(ready: ready) }
             let endpoints = AppEndpoints(node: node, configuration: configuration)
-            tasks.addTask(executorPreference: node.store.readers) { await endpoints.tell() }
+            tasks.addTask(executorPreference: node.readers) { await endpoints.tell() }
             if let tls { tasks.addTask { await remind(of: tls) } }
             for (listen, face) in [
                 (configuration.listen, APIHandler.Audience.apps),
@@ -197,23 +188,23 @@ public struct APIServer: Sendable {
         ready: @escaping @Sendable () async -> Void
     ) async throws {
         let resources = Routes(
-            node: node, index: index, schemas: schemas, live: live, turns: turns,
+            node: node, turns: turns,
             feeds: limits.feeds, meter: meter, logTail: configuration.logTail,
             isLegacy: configuration.isLegacy)
         let handler = APIHandler(
             node: node,
             gate: Gatekeeper(
-                store: node.store, isAdminSocket: face == .operators, configuration: configuration),
+                node: node, isAdminSocket: face == .operators, configuration: configuration),
             audience: face, configuration: configuration, limits: limits, meter: meter,
             resources: resources)
         var encryption: HTTPServer.Encryption?
         if let tls { encryption = { try tls.handler() } }
         let server = HTTPServer(
-            name: "meshd", handler: handler, executor: node.store.readers,
+            name: "meshd", handler: handler, executor: node.readers,
             connections: face == .operators ? nil : limits.connections, encryption: encryption)
         let answering =
             face == .operators
-            ? Task(executorPreference: node.store.readers) { await resources.answerInquiries() }
+            ? Task(executorPreference: node.readers) { await resources.answerInquiries() }
             : nil
         defer { answering?.cancel() }
         do {

@@ -2,8 +2,7 @@
 
 internal import Mesh
 internal import MeshCore
-internal import MeshReplication
-internal import MeshStore
+internal import MeshHTTPServer
 internal import NIOCore
 
 /// Where apps on the site's network reach this server.
@@ -19,7 +18,7 @@ struct AppEndpoints: Sendable {
         let offer = ServiceOffer(node)
         while !Task.isCancelled {
             // On a full disk it is tried again; until then apps know the other servers.
-            try? await node.store.tell(AppAddresses(urls))
+            try? await node.siteDirectory.publish(urls)
             if configuration.isAnnounced, node.isDiscovering, let port = listen?.port {
                 await offer.offer(
                     port: port, at: hosts.compactMap { IPAddress($0) },

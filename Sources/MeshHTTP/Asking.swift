@@ -97,7 +97,7 @@ extension Routes {
     /// Answers what servers of the centre ask, until the task is cancelled.
     func answerInquiries() async {
         // A busy server looks four times a second, an idle one after a change.
-        guard let wakes = node.changes.wakes() else { return }
+        guard let wakes = try? node.changes.subscribe() else { return }
         for await _ in wakes {
             for (asker, inquiry) in (try? store.inquiries()) ?? [] {
                 let (status, body) = await answer(inquiry.topic, inquiry.subject)

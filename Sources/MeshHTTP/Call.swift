@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Foundation
+internal import Mesh
 internal import MeshAPI
 internal import MeshCore
 internal import MeshHTTPServer
@@ -15,6 +16,36 @@ struct Call: Sendable {
     var name: String { names.first ?? "" }
     /// The last variable; `{rest*}` is still percent-encoded.
     var last: String { names.last ?? "" }
+
+    /// The parameter `site`.
+    var site: String? { request.parameter("site") }
+
+    /// The rest of the path as a record key.
+    func key() throws -> RecordKey {
+        guard let bytes = PercentEncoding.decode(last) else {
+            throw Problem(.badKey, "the key has a malformed percent escape")
+        }
+        return try .unambiguous(bytes)
+    }
+
+    /// The parameter `limit`.
+    func limit() throws -> Int? {
+        try request.parameter("limit").map { text throws in
+            guard let limit = Int(text), RecordReader.pageSizes.contains(limit) else {
+                throw Problem(.badLimit, "limit must be 1 to 1000, not '\(text)'")
+            }
+            return limit
+        }
+    }
+
+    /// The parameter `namespace`, a list with commas.
+    var namespaces: [String] {
+        request.parameter("namespace")?.split(separator: ",", omittingEmptySubsequences: false)
+            .map(String.init) ?? []
+    }
+
+    /// Whether the `Accept` header names a media type.
+    func accepts(_ type: String) -> Bool { Accept.names(type, in: request.headers[.accept]) }
 
     /// Decodes the rest of a path as the name of a server, scope or address.
     static func subject(_ text: String) throws -> String {

@@ -50,7 +50,7 @@ enum ContentReply {
         if chosen.mayDiffer { fields[.vary] = "Accept-Encoding" }
         if let coding = chosen.coding { fields[.contentEncoding] = coding }
         if let field = request.headers[.ifNoneMatch] {
-            guard let known = TagList(field) else { throw Routes.noTags }
+            guard let known = TagList(field) else { throw Problem.badIfNoneMatch }
             if known.contains(chosen.file.etag) {
                 return Response(status: .notModified, headers: fields)
             }

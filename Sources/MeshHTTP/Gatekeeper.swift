@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Mesh
 internal import MeshAPI
-internal import MeshReplication
-internal import MeshStore
+internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
 /// Decides who a request is from, and turns away what a browser was tricked into sending.
 struct Gatekeeper: Sendable {
-    let store: Store
+    let node: MeshNode
     let isAdminSocket: Bool
     let configuration: APIConfiguration
 
@@ -18,7 +18,9 @@ struct Gatekeeper: Sendable {
         if isAdminSocket { return .admin }
         try checkHost(request)
         if !isForDisplay { try checkSite(request) }
-        if let token = try Self.secret(of: request).flatMap({ try store.token(of: $0) }) {
+        if let secret = Self.secret(of: request),
+            let token = try node.trust.tokens.token(withSecret: secret)
+        {
             return .token(token)
         }
         // A cookie that counts no more is as none; whoever says that he has a token must have one.
@@ -61,7 +63,9 @@ struct Gatekeeper: Sendable {
             throw Problem(
                 .hostRefused, "'\(host)' is not a name of this server (set http.hosts to add one)")
         }
-        guard let origin = request.headers[.origin], allowedOrigin(request) == nil else { return }
+        guard let origin = request.headers[.origin], try allowedOrigin(request) == nil else {
+            return
+        }
         let stripped = origin.split(separator: "/", omittingEmptySubsequences: true).last ?? ""
         guard origin != "null", stripped == authority else { throw Problem.originRefused }
     }
@@ -69,7 +73,7 @@ struct Gatekeeper: Sendable {
     /// A browser does not name the origin of a page that only shows something of ours, as an image,
     /// a script or a frame. It says where the page is from all the same (Fetch Metadata, W3C).
     private func checkSite(_ request: Request) throws {
-        guard let site = request.headers[.secFetchSite], allowedOrigin(request) == nil else {
+        guard let site = request.headers[.secFetchSite], try allowedOrigin(request) == nil else {
             return
         }
         guard ["same-origin", "none"].contains(site) else { throw Problem.originRefused }
@@ -87,23 +91,21 @@ struct Gatekeeper: Sendable {
     /// The origin of the page that asks, where the operator lets its pages use this server, or
     /// where it is of another server of the site and brings a token, which no browser sends by
     /// itself.
-    private func allowedOrigin(_ request: Request) -> String? {
+    private func allowedOrigin(_ request: Request) throws -> String? {
         guard let origin = request.headers[.origin] else { return nil }
         if configuration.origins.contains(origin) { return origin }
         let isExplicit = request.headers.has(.authorization) || request.method == .OPTIONS
         let isOpen = RouteTable.isForAnybody(request)
-        guard isExplicit || isOpen, let servers = try? store.appAddresses().values else {
-            return nil
-        }
+        guard isExplicit || isOpen else { return nil }
         // Browsers leave a scheme's own port out.
         let whole = [origin, origin + (origin.hasPrefix("https:") ? ":443" : ":80")]
-        return servers.contains { !$0.urls.filter(whole.contains).isEmpty } ? origin : nil
+        return try node.siteDirectory.urls().contains { whole.contains($0) } ? origin : nil
     }
 
     /// What tells a browser that a page of another origin may read the answer (CORS).
-    func crossOriginFields(_ request: Request) -> Fields {
+    func crossOriginFields(_ request: Request) throws -> Fields {
         if configuration.origins.isEmpty, !request.headers.has(.origin) { return [:] }
-        guard let origin = allowedOrigin(request) else { return [.vary: "Origin"] }
+        guard let origin = try allowedOrigin(request) else { return [.vary: "Origin"] }
         return [
             .vary: "Origin", .accessControlAllowOrigin: origin,
             .accessControlExposeHeaders:

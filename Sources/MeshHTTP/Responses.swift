@@ -4,7 +4,6 @@ internal import Foundation
 internal import Mesh
 internal import MeshAPI
 internal import MeshHTTPServer
-internal import MeshStore
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -64,8 +63,14 @@ extension Problem {
         case let refused as MethodRefused: self = refused.problem
         case let failure as HTTPFailure: self.init(failure.code, failure.description)
         case let error as ContentError: self.init(error)
-        case let error as StoreError: self.init(error)
-        default: self.init(.internalError, "the request failed unexpectedly; see the server's log")
+        default:
+            let error = MeshError(error)
+            // The text of an unexpected error may reveal paths or data.
+            let isExpected = error.code != .internalError
+            self.init(
+                error.code,
+                isExpected
+                    ? error.description : "the request failed unexpectedly; see the server's log")
         }
     }
 }

@@ -35,6 +35,8 @@ struct Route: Sendable {
         }
     }
 
+    /// Starts on an event loop, where services answer from memory alone. If they cannot, it runs
+    /// again on a reader thread, so it must have no side effect before its first read.
     typealias Act = @Sendable (Routes, Call) throws -> Answer
 
     let method: HTTPMethod
@@ -127,12 +129,13 @@ struct Route: Sendable {
                     parameters.isEmpty ? "none" : parameters.sorted().joined(separator: ", ")
                 throw Problem(
                     .unknownParameter,
-                    "'\(name)' is no parameter of \(method.rawValue) \(template), which takes: \(known)"
+                    "'\(name)' is not a parameter of \(method.rawValue) \(template), which takes: \(known)"
                 )
             }
             guard seen.insert(name).inserted else {
                 throw Problem(
-                    .repeatedParameter, "'\(name)' stands twice, the second time as '\(value)'")
+                    .repeatedParameter,
+                    "the parameter '\(name)' is repeated, with the value '\(value)'; give it once")
             }
         }
     }

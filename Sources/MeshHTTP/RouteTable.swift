@@ -44,7 +44,8 @@ enum RouteTable {
             throw MethodRefused(
                 path: request.path, method: request.method, allowed: allowed + [.OPTIONS])
         }
-        throw Problem.notFound("there is nothing at \(request.path)")
+        throw Problem.notFound(
+            "there is nothing at \(request.path); /v1/openapi.json lists the routes")
     }
 
     private static let forAnybody = Set(all.filter { $0.need == .anybody }.map(\.template))
@@ -64,57 +65,51 @@ enum RouteTable {
     private static let records: [Route] = [
         Route(
             .GET, "/v1/records/{namespace}",
-            query: ["site", "prefix", "after", "limit"] + Routes.questionParameters,
-            takesFilters: true
-        ) { try $0.list($1) },
-        Route(.POST, "/v1/query/{namespace}") { try $0.query($1) },
-        Route(.POST, "/v1/sql") { try $0.insight($1) },
-        .later(.GET, "/v1/statements") { routes, call in
-            try Routes.json(try routes.allStatements(call.access))
+            query: QueryResource.listParameters + QueryResource.parameters, takesFilters: true
+        ) { try $0.queries.find($1) ?? $0.records.list($1) },
+        .later(.POST, "/v1/query/{namespace}") { try $0.queries.post($1) },
+        .later(.POST, "/v1/sql") { try await $0.sql.post($1) },
+        .later(.GET, "/v1/statements") { try $0.sql.list($1) },
+        Route(.GET, "/v1/statements/{name}", takesFilters: true) { api, call in
+            .later { try await api.sql.run(call) }
         },
-        Route(.GET, "/v1/statements/{name}", takesFilters: true) { try $0.runStatement($1) },
-        .later(.PUT, "/v1/statements/{name}", for: .operators) { try await $0.defineStatement($1) },
-        .later(.DELETE, "/v1/statements/{name}", for: .operators) {
-            try await $0.removeStatement($1)
-        },
-        .later(.GET, "/v1/schemas/{namespace}") { routes, call in try routes.schema(call) },
-        .later(.PUT, "/v1/schemas/{namespace}", for: .operators) {
-            try await $0.defineSchema($1)
-        },
+        .later(.PUT, "/v1/statements/{name}", for: .operators) { try await $0.sql.put($1) },
+        .later(.DELETE, "/v1/statements/{name}", for: .operators) { try await $0.sql.delete($1) },
+        .later(.GET, "/v1/schemas/{namespace}") { try $0.schemas.get($1) },
+        .later(.PUT, "/v1/schemas/{namespace}", for: .operators) { try await $0.schemas.put($1) },
         .later(.DELETE, "/v1/schemas/{namespace}", for: .operators) {
-            try await $0.removeSchema($1)
+            try await $0.schemas.delete($1)
         },
-        .later(.GET, "/v1/indexes") { routes, call in
-            try Routes.json(try routes.indexes(call.access))
+        .later(.GET, "/v1/indexes") { try $0.indexes.list($1) },
+        .later(.PUT, "/v1/indexes/{namespace}", for: .operators) { try await $0.indexes.put($1) },
+        .later(.DELETE, "/v1/indexes/{namespace}", for: .operators) {
+            try await $0.indexes.delete($1)
         },
-        .later(.PUT, "/v1/indexes/{namespace}", for: .operators) { try await $0.define($1) },
-        .later(.DELETE, "/v1/indexes/{namespace}", for: .operators) { try await $0.undefine($1) },
         Route(.GET, "/v1/records/{namespace}/{key*}", query: ["site", "siblings"]) {
-            try $0.read($1)
+            try $0.records.get($1)
         },
-        Route(
-            .PUT, "/v1/records/{namespace}/{key*}", query: writing, body: .record
-        ) { try $0.write($1) },
+        Route(.PUT, "/v1/records/{namespace}/{key*}", query: writing, body: .record) {
+            try $0.writes.put($1)
+        },
         Route(.DELETE, "/v1/records/{namespace}/{key*}", query: writing) {
-            try $0.write($1)
+            try $0.writes.delete($1)
         },
         Route(.PATCH, "/v1/records/{namespace}/{key*}", query: writing, body: .record) {
-            try $0.patch($1)
+            try $0.writes.patch($1)
         },
         Route(.POST, "/v1/records/{namespace}/{key*}/increment", query: writing) {
-            try $0.increment($1)
+            try $0.writes.increment($1)
         },
-        Route(.POST, "/v1/batch", query: writing, body: .batch) { try $0.batch($1) },
-        Route(
-            .GET, "/v1/acknowledgements/{scope}/{place}",
-            query: ["ack", "wait", "also"]
-        ) { try $0.acknowledgement($1) },
-        Route(
+        Route(.POST, "/v1/batch", query: writing, body: .batch) { try $0.writes.batch($1) },
+        .later(.GET, "/v1/acknowledgements/{scope}/{place}", query: ["ack", "wait", "also"]) {
+            try await $0.acknowledgements.get($1)
+        },
+        .later(
             .GET, "/v1/changes",
             query: ["namespace", "site", "prefix", "since", "follow", "values"]
-        ) { routes, call in .read { try routes.changes(call) } },
-        Route(.GET, "/v1/conflicts", query: ["namespace", "site", "after", "limit"]) {
-            routes, call in .read { try routes.conflicts(call) }
+        ) { try $0.changes.get($1) },
+        .later(.GET, "/v1/conflicts", query: ["namespace", "site", "after", "limit"]) {
+            try $0.records.conflicts($1)
         },
         Route(.GET, "/v1/digest") { routes, call in .read { try routes.digest(call) } },
         Route(.GET, "/v1/digest/{scope}") { routes, call in .read { try routes.digest(call) } },
@@ -167,26 +162,25 @@ enum RouteTable {
             return .now(Response(status: .accepted))
         },
         .later(.POST, "/v1/unlock/{server*}", query: ["from"], for: .operators) { routes, call in
-            let host = call.request.parameter("from")
-            return try await routes.unlock(try Routes.subject(call.last), from: host)
+            try await routes.enrolments.unlock(try await routes.server(named: call.last), call)
         },
     ]
 
     // MARK: Apps
 
     private static let ofApps: [Route] = [
-        .later(.GET, "/livez", for: .anybody) { routes, _ in await routes.lives() },
-        .later(.GET, "/readyz", for: .anybody) { routes, _ in await routes.isReady() },
-        .later(.GET, "/v1/servers", for: .anybody) { routes, _ in try await routes.servers() },
-        Route(.GET, "/client.js", for: .anybody) { _, _ in .now(Routes.clientModule) },
-        Route(.POST, "/v1/session") { .now(try $0.beginSession($1)) },
-        Route(.DELETE, "/v1/session") { routes, _ in .now(routes.endSession()) },
-        .later(.GET, "/v1/tokens", query: ["site"], for: .operators) { try $0.tokens($1) },
+        .later(.GET, "/livez", for: .anybody) { api, _ in await api.servers.liveness() },
+        .later(.GET, "/readyz", for: .anybody) { api, _ in await api.servers.readiness() },
+        .later(.GET, "/v1/servers", for: .anybody) { api, _ in try await api.servers.list() },
+        Route(.GET, "/client.js", for: .anybody) { _, _ in .now(ServerResource.browserClient) },
+        Route(.POST, "/v1/session") { .now($0.tokens.beginSession($1)) },
+        Route(.DELETE, "/v1/session") { api, _ in .now(api.tokens.endSession()) },
+        .later(.GET, "/v1/tokens", query: ["site"], for: .operators) { try $0.tokens.list($1) },
         .later(.POST, "/v1/tokens", query: ["site"], for: .operators) {
-            try await $0.makeToken($1)
+            try await $0.tokens.post($1)
         },
         .later(.DELETE, "/v1/tokens/{name}", query: ["site"], for: .operators) {
-            try await $0.revokeToken($1)
+            try await $0.tokens.delete($1)
         },
     ]
 
@@ -196,29 +190,26 @@ enum RouteTable {
     private static let revocation = Route.Need.writes(Revocation.namespace)
 
     private static let trust: [Route] = [
-        .later(.GET, "/v1/certificates", for: revocation) { routes, _ in
-            try Routes.json(try routes.allCertificates())
+        .later(.GET, "/v1/certificates", for: revocation) { api, _ in
+            try api.enrolments.allCertificates()
         },
-        .later(.GET, "/v1/certificates/{server*}", for: revocation) { routes, call in
-            try Routes.json(try await routes.certificates(try Routes.subject(call.last)))
+        .later(.GET, "/v1/certificates/{server*}", for: revocation) {
+            try $0.enrolments.certificates(try await $0.server(named: $1.last))
         },
-        .later(.GET, "/v1/enrolments", for: enrolment) { routes, _ in
-            try Routes.json(await routes.enrolments())
+        .later(.GET, "/v1/enrolments", for: enrolment) { api, _ in try await api.enrolments.list()
         },
-        .later(.POST, "/v1/enrolments", for: enrolment) { try $0.approve($1.request) },
-        .later(.GET, "/v1/root", for: mesh) { routes, _ in try routes.root() },
-        .later(.PUT, "/v1/root", for: enrolment) { try $0.adopt($1.request) },
-        .later(.PUT, "/v1/secret", for: .operators) { try $0.secret($1.request) },
-        .later(.GET, "/v1/revocations", for: .reads(Revocation.namespace)) { routes, _ in
-            try Routes.json(try routes.revocations())
+        .later(.POST, "/v1/enrolments", for: enrolment) { try $0.enrolments.post($1) },
+        .later(.GET, "/v1/root", for: mesh) { api, _ in try api.root.get() },
+        .later(.PUT, "/v1/root", for: enrolment) { try $0.root.put($1) },
+        .later(.PUT, "/v1/secret", for: .operators) { try $0.root.putSecret($1) },
+        .later(.GET, "/v1/revocations", for: .reads(Revocation.namespace)) { api, _ in
+            try api.revocations.list()
         },
         .later(.GET, "/v1/revocations/{server*}", query: ["since"], for: revocation) {
-            routes, call in
-            let since = call.request.parameter("since")
-            return try Routes.json(
-                try await routes.plan(try Routes.subject(call.last), since: since))
+            try $0.revocations.plan(
+                try await $0.server(named: $1.last), $1, peers: try await $0.peers().peers)
         },
-        .later(.POST, "/v1/revocations", for: revocation) { try await $0.revoke($1.request) },
+        .later(.POST, "/v1/revocations", for: revocation) { try await $0.revocations.post($1) },
     ]
 
     // MARK: Content

@@ -6,7 +6,6 @@ internal import MeshAPI
 internal import MeshContent
 internal import MeshCore
 @_exported public import MeshHTTPServer
-internal import MeshIndex
 internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
@@ -17,9 +16,6 @@ internal import NIOHTTP1
 /// calls its resource: `{ try $0.tokens.list($1) }`.
 struct Routes: Sendable {
     let node: MeshNode
-    let index: FieldIndex
-    let schemas: SchemaBook
-    let live: LiveAnswers
     let turns: AskingTurns
     let feeds: Allowance
     let meter: RequestMeter
@@ -28,6 +24,29 @@ struct Routes: Sendable {
     /// Whether `http.legacy` is set.
     let isLegacy: Bool
     var store: Store { node.store }
+
+    var records: RecordResource { RecordResource(records: node.records, changes: node.changes) }
+    var writes: WriteResource {
+        WriteResource(
+            writer: node.records.writer, acknowledgements: acknowledgements, isLegacy: isLegacy)
+    }
+    var acknowledgements: AcknowledgementResource {
+        AcknowledgementResource(
+            acknowledger: node.records.acknowledger, node: node.certificate.node, isLegacy: isLegacy
+        )
+    }
+    var changes: ChangeResource {
+        ChangeResource(changes: node.changes, feeds: feeds, isLegacy: isLegacy)
+    }
+    var queries: QueryResource { QueryResource(queries: node.queries, feeds: feeds) }
+    var sql: SQLResource { SQLResource(statements: node.queries.sql) }
+    var schemas: SchemaResource { SchemaResource(schemas: node.records.schemas) }
+    var indexes: IndexResource { IndexResource(indexes: node.queries.indexes) }
+    var tokens: TokenResource { TokenResource(tokens: node.trust.tokens) }
+    var enrolments: EnrolmentResource { EnrolmentResource(enrolments: node.trust.enrolments) }
+    var revocations: RevocationResource { RevocationResource(revocations: node.trust.revocations) }
+    var root: RootResource { RootResource(root: node.trust.root) }
+    var servers: ServerResource { ServerResource(node: node) }
 
     static func subject(_ text: String) throws -> String { try Call.subject(text) }
 
@@ -53,46 +72,8 @@ struct Routes: Sendable {
         try request.body(upTo: limit)
     }
 
-    /// A key from a path: percent-decoded once, and refused if it would decode again.
-    func key(_ path: String) throws -> RecordKey {
-        guard let bytes = PercentEncoding.decode(path) else {
-            throw Problem(.badKey, "the key has a malformed percent escape")
-        }
-        return try key(validating: bytes)
-    }
-
-    /// A key that no client can take for another by decoding it once more.
-    func key(validating bytes: [UInt8]) throws -> RecordKey {
-        let isEscaped = bytes.indices.dropLast(2).contains {
-            bytes[$0] == UInt8(ascii: "%") && Hex.isDigit(bytes[$0 + 1])
-                && Hex.isDigit(bytes[$0 + 2])
-        }
-        guard !isEscaped else {
-            throw Problem(.badKey, "the key is percent-encoded twice")
-        }
-        do throws(KeyError) { return try RecordKey(validating: bytes) } catch {
-            throw Problem(.badKey, "\(error)")
-        }
-    }
-
     /// The site that a request names.
     static func site(_ name: String?) throws -> String? { try Call.site(name) }
-
-    /// The scope that a request speaks of: its own site's where the namespace is for sites.
-    func scope(_ namespace: String, _ request: Request, site: String? = nil) throws -> Scope {
-        guard let policy = try store.policy(of: namespace) else {
-            if node.mayLackNamespaces {
-                throw Problem(.damaged, "the list of namespaces is being repaired")
-            }
-            throw Problem(StoreError.unknownNamespace(namespace))
-        }
-        let site = try Self.site(site ?? request.parameter("site")) ?? node.certificate.ticket.site
-        let scope = policy.scope(of: namespace, site: site)
-        guard node.certificate.allows(.read, scope) else {
-            throw Problem.forbidden("this node does not hold \(scope)")
-        }
-        return scope
-    }
 }
 
 extension BodyLimit {

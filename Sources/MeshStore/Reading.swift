@@ -54,7 +54,8 @@ package struct FeedNews: Sendable {
 extension Store {
     /// Reads a consistent snapshot; what it finds rotten is taken out and fetched again.
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
-        assert(observers.mayWait(), "the engine's thread reads no disk")
+        try CacheOnly.willBlock()
+        assert(observers.mayWait(), "an event loop must not read the database")
         let (result, damage) = try records.read { snapshot in
             (try body(snapshot), snapshot.damage)
         }
@@ -64,7 +65,8 @@ extension Store {
 
     /// Runs a comparison of digests on one snapshot.
     package func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
-        assert(observers.mayWait(), "the engine's thread reads no disk")
+        try CacheOnly.willBlock()
+        assert(observers.mayWait(), "an event loop must not read the database")
         return try records.consult(body)
     }
 

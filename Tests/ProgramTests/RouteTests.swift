@@ -60,7 +60,7 @@ import Testing
         let misspelt = try node.curl("/v1/records/menu?limmit=3")
         #expect(misspelt.status == 400 && misspelt.body.contains("'limmit'"))
         #expect(misspelt.body.contains("limit, order, page, prefix"))
-        #expect(try node.curl("/v1/records/menu?limit=3&limit=4").body.contains("stands twice"))
+        #expect(try node.curl("/v1/records/menu?limit=3&limit=4").body.contains("is repeated"))
         #expect(try node.curl("/v1/records/menu?prefix=%ff").body.contains("bad_query"))
         #expect(try node.curl("/v1/records/menu?prefix=%zz").body.contains("bad_query"))
         #expect(try node.curl("/v1/records/menu/a?siblings=yes").body.contains("bad_siblings"))

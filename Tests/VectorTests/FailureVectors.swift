@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+@testable import Mesh
 import MeshAPI
 import MeshCore
 import MeshDiscovery
-@testable import MeshHTTP
 import MeshRules
 import MeshStore
 import MeshTesting

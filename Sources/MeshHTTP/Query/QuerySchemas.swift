@@ -71,7 +71,7 @@ extension OpenAPI {
             [
                 "sql": text("One SELECT."),
                 "params": ["type": "array", "items": value, "maxItems": 200] as Object,
-                "seconds": ["type": "integer", "minimum": 1, "maximum": InsightQuestion.secondsMax]
+                "seconds": ["type": "integer", "minimum": 1, "maximum": SQLRequest.secondsMax]
                     as Object,
             ], required: ["sql"], isClosed: true)
     }

@@ -9,7 +9,7 @@ internal import MeshStore
 
 /// Where a client of the feed stands: `EPOCH-POSITION` for the server that said it. Where a
 /// checkpoint follows after another `-`, the other servers of the site go on from there too.
-struct FeedCursor {
+package struct FeedCursor: Sendable {
     let epoch: [UInt8]
     let bookmark: Bookmark
 
@@ -20,15 +20,22 @@ struct FeedCursor {
         let parts = text.split(separator: "-", maxSplits: 2, omittingEmptySubsequences: false)
         guard parts.count >= 2, let epoch = Hex.decode(parts[0]),
             let position = FeedPosition(String(parts[1]))
-        else { throw Problem(.badCursor, "'\(text)' is not a cursor") }
+        else {
+            throw MeshError(
+                .badCursor, "'\(text)' is not a cursor; pass one from a list or a checkpoint")
+        }
         self.epoch = epoch
         bookmark = Bookmark(
             position: position,
             checkpoint: parts.count == 3 ? Base64URL.decode(parts[2]) : nil)
     }
 
-    var text: String {
-        let own = "\(Hex.encode(epoch))-\(bookmark.position)"
+    static func text(of position: FeedPosition, in epoch: [UInt8]) -> String {
+        "\(Hex.encode(epoch))-\(position)"
+    }
+
+    package var text: String {
+        let own = Self.text(of: bookmark.position, in: epoch)
         return bookmark.checkpoint.map { "\(own)-\(Base64URL.encode($0))" } ?? own
     }
 }

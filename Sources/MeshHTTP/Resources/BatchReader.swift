@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Foundation
+internal import Mesh
 internal import MeshAPI
 internal import MeshCore
-internal import MeshReplication
-internal import MeshRules
 
 /// Reads the body of a batch, once, straight from its bytes into writes.
 ///
@@ -13,51 +12,46 @@ struct BatchReader {
     /// What a batch asks for.
     struct Batch {
         var site: String?
-        /// Each with its namespace.
-        var writes: [(namespace: String, write: Write)]
+        var writes: [MeshWrite]
     }
 
     private var json: StrictJSON
-    private let routes: Routes
+    private let isLegacy: Bool
 
     /// - Throws: a problem that names the write and what is wrong with it.
-    static func read(_ bytes: [UInt8], _ routes: Routes) throws -> Batch {
-        do {
-            var reader = BatchReader(json: try StrictJSON(bytes), routes: routes)
-            let batch = try reader.batch()
-            try reader.json.end()
-            return batch
-        } catch let failure as StrictJSON.Failure {
-            throw Problem(.badJSON, "byte \(failure.offset): \(failure.reason)")
-        }
+    static func read(_ bytes: [UInt8], isLegacy: Bool) throws -> Batch {
+        var reader = BatchReader(json: try StrictJSON(bytes), isLegacy: isLegacy)
+        let batch = try reader.batch()
+        try reader.json.end()
+        return batch
     }
 
-    private init(json: StrictJSON, routes: Routes) {
+    private init(json: StrictJSON, isLegacy: Bool) {
         self.json = json
-        self.routes = routes
+        self.isLegacy = isLegacy
     }
 
     private mutating func batch() throws -> Batch {
         var namespace: String?
         var site: String?
-        var writes: [(namespace: String?, write: Write)]?
+        var writes: [Members]?
         var members = try json.beginObject()
         while let name = try json.nextMember(&members) {
             switch name {
             case "namespace": namespace = try json.isNull() ? nil : try json.text()
             case "site": site = try json.isNull() ? nil : try json.text()
             case "writes":
-                var all: [(namespace: String?, write: Write)] = []
+                var all: [Members] = []
                 var elements = try json.beginArray()
-                while try json.nextElement(&elements, atMost: RuleLimits.batchWrites) {
-                    all.append(try write(at: all.count))
+                while try json.nextElement(&elements, atMost: RecordWriter.batchWritesMax) {
+                    all.append(try self.members(at: all.count))
                 }
                 writes = all
-            default: throw json.failure("a batch has no member '\(name)'")
+            default: throw json.failure("the batch has an unknown member '\(name)'")
             }
         }
         guard let writes, !writes.isEmpty else {
-            throw json.failure("a batch has the member writes, with one at least")
+            throw json.failure("a batch needs the member 'writes', with at least one write")
         }
         return Batch(
             site: site,
@@ -67,7 +61,10 @@ struct BatchReader {
                         .unknownNamespace,
                         "write \(index) names no namespace, and neither does the batch")
                 }
-                return (name, one.write)
+                var write = MeshWrite(try operation(one, at: index), key: one.key ?? [], in: name)
+                write.conditions = try conditions(one, at: index)
+                write.isParsedJSON = one.usualType == "application/json"
+                return write
             })
     }
 
@@ -99,7 +96,7 @@ struct BatchReader {
         "floor",
     ]
 
-    private mutating func write(at index: Int) throws -> (namespace: String?, write: Write) {
+    private mutating func members(at index: Int) throws -> Members {
         var found = Members()
         var members = try json.beginObject()
         while let name = try json.nextMember(&members) {
@@ -119,35 +116,32 @@ struct BatchReader {
             case "floor": found.floor = try json.integer()
             case "if_match": found.ifMatch = try json.text()
             case "if_absent": found.ifAbsent = try json.bool()
-            default: throw json.failure("write \(index) has no member '\(name)'")
+            default: throw json.failure("write \(index) has an unknown member '\(name)'")
             }
         }
-        let key: RecordKey
-        do { key = try routes.key(validating: found.key ?? []) } catch let problem as Problem {
-            throw problem.inside("write \(index)")
-        }
-        let condition = try condition(found, at: index)
-        return (found.namespace, Write(try effect(found, at: index), key, condition: condition))
+        return found
     }
 
-    private func effect(_ found: Members, at index: Int) throws -> Write.Effect {
+    private func operation(_ found: Members, at index: Int) throws -> MeshWrite.Operation {
         guard let op = found.op.flatMap(Operation.init) else {
             throw Problem(
                 .badOp,
                 "write \(index): '\(found.op ?? "")' is not put, delete, increment or patch")
         }
         guard (found.by != nil) == (op == .increment) else {
-            throw Problem(.badBody, "write \(index): 'by' goes with increment, and only with it")
+            throw Problem(
+                .badBody, "write \(index): an increment needs 'by', and no other write takes it")
         }
         guard found.floor == nil || (op == .increment && found.floor == 0) else {
-            throw Problem(.badBody, "write \(index): 'floor' is 0, and goes with increment alone")
+            throw Problem(
+                .badBody, "write \(index): 'floor' must be 0, and only an increment takes it")
         }
         guard found.contentType == nil || op == .put else {
-            throw Problem(.badContentType, "write \(index): content_type goes with put alone")
+            throw Problem(.badContentType, "write \(index): only a put takes 'content_type'")
         }
         let takesValue = op == .put || op == .patch
         guard found.bodies == 0 || takesValue else {
-            throw Problem(.badBody, "write \(index) is \(op.rawValue), so it has no value")
+            throw Problem(.badBody, "write \(index) is \(op.rawValue), which takes no value")
         }
         switch op {
         case .delete: return .delete
@@ -155,17 +149,15 @@ struct BatchReader {
         case .put, .patch:
             guard let body = found.body, found.bodies == 1 else {
                 throw Problem(
-                    .badBody, "write \(index) has one of text, value and valid base64")
+                    .badBody,
+                    "write \(index) needs exactly one of 'text', 'value' and valid 'base64'")
             }
-            let isLegacyJSON = routes.isLegacy && (try? StrictJSON.check(body)) != nil
+            let isLegacyJSON = isLegacy && (try? StrictJSON.check(body)) != nil
             let type = found.contentType ?? (isLegacyJSON ? "application/json" : found.usualType)
             guard op == .put || found.usualType == "application/json" else {
-                throw Problem(.badBody, "write \(index): a patch is a value")
+                throw Problem(.badBody, "write \(index): a patch must be given as 'value'")
             }
-            do { try check(body, of: found, type) } catch let problem as Problem {
-                throw problem.inside("write \(index)")
-            }
-            return op == .patch ? .patch(body) : .put(contentType: type, body: body)
+            return op == .patch ? .patch(body) : .put(body, contentType: type)
         }
     }
 
@@ -176,20 +168,14 @@ struct BatchReader {
         case patch
     }
 
-    private func check(_ body: [UInt8], of found: Members, _ type: String) throws {
-        // What came as a value was read as JSON already.
-        let isRead = found.usualType == "application/json"
-        try Routes.check(isRead ? nil : body, of: type)
-    }
-
-    private func condition(_ found: Members, at index: Int) throws -> Write.Condition {
+    private func conditions(_ found: Members, at index: Int) throws -> [MeshWrite.Condition] {
         switch (found.ifMatch, found.ifAbsent) {
-        case (nil, false): return .none
-        case (nil, true): return .holdsNone
-        case (let tag?, false): return tag == "*" ? .holdsValue : .matches([tag])
+        case (nil, false): return []
+        case (nil, true): return [.absent]
+        case (let tag?, false): return [tag == "*" ? .exists : .matches([tag])]
         case (_?, true):
             throw Problem(
-                .badCondition, "write \(index) has if_match and if_absent; it takes one of them")
+                .badCondition, "write \(index) has both if_match and if_absent; remove one")
         }
     }
 }

@@ -5,15 +5,13 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshIndex
-internal import MeshQuery
+package import MeshQuery
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Writes the answer to a question.
-///
-/// Values stand as the JSON that they are: so that a page can use them, they are not put into text.
-enum QueryWriter {
+/// Encodes the result of a query. JSON values are embedded as they are, not as strings.
+package enum QueryWriter {
     static func json(_ answer: QueryAnswer, _ query: Query) -> [UInt8] {
         var bytes = Array("{\"records\":".utf8)
         array(answer.hits, &bytes) { one, bytes in
@@ -79,7 +77,7 @@ enum QueryWriter {
         }
     }
 
-    static func append(_ value: Scalar, _ bytes: inout [UInt8]) {
+    package static func append(_ value: Scalar, _ bytes: inout [UInt8]) {
         if case .text(let text) = value {
             JSONText.append(Array(text.utf8), to: &bytes)
         } else {

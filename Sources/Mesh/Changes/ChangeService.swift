@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshRules
+internal import MeshStore
+
+/// The change feed of a node: local writes and replicated ones, in the order of their arrival.
+public struct ChangeService: Sendable {
+    let node: MeshNode
+
+    /// Returns the changes after a cursor, and then new ones as they arrive.
+    ///
+    /// - Parameters:
+    ///   - namespaces: empty for all application namespaces.
+    ///   - site: restricts namespaces that have records per site; nil for all sites on this node.
+    ///   - cursor: from a checkpoint or a list, or `"now"`. Nil starts with all current records.
+    ///   - follows: false ends the sequence at the first checkpoint.
+    /// - Throws: `cursorGone` if the consumer has to list the records again.
+    public func feed(
+        of namespaces: [String] = [], site: String? = nil, prefix: String = "",
+        since cursor: String? = nil, follows: Bool = true
+    ) async throws(MeshError) -> MeshChanges {
+        let filter = try ChangeFilter(
+            namespaces: namespaces, site: site, prefix: prefix, access: .local)
+        return try await node.onReaders {
+            let start = try reader(filter, since: cursor)
+            return MeshChanges(node: node, reader: start, wakes: follows ? try subscribe() : nil)
+        }
+    }
+
+    /// Reads the database.
+    package func reader(_ filter: ChangeFilter, since text: String?) throws -> ChangeReader {
+        let store = node.store
+        guard let text, text != "now" else {
+            let position = text == nil ? FeedPosition.beginning : store.lastPosition
+            return ChangeReader(store, filter, from: FollowerStart(at: position))
+        }
+        let cursor = try FeedCursor(text)
+        guard
+            let start = try store.resume(cursor.bookmark, of: cursor.epoch, { filter.includes($0) })
+        else { throw MeshError.cursorGone }
+        return ChangeReader(store, filter, from: start)
+    }
+
+    /// Yields after changes and at each heartbeat, until the node stops.
+    package func subscribe() throws(MeshError) -> AsyncStream<Void> {
+        guard let wakes = node.changeHub.wakes() else {
+            throw MeshError(
+                .tooManyFeeds,
+                "the node is stopping, or all \(ChangeHub.waitersMax) feeds are in use; try again")
+        }
+        return wakes
+    }
+
+    /// The cursor of the latest change, valid on this node only.
+    package var currentCursor: String {
+        FeedCursor.text(of: node.store.lastPosition, in: node.store.epoch)
+    }
+}

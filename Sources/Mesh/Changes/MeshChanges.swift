@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// An element of the change feed.
+public enum MeshChange: Sendable {
+    /// A key has this value now, or was deleted.
+    case record(MeshRecord)
+    /// All changes so far have been delivered. The cursor resumes the feed on any server of the
+    /// site; changes after it may be delivered twice.
+    case checkpoint(String)
+}
+
+/// A change feed for one consumer. It ends when the task is cancelled or the node stops.
+///
+/// Changes are read as they are consumed, so a slow consumer needs no memory and misses nothing.
+public struct MeshChanges: AsyncSequence, Sendable {
+    let node: MeshNode
+    let reader: ChangeReader
+    let wakes: AsyncStream<Void>?
+
+    /// Reads the feed.
+    public struct AsyncIterator: AsyncIteratorProtocol {
+        fileprivate let node: MeshNode
+        fileprivate var reader: ChangeReader
+        fileprivate var wakes: AsyncStream<Void>.Iterator?
+        fileprivate var buffered: ArraySlice<MeshRecord> = []
+        fileprivate var isCaughtUp = false
+        fileprivate var owesCheckpoint = true
+
+        /// Returns the next change or checkpoint.
+        public mutating func next(
+            isolation actor: isolated (any Actor)?
+        ) async throws(MeshError) -> MeshChange? {
+            while !Task.isCancelled {
+                if let record = buffered.popFirst() {
+                    owesCheckpoint = true
+                    return .record(record)
+                }
+                if isCaughtUp, await wakes?.next(isolation: actor) == nil { return nil }
+                let (advanced, step) = try await node.onReaders { [reader] in
+                    var copy = reader
+                    let step = try copy.next()
+                    return (copy, step)
+                }
+                reader = advanced
+                switch step {
+                case .changes(let records): (buffered, isCaughtUp) = (records[...], false)
+                case .caughtUp(let cursor):
+                    isCaughtUp = true
+                    guard owesCheckpoint else { continue }
+                    owesCheckpoint = false
+                    return .checkpoint(cursor.text)
+                }
+            }
+            return nil
+        }
+    }
+
+    /// Starts reading. Call this once.
+    public func makeAsyncIterator() -> AsyncIterator {
+        AsyncIterator(node: node, reader: reader, wakes: wakes?.makeAsyncIterator())
+    }
+}

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import MeshAPI
+internal import MeshCore
+internal import MeshStore
+
+/// Why an operation of a node failed.
+public struct MeshError: Error, CustomStringConvertible {
+    /// The kind of failure. The HTTP API reports the same codes, and `code.entry.again` says
+    /// whether a retry can succeed.
+    public let code: ErrorCode
+    /// What failed and why, for people. The wording may change between releases.
+    public let description: String
+
+    package init(_ code: ErrorCode, _ description: String) {
+        self.code = code
+        self.description = description
+    }
+
+    /// Classifies an error of a service or of the store.
+    package init(_ error: any Error) {
+        switch error {
+        case let error as MeshError: self = error
+        case let error as StoreError: self.init(error.code, error.description)
+        case let problem as Problem:
+            self.init(ErrorCode(rawValue: problem.code) ?? .internalError, problem.detail)
+        case let error as KeyError: self.init(.badKey, "\(error)")
+        case let failure as StrictJSON.Failure:
+            self.init(.badJSON, "byte \(failure.offset): \(failure.reason)")
+        default: self.init(.internalError, "\(error)")
+        }
+    }
+}
+
+extension StoreError {
+    fileprivate var code: ErrorCode {
+        switch self {
+        case .diskFull: .diskFull
+        case .unknownNamespace: .unknownNamespace
+        case .notGranted: .notGranted
+        case .revoked: .revoked
+        case .preconditionFailed: .preconditionFailed
+        case .exists: .exists
+        case .idempotencyMismatch: .idempotencyMismatch
+        case .wrongMerge: .wrongMerge
+        case .notFields: .badFields
+        case .unnamed: .idempotencyKeyNeeded
+        case .amount: .badAmount
+        case .counterFull: .counterFull
+        case .floor: .floor
+        case .limit: .limit
+        case .objection: .schemaViolated
+        case .busy: .busy
+        case .leaving: .leaving
+        case .closed, .database, .newerSchema, .olderSchema, .otherNode, .leaseLost, .inUse,
+            .unusable:
+            .storage
+        }
+    }
+}

@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Waits until enough servers have stored a write.
+package struct Acknowledger: Sendable {
+    struct Requirement: Sendable {
+        let level: AckLevel
+        let wait: Duration
+    }
+
+    private typealias Reached = Acknowledgements.Reached
+
+    private static let defaultWait = Duration.milliseconds(500)
+    private static let waitMax = Duration.seconds(30)
+
+    let node: MeshNode
+
+    /// Validates the options and fills in the defaults.
+    func requirement(_ options: MeshWriteOptions, for namespaces: [String]) throws -> Requirement {
+        if case .site(let count) = options.acknowledgement,
+            !(1...AckLevel.serversMax).contains(count)
+        {
+            throw MeshError(
+                .badAck, "the level site:K needs K from 1 to \(AckLevel.serversMax), not \(count)")
+        }
+        let wait = options.wait ?? Self.defaultWait
+        guard wait >= .zero, wait <= Self.waitMax else {
+            throw MeshError(.badWait, "the wait must be 0 to 30 seconds, not \(wait)")
+        }
+        let level =
+            try options.acknowledgement?.wire
+            ?? namespaces.map { try node.store.acknowledged(of: $0) }.max() ?? .local
+        return Requirement(level: level, wait: wait)
+    }
+
+    /// Waits again for earlier writes of this node. Reads the database.
+    package func status(
+        of positions: Set<LogPosition>, _ options: MeshWriteOptions, as access: Access
+    ) async throws -> Acknowledgement {
+        let positions = positions.sorted { ($0.scope, $0.dot) < ($1.scope, $1.dot) }
+        for position in positions {
+            let (scope, dot) = (position.scope, position.dot)
+            guard access.knows(scope.namespace) else {
+                throw MeshError.denied("reading \(scope.namespace)", needs: "\(scope.namespace):r")
+            }
+            guard let end = try node.store.end(of: LogName(scope: scope, author: dot.author)),
+                end.through >= dot.sequence
+            else {
+                throw MeshError(
+                    .notFound, "this server made no such write in \(scope); ask the one that did")
+            }
+        }
+        let required = try requirement(options, for: positions.map(\.scope.namespace))
+        return await withCheckedContinuation { continuation in
+            wait(for: positions, until: required) { continuation.resume(returning: $0) }
+        }
+    }
+
+    /// Waits for a request that this node has just stored.
+    ///
+    /// - Parameter done: called once, on any thread.
+    func wait(
+        for receipts: [Receipt], of request: WriteRequest, until required: Requirement,
+        done: @escaping @Sendable (Acknowledgement) -> Void
+    ) {
+        var positions: [LogPosition] = []
+        var rest = receipts[...]
+        for part in required.level == .local ? [] : [request.first] + request.others {
+            // A write that changed nothing is as durable as the versions that it found.
+            let dots = rest.prefix(part.writes.count).flatMap { $0.dot.map { [$0] } ?? $0.live }
+            rest = rest.dropFirst(part.writes.count)
+            var last: [Author: Dot] = [:]
+            for dot in dots { last[dot.author] = max(last[dot.author] ?? dot, dot) }
+            positions += last.values.sorted().map { LogPosition(scope: part.scope, dot: $0) }
+        }
+        wait(for: positions, until: required, done: done)
+    }
+
+    private func wait(
+        for positions: [LogPosition], until required: Requirement,
+        done: @escaping @Sendable (Acknowledgement) -> Void
+    ) {
+        let (own, level) = (node.certificate.node, Acknowledgement.Level(required.level))
+        guard level != .local, let first = positions.first else {
+            return done(
+                Acknowledgement(level: level, isReached: true, servers: [server(own)], pending: []))
+        }
+        let results = Results()
+        for position in positions {
+            wait(for: position, until: required) { reached in
+                guard let all = results.add(reached, at: position, of: positions.count) else {
+                    return
+                }
+                let missing = positions.filter { all[$0]?.isMet == false }
+                let holders = (all[first]?.holders ?? [own]).filter { holder in
+                    all.values.allSatisfy { $0.holders.contains(holder) }
+                }
+                // This may be the engine's thread, and the names come from the database.
+                Task(executorPreference: node.readers) {
+                    done(
+                        Acknowledgement(
+                            level: level, isReached: missing.isEmpty, servers: holders.map(server),
+                            pending: missing.filter { $0.dot.author.node == own }))
+                }
+            }
+        }
+    }
+
+    private func wait(
+        for position: LogPosition, until required: Requirement,
+        done: @escaping @Sendable (Reached) -> Void
+    ) {
+        let (author, own) = (position.dot.author.node, node.certificate)
+        if author == own.node {
+            return node.acknowledge(
+                position.dot, in: position.scope, required.level, within: required.wait, reply: done
+            )
+        }
+        // Another server's write was on its disk before it came here. Only that server can ask
+        // who else has it.
+        let ticket = (try? node.store.certificate(of: author))?.ticket
+        let isMet =
+            switch required.level {
+            case .local: true
+            case .site(let count): count <= (ticket?.site == own.ticket.site ? 2 : 1)
+            case .central: own.ticket.isCentral || ticket?.isCentral == true
+            }
+        done(Reached(holders: ticket == nil ? [own.node] : [own.node, author], isMet: isMet))
+    }
+
+    private func server(_ id: NodeID) -> Acknowledgement.Server {
+        let own = node.certificate
+        let ticket = id == own.node ? own.ticket : (try? node.store.certificate(of: id))?.ticket
+        return Acknowledgement.Server(site: ticket?.site, name: ticket?.node ?? id.description)
+    }
+
+    /// Collects the results for several positions.
+    private final class Results: Sendable {
+        private let all = Mutex<[LogPosition: Acknowledgements.Reached]>([:])
+
+        /// - Returns: all results, once there are `count` of them.
+        func add(
+            _ reached: Acknowledgements.Reached, at position: LogPosition, of count: Int
+        ) -> [LogPosition: Acknowledgements.Reached]? {
+            all.withLock { all in
+                all[position] = reached
+                return all.count == count ? all : nil
+            }
+        }
+    }
+}

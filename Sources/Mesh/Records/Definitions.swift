@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Named documents that central servers define for the whole mesh: schemas, indexes or statements.
+struct Definitions: Sendable {
+    private static let pageSize = 1000
+
+    private let store: Store
+    private let scope: Scope
+    private let kind: String
+
+    init(of kind: String, in namespace: String, _ store: Store) {
+        self.store = store
+        self.kind = kind
+        scope = Scope(namespace: namespace, audience: .all)
+    }
+
+    func all() throws -> [(name: String, document: [UInt8])] {
+        var (states, page): ([KeyState], [KeyState]) = ([], [])
+        repeat {
+            page = try store.list(scope, prefix: [], after: page.last?.key, limit: Self.pageSize)
+            states += page
+        } while page.count == Self.pageSize
+        return states.compactMap { state in state.value.map { ("\(state.key)", $0.record.body) } }
+    }
+
+    func state(of name: String) throws -> KeyState? {
+        try store.get(try RecordKey(name), in: scope)
+    }
+
+    /// - Throws: `notFound` if there is none.
+    func document(_ name: String) throws -> [UInt8] {
+        guard let value = try state(of: name)?.value else {
+            throw MeshError(.notFound, "no \(kind) is defined for '\(name)'")
+        }
+        return value.record.body
+    }
+
+    func define(_ name: String, as document: [UInt8], contentType: String) async throws {
+        try await write(Write(.put, try RecordKey(name), contentType: contentType, body: document))
+    }
+
+    func remove(_ name: String) async throws {
+        _ = try document(name)
+        try await write(Write(.delete, try RecordKey(name)))
+    }
+
+    private func write(_ write: Write) async throws {
+        guard store.mayAsk else {
+            throw MeshError(
+                .forbidden,
+                "only a central server can change this \(kind); repeat the request there")
+        }
+        _ = try await store.write(WriteRequest(scope: scope, writes: [write]))
+    }
+}

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import MeshAPI
+package import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// One version of a key.
+public struct MeshRecord: Sendable {
+    package let scope: Scope
+    private let recordKey: RecordKey
+    /// Nil if all versions of the key were removed, as by a revocation.
+    private let stored: StoredVersion?
+    private let epoch: [UInt8]
+    var position: FeedPosition
+
+    /// Identifies the state of the key, for a conditional write. It is the HTTP API's entity tag.
+    public let version: String
+    /// The number of concurrent versions beside this one.
+    public let siblings: Int
+    /// Whether the key of a write-once namespace has several entries.
+    package let hasOtherEntries: Bool
+
+    init(_ stored: StoredVersion, of state: KeyState, in scope: Scope, epoch: [UInt8]) {
+        (self.scope, recordKey, self.stored) = (scope, state.key, stored)
+        (self.epoch, position) = (epoch, stored.position)
+        (version, siblings) = (state.etag, state.versions.count - 1)
+        hasOtherEntries = state.versions.count > 1 && state.listed.count > 1
+    }
+
+    init(removed change: StoredChange, epoch: [UInt8]) {
+        (scope, recordKey, stored) = (change.scope, change.key, nil)
+        (self.epoch, position) = (epoch, change.position)
+        (version, siblings, hasOtherEntries) = (EntityTag.of([]), 0, false)
+    }
+
+    /// The namespace.
+    public var namespace: String { scope.namespace }
+    /// The site, in a namespace that has records per site.
+    public var site: String? { if case .site(let name) = scope.audience { name } else { nil } }
+    /// The key.
+    public var key: String { recordKey.description }
+    /// The value as it was written; empty for a deletion.
+    public var body: [UInt8] { stored?.record.body ?? [] }
+    /// The media type that the writer gave.
+    public var contentType: String { stored?.record.contentType ?? "" }
+    /// Whether this version deletes the key.
+    public var isDeleted: Bool { stored?.record.kind != .put }
+
+    package var dot: Dot? { stored?.dot }
+    /// Milliseconds since 1970 on the writer's clock.
+    package var writtenMilliseconds: UInt64 { stored?.record.stamp.milliseconds ?? 0 }
+    /// The field that a conflicting version is about.
+    package var field: String? {
+        guard let part = stored?.record.part, !part.isEmpty else { return nil }
+        return String(decoding: part, as: UTF8.self)
+    }
+    /// The version's position in this node's change feed.
+    package var cursor: String { FeedCursor.text(of: position, in: epoch) }
+
+    /// Decodes a JSON value.
+    public func decoded<Value: Decodable>(as type: Value.Type) throws(MeshError) -> Value {
+        do { return try JSONDecoder().decode(type, from: Data(body)) } catch {
+            throw MeshError(
+                .badJSON, "the value of '\(key)' cannot be decoded as \(type): \(error)")
+        }
+    }
+}
+
+/// A page of records, in key order.
+public struct MeshRecordPage: Sendable {
+    /// The records.
+    public let records: [MeshRecord]
+    /// The key to pass as `after` for the next page; nil after the last page.
+    public let next: String?
+    /// On the first page only: following the change feed from here misses no later change.
+    public let cursor: String?
+}

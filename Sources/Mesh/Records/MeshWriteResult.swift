@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+internal import MeshRules
+
+/// The result of a write or batch that is stored on this node.
+public struct MeshWriteResult: Sendable {
+    /// In the order of the writes.
+    let receipts: [Receipt]
+    /// How many other servers have stored it.
+    public let acknowledgement: Acknowledgement
+
+    /// The new version of each key, in the order of the writes.
+    public var versions: [String] { receipts.map(\.etag) }
+    /// For each write, the counter's total as this node knows it; nil for other writes.
+    public var counterValues: [Int64?] { receipts.map(\.value) }
+
+    /// Each write's position in its author's log; 0 if it changed nothing.
+    package var sequences: [UInt64] { receipts.map { $0.dot?.sequence ?? 0 } }
+    /// Whether the first write's key was unknown to this node.
+    package var isNewKey: Bool { receipts.first?.isNew ?? false }
+}
+
+/// Which servers have stored a write.
+public struct Acknowledgement: Sendable {
+    /// Where a write must be stored.
+    public enum Level: Hashable, Sendable {
+        /// On this node.
+        case local
+        /// On this many servers of the site, counting this node: 1 to 16.
+        case site(Int)
+        /// On this node and a central server.
+        case central
+    }
+
+    /// A server that has stored a write.
+    public struct Server: Hashable, Sendable, CustomStringConvertible {
+        /// Its site; nil if its certificate is unknown here.
+        public let site: String?
+        /// Its name, or its identity if its certificate is unknown here.
+        public let name: String
+
+        /// `SITE/NAME`.
+        public var description: String { site.map { "\($0)/\(name)" } ?? name }
+    }
+
+    /// The level that was required.
+    public let level: Level
+    /// False if the wait ended first. The write still stands, and replication continues.
+    public let isReached: Bool
+    /// The servers that are known to have stored the write, this node first.
+    public let servers: [Server]
+    /// The positions in this node's logs that have not reached the level.
+    package let pending: [LogPosition]
+}
+
+/// The position of a write in the log of a scope.
+package struct LogPosition: Hashable, Sendable {
+    package let scope: Scope
+    package let dot: Dot
+
+    package init(scope: Scope, dot: Dot) {
+        self.scope = scope
+        self.dot = dot
+    }
+}
+
+extension Acknowledgement.Level {
+    package init(_ level: AckLevel) {
+        switch level {
+        case .local: self = .local
+        case .site(let count): self = .site(count)
+        case .central: self = .central
+        }
+    }
+
+    package var wire: AckLevel {
+        switch self {
+        case .local: .local
+        case .site(let count): .site(count)
+        case .central: .central
+        }
+    }
+}

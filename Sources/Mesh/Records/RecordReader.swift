@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+package import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Reads records for a client. Every method may read the database.
+package struct RecordReader: Sendable {
+    /// The sizes that a page may have.
+    package static let pageSizes = 1...1000
+
+    /// All live versions of a key, including deletions.
+    package struct Versions: Sendable {
+        package let scope: Scope
+        /// Identifies the state of the key; nil if the key is unknown.
+        package let tag: String?
+        /// The visible version comes first.
+        package let records: [MeshRecord]
+
+        package var value: MeshRecord? { records.first.flatMap { $0.isDeleted ? nil : $0 } }
+    }
+
+    /// The keys of a scope that have a prefix, which a client is allowed to read.
+    package struct Listing: Sendable {
+        fileprivate let scope: Scope
+        fileprivate let prefix: [UInt8]
+    }
+
+    let node: MeshNode
+    private var store: Store { node.store }
+
+    package func versions(
+        of key: RecordKey, in namespace: String, site: String?, as access: Access
+    ) throws -> Versions {
+        try access.requireReading(namespace, key.utf8)
+        let scope = try ScopeResolver(node: node).scope(of: namespace, site: site)
+        if let state = try store.get(key, in: scope) {
+            let epoch = store.epoch
+            return Versions(
+                scope: scope, tag: state.etag,
+                records: state.versions.map { MeshRecord($0, of: state, in: scope, epoch: epoch) })
+        }
+        if try node.isRepairing(scope) {
+            throw MeshError(
+                .damaged,
+                "\(scope) is being repaired, and '\(key)' may be among the missing records; try again or use another server"
+            )
+        }
+        return Versions(scope: scope, tag: nil, records: [])
+    }
+
+    package func listing(
+        of namespace: String, prefix: String, site: String?, as access: Access
+    ) throws -> Listing {
+        let prefix = Array(prefix.utf8)
+        try access.requireReading(namespace, prefix)
+        return Listing(
+            scope: try ScopeResolver(node: node).scope(of: namespace, site: site), prefix: prefix)
+    }
+
+    /// - Parameter after: nil for the first page, which has a cursor for the change feed.
+    package func page(of listing: Listing, after: String?, limit: Int) throws -> MeshRecordPage {
+        guard Self.pageSizes.contains(limit) else {
+            throw MeshError(.badLimit, "the limit must be 1 to 1000, not \(limit)")
+        }
+        let (scope, prefix, epoch) = (listing.scope, listing.prefix, store.epoch)
+        let states: [KeyState]
+        var cursor: String?
+        if let after {
+            states = try store.list(scope, prefix: prefix, after: Self.start(after), limit: limit)
+        } else {
+            let first = try store.listToFollow(scope, prefix: prefix, limit: limit)
+            (states, cursor) = (first.states, FeedCursor(epoch: epoch, first.bookmark).text)
+        }
+        return MeshRecordPage(
+            records: states.flatMap { state in
+                state.listed.map { MeshRecord($0, of: state, in: scope, epoch: epoch) }
+            }, next: states.count == limit ? states.last?.key.description : nil, cursor: cursor)
+    }
+
+    /// Returns an encoded page from memory until its scope changes.
+    ///
+    /// - Parameter name: identifies the page and its encoding within the scope.
+    package func cachedPage(
+        of listing: Listing, named name: String, encode: () throws -> [UInt8]
+    ) rethrows -> [UInt8] {
+        let name = ListCache.Name(scope: listing.scope, query: name)
+        let (known, mark) = store.lists.find(name)
+        if let known { return known }
+        let bytes = try encode()
+        store.lists.note(bytes, as: name, at: mark)
+        return bytes
+    }
+
+    /// Validates the key after which a page starts.
+    static func start(_ after: String) throws(MeshError) -> RecordKey {
+        do { return try RecordKey(after) } catch {
+            throw MeshError(.badAfter, "'after' is not a valid key: \(error)")
+        }
+    }
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+
+/// Reads and writes the records of a node, with the same validation as the HTTP API.
+///
+/// In a namespace that has records per site, a `site` of nil means this node's site.
+public struct RecordService: Sendable {
+    let node: MeshNode
+
+    package var writer: RecordWriter { RecordWriter(node: node) }
+    package var reader: RecordReader { RecordReader(node: node) }
+    package var acknowledger: Acknowledger { Acknowledger(node: node) }
+    package var conflicts: ConflictFinder { ConflictFinder(store: node.store) }
+    package var schemas: Schemas { Schemas(node: node) }
+
+    /// Stores one write. Returns when the acknowledgement level is reached or the wait has ended.
+    @discardableResult
+    public func write(
+        _ write: MeshWrite, options: MeshWriteOptions = MeshWriteOptions()
+    ) async throws(MeshError) -> MeshWriteResult {
+        let options = Self.identify([write], options)
+        return try await submit { try writer.prepare(write, options, as: .local) }
+    }
+
+    /// Stores up to 1,000 writes in up to 16 namespaces: all of them, or none.
+    @discardableResult
+    public func batch(
+        _ writes: [MeshWrite], options: MeshWriteOptions = MeshWriteOptions()
+    ) async throws(MeshError) -> MeshWriteResult {
+        let options = Self.identify(writes, options)
+        return try await submit {
+            let content = options.idempotencyKey == nil ? [] : Self.encode(writes)
+            return try writer.prepare(batch: writes, content: content, options, as: .local)
+        }
+    }
+
+    /// Reads the visible value of a key; nil if it has none.
+    public func get(
+        _ key: String, in namespace: String, site: String? = nil
+    ) async throws(MeshError) -> MeshRecord? {
+        try await node.onReaders {
+            try reader.versions(of: try RecordKey(key), in: namespace, site: site, as: .local).value
+        }
+    }
+
+    /// Reads a page of 1 to 1,000 keys, in key order.
+    public func list(
+        _ namespace: String, prefix: String = "", after: String? = nil, limit: Int = 100,
+        site: String? = nil
+    ) async throws(MeshError) -> MeshRecordPage {
+        try await node.onReaders {
+            let listing = try reader.listing(of: namespace, prefix: prefix, site: site, as: .local)
+            return try reader.page(of: listing, after: after, limit: limit)
+        }
+    }
+
+    private func submit(
+        _ prepare: @escaping @Sendable () throws -> PreparedWrite
+    ) async throws(MeshError) -> MeshWriteResult {
+        let prepared = try await node.onReaders { try prepare() }
+        let result: Result<MeshWriteResult, MeshError> = await withCheckedContinuation { done in
+            writer.submit(prepared) { done.resume(returning: $0) }
+        }
+        return try result.get()
+    }
+
+    /// Every increment needs an idempotency key. A caller that gives none does not retry.
+    private static func identify(
+        _ writes: [MeshWrite], _ options: MeshWriteOptions
+    ) -> MeshWriteOptions {
+        var options = options
+        let hasIncrement = writes.contains {
+            if case .increment = $0.operation { true } else { false }
+        }
+        if hasIncrement, options.idempotencyKey == nil {
+            options.idempotencyKey = Hex.encode(Sodium.random(16))
+        }
+        return options
+    }
+
+    /// An unambiguous encoding, which tells a retry from another batch with the same key.
+    private static func encode(_ writes: [MeshWrite]) -> [UInt8] {
+        writes.flatMap { write -> [UInt8] in
+            let (verb, content) = write.operation.fingerprint
+            let parts: [[UInt8]] = [
+                Array(verb.utf8), Array(write.namespace.utf8), write.key, content,
+            ]
+            return parts.flatMap { part -> [UInt8] in Array("\(part.count):".utf8) + part }
+        }
+    }
+}

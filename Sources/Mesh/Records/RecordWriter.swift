@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// A write or batch that has passed validation and authorization. Nothing is stored yet.
+package struct PreparedWrite: Sendable {
+    fileprivate let request: WriteRequest
+    fileprivate let requirement: Acknowledger.Requirement
+    /// For each write, the index of its receipt; nil if the orders are the same.
+    fileprivate var order: [Int]?
+}
+
+/// The one path by which applications write, whether over HTTP or in this process.
+package struct RecordWriter: Sendable {
+    /// The most writes in one batch.
+    package static let batchWritesMax = RuleLimits.batchWrites
+    private static let batchNamespacesMax = 16
+
+    let node: MeshNode
+
+    /// Checks a single write. May read the database.
+    package func prepare(
+        _ write: MeshWrite, _ options: MeshWriteOptions, as access: Access
+    ) throws -> PreparedWrite {
+        let checked = try write.validated()
+        guard checked.body.count <= Record.bodyBytesMax else {
+            throw MeshError(
+                .tooLarge,
+                "the value has \(checked.body.count) bytes; the limit is \(Record.bodyBytesMax)")
+        }
+        var part = try emptyPart(of: write.namespace, site: options.site, access: access)
+        try add(checked, to: &part, access)
+        var request = WriteRequest(part)
+        if let key = options.idempotencyKey {
+            let (verb, content) = write.operation.fingerprint
+            request.idempotency = try Self.idempotency(
+                key, of: access, subject: "\(verb) \(part.scope) \(checked.key)", content: content)
+        } else if case .increment = write.operation {
+            throw StoreError.unnamed(checked.key)
+        }
+        let requirement = try Acknowledger(node: node).requirement(options, for: [write.namespace])
+        return PreparedWrite(request: request, requirement: requirement)
+    }
+
+    /// Checks writes that succeed or fail together. May read the database.
+    ///
+    /// - Parameter content: an encoding of the batch that is the same for every retry.
+    package func prepare(
+        batch writes: [MeshWrite], content: [UInt8], _ options: MeshWriteOptions, as access: Access
+    ) throws -> PreparedWrite {
+        // One commit per scope, in the order in which the batch first names them.
+        var parts: [WriteRequest.Part] = []
+        var places: [(part: Int, index: Int)] = []
+        for (write, checked) in zip(writes, try Self.validate(writes)) {
+            let part = parts.firstIndex { $0.scope.namespace == write.namespace } ?? parts.count
+            if part == parts.count {
+                guard part < Self.batchNamespacesMax else {
+                    throw MeshError(
+                        .limit, "a batch can write to at most \(Self.batchNamespacesMax) namespaces"
+                    )
+                }
+                parts.append(try emptyPart(of: write.namespace, site: options.site, access: access))
+            }
+            places.append((part, parts[part].writes.count))
+            try add(checked, to: &parts[part], access)
+        }
+        guard let first = parts.first else { throw MeshError(.limit, "the batch has no writes") }
+        var request = WriteRequest(first, Array(parts.dropFirst()))
+        if let key = options.idempotencyKey {
+            let scopes = parts.map(\.scope.description).joined(separator: " ")
+            request.idempotency = try Self.idempotency(
+                key, of: access, subject: "batch \(scopes)", content: content)
+        }
+        let starts = parts.indices.map { parts[..<$0].reduce(0) { $0 + $1.writes.count } }
+        return PreparedWrite(
+            request: request,
+            requirement: try Acknowledger(node: node).requirement(
+                options, for: parts.map(\.scope.namespace)),
+            order: parts.count == 1 ? nil : places.map { starts[$0.part] + $0.index })
+    }
+
+    /// Stores a write and waits for its acknowledgement level. Never blocks.
+    ///
+    /// - Parameter done: called once, on any thread; for a local write, on the store's writer.
+    package func submit(
+        _ write: PreparedWrite,
+        done: @escaping @Sendable (Result<MeshWriteResult, MeshError>) -> Void
+    ) {
+        node.write(write.request, within: write.requirement.wait) { [node] result in
+            switch result {
+            case .failure(let error): done(.failure(MeshError(error)))
+            case .success(let receipts):
+                let ordered = write.order.map { $0.map { receipts[$0] } } ?? receipts
+                Acknowledger(node: node).wait(
+                    for: receipts, of: write.request, until: write.requirement
+                ) { done(.success(MeshWriteResult(receipts: ordered, acknowledgement: $0))) }
+            }
+        }
+    }
+
+    private static func validate(_ writes: [MeshWrite]) throws -> [Write] {
+        try writes.enumerated().map { index, write in
+            do { return try write.validated() } catch {
+                let error = MeshError(error)
+                throw MeshError(error.code, "write \(index): \(error)")
+            }
+        }
+    }
+
+    private func emptyPart(
+        of namespace: String, site: String?, access: Access
+    ) throws -> WriteRequest.Part {
+        // Checked first, so that a client without a grant cannot learn whether it exists.
+        guard access.knows(namespace) else { throw Self.denied(namespace) }
+        let scope = try ScopeResolver(node: node).scope(of: namespace, site: site)
+        guard !namespace.hasPrefix("_") else {
+            throw MeshError(
+                .forbidden, "\(namespace) is reserved for the mesh; change it with meshctl")
+        }
+        return WriteRequest.Part(scope: scope, writes: [])
+    }
+
+    /// Authorizes a write and checks it against the namespace's schema.
+    private func add(_ write: Write, to part: inout WriteRequest.Part, _ access: Access) throws {
+        var write = write
+        let namespace = part.scope.namespace
+        switch access.right(to: namespace, write.key.utf8) {
+        case .write: break
+        case .add:
+            guard case .put = write.effect else {
+                throw MeshError.denied("changing keys of \(namespace)", needs: "\(namespace):w")
+            }
+            write.condition = .both(write.condition, .holdsNone)
+        case .read, nil: throw Self.denied(namespace)
+        }
+        part.writes.append(write)
+        // The rules reject a violation unless this is a retry of a write that was accepted.
+        if part.objection == nil {
+            part.objection = try node.records.schemas.violation(by: write, in: namespace)
+        }
+    }
+
+    private static func denied(_ namespace: String) -> MeshError {
+        .denied("this write to \(namespace)", needs: "\(namespace):w")
+    }
+
+    private static func idempotency(
+        _ key: String, of access: Access, subject: String, content: [UInt8]
+    ) throws(MeshError) -> (name: String, request: Digest) {
+        guard (1...128).contains(key.utf8.count) else {
+            throw MeshError(.badIdempotencyKey, "an idempotency key must have 1 to 128 bytes")
+        }
+        return (access.owner + " " + key, Blake2b.hash(Array(subject.utf8) + [0] + content))
+    }
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+/// Finds the scope that a namespace and a site refer to.
+struct ScopeResolver {
+    let node: MeshNode
+
+    /// - Parameter site: for a namespace with records per site; nil for this node's site.
+    func scope(of namespace: String, site: String?) throws -> Scope {
+        let policy = try policy(of: namespace)
+        try Self.validate(site: site)
+        let certificate = node.certificate
+        let scope = policy.scope(of: namespace, site: site ?? certificate.ticket.site)
+        guard certificate.allows(.read, scope) else {
+            throw MeshError(
+                .forbidden, "this node does not hold \(scope); use a server of that site or group")
+        }
+        return scope
+    }
+
+    func policy(of namespace: String) throws -> NamespacePolicy {
+        if let policy = try node.store.policy(of: namespace) { return policy }
+        if node.mayLackNamespaces {
+            throw MeshError(.damaged, "the list of namespaces is being repaired; try again")
+        }
+        throw StoreError.unknownNamespace(namespace)
+    }
+
+    /// The policy of an application's namespace. The mesh's own namespaces count as unknown.
+    func applicationPolicy(of namespace: String) throws -> NamespacePolicy {
+        guard !namespace.hasPrefix("_") else { throw StoreError.unknownNamespace(namespace) }
+        return try policy(of: namespace)
+    }
+
+    static func validate(site: String?) throws(MeshError) {
+        if let site, !Name.isValid(site) {
+            throw MeshError(.badSite, "'\(site)' is not a valid site name")
+        }
+    }
+}

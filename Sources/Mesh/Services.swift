@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshStore
+
+extension MeshNode {
+    /// Reads and writes records.
+    public var records: RecordService { RecordService(node: self) }
+
+    /// Follows the changes of records.
+    public var changes: ChangeService { ChangeService(node: self) }
+
+    /// Finds records by their content.
+    public var queries: QueryService { QueryService(node: self) }
+
+    /// Tokens, enrolment, revocation and the root document.
+    package var trust: TrustService { TrustService(node: self) }
+
+    /// The addresses at which applications reach the servers of this site.
+    package var siteDirectory: SiteDirectory { SiteDirectory(node: self) }
+
+    /// The threads on which service calls may wait for the database.
+    package var readers: any TaskExecutor { store.readers }
+
+    /// Runs service calls from memory alone, as an event loop must.
+    ///
+    /// - Parameter calls: must have no side effects, because they may be repeated.
+    /// - Returns: nil if the calls need the database. Repeat them on `readers`.
+    package func withoutBlocking<Value>(_ calls: () throws -> Value) throws -> Value? {
+        try CacheOnly.attempt(calls)
+    }
+
+    /// Runs service calls for an embedding program, on the threads that may block.
+    func onReaders<Value: Sendable>(
+        _ calls: @escaping @Sendable () async throws -> Value
+    ) async throws(MeshError) -> Value {
+        do { return try await Task(executorPreference: readers) { try await calls() }.value } catch
+        {
+            throw MeshError(error)
+        }
+    }
+}

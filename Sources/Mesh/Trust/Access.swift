@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+package import MeshReplication
+
+/// The client on whose behalf a service acts.
+package enum Access: Sendable, Equatable {
+    /// An operator, who may do everything.
+    case admin
+    /// A program on this host, or the one that embeds the node. It may use all records.
+    case local
+    /// An application with a token.
+    case token(AppToken)
+    /// An unauthenticated client.
+    case nobody
+
+    /// Separates the idempotency keys and the quotas of different clients.
+    package var owner: String {
+        switch self {
+        case .admin: "admin"
+        case .local: "local"
+        case .token(let token): "token/\(token.name)"
+        case .nobody: "nobody"
+        }
+    }
+
+    package var isAdmin: Bool { if case .admin = self { true } else { false } }
+
+    /// Whether the client has a grant for any part of a namespace.
+    package func knows(_ namespace: String) -> Bool {
+        guard case .token(let token) = self else { return self != .nobody }
+        return token.grants.contains { $0.covers(namespace) }
+    }
+
+    /// Whether the client may read every key of a namespace that starts with `prefix`.
+    package func mayRead(_ namespace: String, _ prefix: [UInt8] = []) -> Bool {
+        right(to: namespace, prefix) != nil
+    }
+
+    /// What the client may do with every key of a namespace that starts with `prefix`.
+    package func right(to namespace: String, _ prefix: [UInt8] = []) -> AppGrant.Right? {
+        // Remote diagnostics are for operators only.
+        if namespace == Inquiry.namespace, !isAdmin { return nil }
+        guard case .token(let token) = self else { return self == .nobody ? nil : .write }
+        return token.grants.filter { $0.covers(namespace, prefix) }.map(\.right).max()
+    }
+
+    /// Fails unless the client may read every key of a namespace that starts with `prefix`.
+    func requireReading(_ namespace: String, _ prefix: [UInt8] = []) throws(MeshError) {
+        guard !mayRead(namespace, prefix) else { return }
+        let part = prefix.isEmpty ? "all" : "'\(String(decoding: prefix, as: UTF8.self))'"
+        throw .denied("reading \(part) of \(namespace)", needs: "\(namespace):r")
+    }
+}
+
+extension MeshError {
+    /// The client's token lacks a grant.
+    static func denied(_ action: String, needs grant: String) -> MeshError {
+        MeshError(.forbidden, "the token does not allow \(action); use one with the grant \(grant)")
+    }
+}

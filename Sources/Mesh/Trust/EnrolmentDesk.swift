@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshIdentity
+internal import MeshStore
+package import MeshTrust
+
+/// Servers that wait for an operator: for approval, or for the key of their encrypted records.
+///
+/// Every method may read the database.
+package struct EnrolmentDesk: Sendable {
+    let node: MeshNode
+    private var store: Store { node.store }
+
+    /// The unapproved servers that have contacted this one.
+    package func waiting() async -> [EnrolmentView] {
+        let snapshot = await node.snapshot()
+        return snapshot.waiting.map { server in
+            EnrolmentView(
+                certificate: Hex.encode(server.certificate.encoded), remote: server.remote,
+                sinceSeconds: snapshot.at.since(server.since).seconds,
+                lastHeardSeconds: snapshot.at.since(server.lastHeard).seconds)
+        }
+    }
+
+    /// Accepts an approved certificate. Its server receives it the next time that it connects.
+    ///
+    /// - Returns: whether the certificate is new here.
+    package func approve(_ encoded: [UInt8]) throws -> Bool {
+        let certificate: Certificate
+        do throws(TrustError) {
+            certificate = try Certificate(decoding: encoded, root: store.identity.root)
+        } catch { throw MeshError(.approvalRefused, "\(error)") }
+        guard certificate.approval != nil else {
+            throw MeshError(.approvalRefused, "the server's ticket does not require approval")
+        }
+        guard !store.isRevoked(certificate) else {
+            throw MeshError(
+                .approvalRefused, "the server or its ticket is revoked; issue a new ticket")
+        }
+        let isNew = try !store.certificates(of: certificate.node).contains(certificate)
+        try node.approve(certificate)
+        return isNew
+    }
+
+    /// Every certificate that this node has seen, including those of retired keys.
+    package func allCertificates() throws -> AllCertificatesView {
+        AllCertificatesView(
+            certificates: try store.shownCertificates().map { Hex.encode($0.encoded) })
+    }
+
+    /// All certificates of one server.
+    package func certificates(of server: Certificate) throws -> CertificatesView {
+        CertificatesView(
+            node: server.ticket.node, id: server.node.description, site: server.ticket.site,
+            certificates: try store.certificates(of: server.node).map { Hex.encode($0.encoded) })
+    }
+
+    /// Lets a locked server fetch its escrowed key from this one, once, within 15 minutes.
+    ///
+    /// - Parameter host: where its request comes from; required if there are several.
+    package func unlock(_ server: Certificate, from host: String?) async throws -> UnlockView {
+        let name = server.ticket.node
+        guard try store.deposits.isKept(for: server.node) else {
+            throw MeshError(.notFound, "this server holds no key of \(name); try another one")
+        }
+        let hosts = await node.snapshot().locked.filter { $0.certificate.node == server.node }
+            .map(\.host)
+        guard let chosen = host ?? hosts.first, hosts.contains(chosen) else {
+            let origin = host.map { " from \($0)" } ?? ""
+            throw MeshError(
+                .notFound, "\(name) has not asked for its key here\(origin) in the last 15 minutes")
+        }
+        guard host != nil || hosts.count == 1 else {
+            throw MeshError(
+                .ambiguous,
+                "\(name) asks for its key from \(hosts.joined(separator: " and ")), so one of them is a copy; find out which is real and pass --from HOST"
+            )
+        }
+        node.unlock(server.node, host: chosen)
+        return UnlockView(
+            node: name, site: server.ticket.site, id: server.node.description, host: chosen,
+            holdsSeconds: KeyKeeping.patience.seconds)
+    }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+internal import MeshIdentity
+internal import MeshStore
+package import MeshTrust
+
+/// The revocations of servers and tickets. Every method may read the database.
+package struct RevocationRegistry: Sendable {
+    let node: MeshNode
+    private var store: Store { node.store }
+
+    package func all() throws -> RevocationsView {
+        let tickets = Dictionary(
+            try store.certificates().map { ($0.node, $0.ticket) },
+            uniquingKeysWith: { first, _ in first })
+        return RevocationsView(
+            meshId: store.identity.root.meshID.description,
+            revocations: try store.revocations().map { revocation in
+                let (ticket, id) = (tickets[revocation.node], revocation.node.description)
+                // A revocation of unused tickets names no server.
+                let name = revocation.node == .zero ? "-" : String(id.prefix(8))
+                return RevocationView(
+                    node: ticket?.node ?? name, id: id, site: ticket?.site,
+                    createdMs: revocation.created, reason: revocation.reason,
+                    document: Hex.encode(revocation.encoded))
+            })
+    }
+
+    /// Applies a signed revocation.
+    ///
+    /// - Returns: whether it is new here.
+    package func apply(_ encoded: [UInt8]) async throws -> Bool {
+        let revocation: Revocation
+        do throws(TrustError) {
+            revocation = try Revocation(decoding: encoded, root: store.identity.root)
+        } catch { throw MeshError(.revocationRefused, "\(error)") }
+        return try await withCheckedThrowingContinuation { continuation in
+            store.revoke(revocation) { continuation.resume(with: $0) }
+        }
+    }
+
+    /// What an operator needs to sign a revocation: where each log of the server would end.
+    ///
+    /// - Parameter since: milliseconds since 1970 from which its writes are distrusted.
+    package func plan(
+        for server: Certificate, among peers: [PeerView], since: UInt64?
+    ) throws -> RevocationPlanView {
+        let (id, site) = (server.node.description, server.ticket.site)
+        let neighbours = peers.filter { $0.site == site && $0.id != id && $0.state.isMember }
+        return RevocationPlanView(
+            node: server.ticket.node, id: id, site: site,
+            isSelf: server.node == node.certificate.node, neighbours: neighbours.map(\.node),
+            absent: neighbours.filter { $0.state == .away || $0.state == .suspect }.map(\.node),
+            unheld: unreadableGrants(of: server),
+            logs: try store.logs(of: server.node, before: since).map {
+                .init(
+                    scope: $0.cut.scope.description, life: $0.cut.life.description,
+                    through: $0.cut.through, known: $0.frontier,
+                    lists: $0.cut.lists.map { Hex.encode($0) })
+            })
+    }
+
+    /// The scopes that a server may write and this node does not hold.
+    private func unreadableGrants(of server: Certificate) -> [String] {
+        let held = node.certificate.ticket.grants.filter { $0.verb == .read }
+        return server.ticket.grants.filter { $0.verb != .read }.filter { grant in
+            !held.contains {
+                ($0.namespace == nil || $0.namespace == grant.namespace)
+                    && ($0.audience == nil || $0.audience == grant.audience)
+            }
+        }.map { "\($0.namespace ?? "*")\($0.audience?.description ?? "@*")" }
+    }
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+package import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+/// The tokens of applications. Every method may read the database.
+///
+/// A `site` of nil means this node's site.
+package struct TokenRegistry: Sendable {
+    let node: MeshNode
+    private var store: Store { node.store }
+
+    /// The valid token that has this secret, if any.
+    package func token(withSecret secret: String) throws -> AppToken? {
+        try store.token(of: secret)
+    }
+
+    /// The seconds until a token expires; nil if it never does.
+    package func remainingSeconds(of token: AppToken) -> UInt64? {
+        token.expires == 0 ? nil : (token.expires - min(token.expires, store.milliseconds)) / 1000
+    }
+
+    package func all(of site: String?) throws -> [TokenView] {
+        let names = Dictionary(
+            try store.certificates().map { ($0.node, "\($0.ticket.site)/\($0.ticket.node)") },
+            uniquingKeysWith: { first, _ in first })
+        return try store.tokens(of: try resolve(site)).all.map { token, author in
+            TokenView(
+                name: token.name, allow: token.grants.map(\.text),
+                expiresMs: token.expires == 0 ? nil : token.expires,
+                madeAt: names[author] ?? "\(author)")
+        }
+    }
+
+    /// - Returns: the token with its secret, which is not stored.
+    package func create(_ wanted: TokenView, for site: String?) async throws -> TokenView {
+        guard Name.isValid(wanted.name) else {
+            throw MeshError(.badToken, "'\(wanted.name)' is not a valid token name")
+        }
+        let grants = wanted.allow.compactMap { AppGrant($0) }
+        guard grants.count == wanted.allow.count, (1...AppToken.grantsMax).contains(grants.count)
+        else {
+            throw MeshError(
+                .badToken, "a token needs 1 to \(AppToken.grantsMax) valid grants, such as orders:w"
+            )
+        }
+        let secret = try await store.makeToken(
+            wanted.name, grants, expires: wanted.expiresMs ?? 0, of: try resolve(site))
+        return TokenView(
+            name: wanted.name, allow: grants.map(\.text), expiresMs: wanted.expiresMs,
+            secret: secret)
+    }
+
+    package func revoke(named name: String, of site: String?) async throws {
+        guard try await store.revokeTokens(named: name, of: try resolve(site)) else {
+            throw MeshError(.notFound, "no token is named '\(name)' (run: meshctl token list)")
+        }
+    }
+
+    private func resolve(_ site: String?) throws -> String {
+        try ScopeResolver.validate(site: site)
+        return site ?? store.site
+    }
+}

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+internal import MeshIdentity
+internal import MeshStore
+internal import MeshTrust
+
+/// The root document and the mesh secret. A change of either restarts the node.
+package struct TrustRoot: Sendable {
+    let node: MeshNode
+    private var root: RootDocument { node.store.identity.root }
+    private var secretEpoch: UInt32 { node.store.identity.secrets.newest.epoch }
+
+    package var current: RootView { view(of: root, isNew: nil) }
+
+    /// Stores the next version of the root document. Blocks.
+    ///
+    /// - Returns: the document, and whether it is the one that is already in force.
+    package func adopt(_ encoded: [UInt8]) throws -> (view: RootView, isCurrent: Bool) {
+        let next: RootDocument
+        do throws(TrustError) { next = try RootDocument(carried: encoded, of: root.meshID) } catch {
+            throw MeshError(.rootRefused, "\(error)")
+        }
+        if next == root { return (view(of: root, isNew: false), true) }
+        guard root.isSucceeded(by: next) else {
+            throw MeshError(
+                .rootRefused,
+                "version \(next.version) is not a successor of version \(root.version), which is in force here"
+            )
+        }
+        return (view(of: next, isNew: try node.adopt(next)), false)
+    }
+
+    /// Stores a signed change of the mesh secret. Blocks.
+    package func adopt(secret encoded: [UInt8]) throws -> SecretView {
+        let change: SecretDocument
+        do throws(TrustError) { change = try SecretDocument(decoding: encoded, root: root) } catch {
+            throw MeshError(.secretRefused, "\(error)")
+        }
+        let isNew = try node.adopt(change)
+        return SecretView(epoch: max(secretEpoch, isNew ? change.secret.epoch : 0), isNew: isNew)
+    }
+
+    private func view(of root: RootDocument, isNew: Bool?) -> RootView {
+        RootView(
+            meshId: root.meshID.description, name: root.name, version: root.version,
+            createdMs: root.current.created, isWhole: root.isWhole, secretEpoch: secretEpoch,
+            document: Hex.encode(root.carried), isNew: isNew)
+    }
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshCore
+internal import MeshHTTPServer
+internal import MeshReplication
+internal import NIOHTTP1
+
+/// `/v1/acknowledgements`: how far an earlier write has replicated.
+struct AcknowledgementResource: Sendable {
+    /// The most log positions in one URL.
+    private static let positionsMax = 64
+
+    let acknowledger: Acknowledger
+    let node: NodeID
+    /// Whether `http.legacy` is set, which names servers without their site.
+    let isLegacy: Bool
+
+    func get(_ call: Call) async throws -> Response {
+        var positions: Set = [try position(call.last, in: call.name)]
+        let others = (call.request.parameter("also") ?? "").split(separator: ",")
+        for text in others {
+            let parts = text.split(separator: ":", omittingEmptySubsequences: false)
+            guard parts.count == 2, others.count < Self.positionsMax else {
+                throw Problem(
+                    .badPlace,
+                    "'also' takes up to \(Self.positionsMax - 1) items like SCOPE:POSITION")
+            }
+            positions.insert(try position(String(parts[1]), in: String(parts[0])))
+        }
+        let status = try await acknowledger.status(
+            of: positions, try MeshWriteOptions(call), as: call.access)
+        return try .json(view(status), status: status.isReached ? .ok : .accepted)
+    }
+
+    func view(_ acknowledgement: Acknowledgement) -> AcknowledgementView {
+        AcknowledgementView(
+            ack: acknowledgement.level.wire.name, reached: acknowledgement.isReached,
+            durableOn: acknowledgement.servers.map { isLegacy ? $0.name : $0.description })
+    }
+
+    /// Where a client can ask again; nil if the level is reached or this server cannot find out.
+    static func url(of acknowledgement: Acknowledgement) -> String? {
+        let items = acknowledgement.pending.prefix(positionsMax).map { position in
+            let scope = position.scope.description.split(separator: "/").joined(separator: "%2F")
+            return (scope: scope, place: "\(position.dot.author.life)-\(position.dot.sequence)")
+        }
+        guard let first = items.first else { return nil }
+        let also = items.dropFirst().map { "\($0.scope):\($0.place)" }.joined(separator: ",")
+        return
+            "/v1/acknowledgements/\(first.scope)/\(first.place)?ack=\(acknowledgement.level.wire.name)"
+            + (also.isEmpty ? "" : "&also=\(also)")
+    }
+
+    private func position(_ text: String, in scope: String) throws -> LogPosition {
+        guard let scope = Scope(scope) else {
+            throw Problem(.badScope, "'\(scope)' is not a scope such as orders@site/s12")
+        }
+        let parts = text.split(separator: "-", omittingEmptySubsequences: false)
+        guard parts.count == 2, let life = UInt64(parts[0], radix: 16),
+            let sequence = UInt64(parts[1]), (1...Dot.sequenceMax).contains(sequence)
+        else {
+            throw Problem(
+                .badPlace, "'\(text)' is not a log position; use the URL that the write returned")
+        }
+        let author = Author(node: node, life: Life(life))
+        return LogPosition(scope: scope, dot: Dot(author: author, sequence: sequence))
+    }
+}
+
+extension MeshWriteOptions {
+    /// Reads the parameters `site`, `ack` and `wait`, and the header `Idempotency-Key`.
+    init(_ call: Call) throws {
+        self.init(site: call.site, idempotencyKey: call.request.headers[.idempotencyKey])
+        if let text = call.request.parameter("ack") {
+            guard let level = AckLevel(name: text) else {
+                throw Problem(
+                    .badAck,
+                    "ack must be local, central, or site:K with K from 1 to 16, not '\(text)'")
+            }
+            acknowledgement = Acknowledgement.Level(level)
+        }
+        if let text = call.request.parameter("wait") {
+            guard let time = Duration(wait: text) else {
+                throw Problem(.badWait, "wait must be a time such as 500ms or 2s, not '\(text)'")
+            }
+            wait = time
+        }
+    }
+}

@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import NIOCore
+internal import NIOHTTP1
+
+/// `/v1/changes`: the change feed as server-sent events or as lines of JSON.
+struct ChangeResource: Sendable {
+    let changes: ChangeService
+    let feeds: Allowance
+    let isLegacy: Bool
+
+    func get(_ call: Call) throws -> Response {
+        let request = call.request
+        let follows = try flag("follow", of: request, code: .badFollow)
+        let format = FeedFormat(
+            isNDJSON: call.accepts("application/x-ndjson"), isLegacy: isLegacy,
+            hasValues: try flag("values", of: request, code: .badValues))
+        let filter = try ChangeFilter(
+            namespaces: call.namespaces, site: call.site, prefix: request.parameter("prefix") ?? "",
+            access: call.access)
+        let (reader, notice) = try resume(request, filter, format: format)
+        let claim = try feeds.claimFeed(for: call.access)
+        let wakes = try changes.subscribe()
+        let type = format.isNDJSON ? "application/x-ndjson" : "text/event-stream"
+        var response = Response(
+            status: .ok, headers: [.contentType: type, .cacheControl: "no-store"],
+            body: .stream { writer in
+                defer { claim.release() }
+                if let notice { try await writer.write(notice) }
+                var sender = FeedSender(reader: reader, format: format, writer: writer)
+                try await sender.catchUp(isFirst: true)
+                guard follows else { return }
+                // The next write detects a client that has gone: a heartbeat at the latest.
+                for await _ in wakes { try await sender.catchUp(isFirst: false) }
+            })
+        response.isEndless = follows
+        return response
+    }
+
+    /// A browser cannot read why a connection was refused. If its cursor is of no use, it receives
+    /// a notice and the feed from the beginning.
+    private func resume(
+        _ request: Request, _ filter: ChangeFilter, format: FeedFormat
+    ) throws -> (reader: ChangeReader, notice: ByteBuffer?) {
+        let last = request.headers[.lastEventID].flatMap { $0.isEmpty ? nil : $0 }
+        do {
+            return (try changes.reader(filter, since: last ?? request.parameter("since")), nil)
+        } catch let error as MeshError where error.code == .cursorGone {
+            guard last != nil, !format.isNDJSON else { throw error }
+            return (
+                try changes.reader(filter, since: nil), try format.gone(Problem(reporting: error))
+            )
+        }
+    }
+
+    private func flag(_ name: String, of request: Request, code: ErrorCode) throws -> Bool {
+        let text = request.parameter(name) ?? "true"
+        guard let flag = Bool(text) else {
+            throw Problem(code, "\(name) must be 'true' or 'false', not '\(text)'")
+        }
+        return flag
+    }
+}
+
+extension Allowance {
+    /// Counts one open feed or live query against a client's share.
+    func claimFeed(for access: Access) throws -> Claim {
+        let claim = Claim(on: self, for: access.owner)
+        guard claim.take(1) else {
+            throw Problem(
+                .tooManyFeeds,
+                "the server allows \(ChangeHub.waitersMax) open feeds, and half of them per client; close some"
+            )
+        }
+        return claim
+    }
+}
+
+/// Sends one client its changes, checkpoints and heartbeats.
+private struct FeedSender {
+    /// Just under the interval at which an idle feed is woken.
+    private static let heartbeat = Duration.seconds(ChangeHub.beatSeconds - 1)
+
+    var reader: ChangeReader
+    let format: FeedFormat
+    let writer: ResponseWriter
+    var lastSent = ContinuousClock.now
+
+    private var isHeartbeatDue: Bool { ContinuousClock.now - lastSent > Self.heartbeat }
+
+    /// Sends all changes so far, then a checkpoint if there were any or a heartbeat is due.
+    mutating func catchUp(isFirst: Bool) async throws {
+        var owesCheckpoint = isFirst || isHeartbeatDue
+        while true {
+            switch try reader.next() {
+            case .changes(let records) where !records.isEmpty:
+                try await send(format.changes(records))
+                owesCheckpoint = true
+            case .changes where isHeartbeatDue: try await send(format.heartbeat)
+            case .changes:
+                // The filter excludes a long run of changes. Let other tasks use this thread.
+                try Task.checkCancellation()
+                await Task.yield()
+            case .caughtUp(let cursor):
+                if owesCheckpoint { try await send(format.checkpoint(cursor.text)) }
+                return
+            }
+        }
+    }
+
+    private mutating func send(_ buffer: ByteBuffer) async throws {
+        try await writer.write(buffer)
+        lastSent = .now
+    }
+}
+
+/// The encoding of the feed's events.
+private struct FeedFormat: Sendable {
+    let isNDJSON: Bool
+    let isLegacy: Bool
+    let hasValues: Bool
+
+    var heartbeat: ByteBuffer { ByteBuffer(string: isNDJSON ? "\n" : ":\n\n") }
+
+    func changes(_ records: [MeshRecord]) -> ByteBuffer {
+        var buffer = ByteBuffer()
+        for record in records {
+            var view = RecordView(record)
+            if !hasValues { (view.text, view.base64) = (nil, nil) }
+            var json = JSONWriter()
+            view.write(to: &json)
+            if isLegacy, !isNDJSON { buffer.writeString("id: \(record.cursor)\n") }
+            append("change", json.bytes, to: &buffer)
+        }
+        return buffer
+    }
+
+    /// Only checkpoints have an event ID, so a browser that reconnects resumes from the last one.
+    func checkpoint(_ cursor: String) -> ByteBuffer {
+        // Old clients decode every line as a record.
+        if isLegacy { return heartbeat }
+        var buffer = ByteBuffer(string: isNDJSON ? "" : "id: \(cursor)\n")
+        append("checkpoint", Array(#"{"checkpoint":"\#(cursor)"}"#.utf8), to: &buffer)
+        return buffer
+    }
+
+    /// Clears a browser's event ID and tells it that the feed starts again.
+    func gone(_ problem: Problem) throws -> ByteBuffer {
+        var buffer = ByteBuffer(string: "id\n")
+        append("gone", Array(try MeshJSON.encode(problem)), to: &buffer)
+        return buffer
+    }
+
+    private func append(_ event: String, _ json: [UInt8], to buffer: inout ByteBuffer) {
+        if !isNDJSON { buffer.writeString("event: \(event)\ndata: ") }
+        buffer.writeBytes(json)
+        buffer.writeString(isNDJSON ? "\n" : "\n\n")
+    }
+}

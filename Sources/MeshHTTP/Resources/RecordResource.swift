@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshCore
+internal import MeshHTTPServer
+internal import NIOCore
+internal import NIOHTTP1
+
+/// Reading records: `GET /v1/records/…` and `/v1/conflicts`.
+struct RecordResource: Sendable {
+    private static let defaultLimit = 100
+    private static let streamedPageSize = 500
+
+    let records: RecordService
+    let changes: ChangeService
+
+    func get(_ call: Call) throws -> Answer {
+        let key = try call.key()
+        let found = try records.reader.versions(
+            of: key, in: call.name, site: call.site, as: call.access)
+        let shown = call.request.parameter("siblings") ?? "shown"
+        guard ["shown", "all"].contains(shown) else {
+            throw Problem(.badSiblings, "siblings must be 'shown' or 'all', not '\(shown)'")
+        }
+        if shown == "all", found.records.contains(where: { !$0.isDeleted }) {
+            return .now(
+                try .json(RecordsView(records: found.records.map { RecordView($0) }, next: nil)))
+        }
+        if let value = found.value { return .now(try respond(with: value, to: call.request)) }
+        var response = Response(error: Problem.notFound("\(found.scope) has no '\(key)'"))
+        if let tag = found.tag {
+            // The key is deleted, but a concurrent value may live beside the tombstone.
+            response.headers[.eTag] = "\"\(tag)\""
+            response.headers[.siblings] = "\(found.records.count - 1)"
+        }
+        return .now(response)
+    }
+
+    private func respond(with record: MeshRecord, to request: Request) throws -> Response {
+        var headers: Fields = [
+            .eTag: "\"\(record.version)\"", .siblings: "\(record.siblings)",
+            .author: record.dot?.author.node.description ?? "", .cacheControl: "no-cache",
+        ]
+        if let field = request.headers[.ifNoneMatch] {
+            guard let known = TagList(field) else { throw Problem.badIfNoneMatch }
+            if known.contains(record.version) {
+                return Response(status: .notModified, headers: headers)
+            }
+        }
+        headers[.contentType] =
+            record.contentType.isEmpty ? "application/octet-stream" : record.contentType
+        // A stored value must never open as a page of this server.
+        headers[.contentDisposition] = "attachment"
+        return Response(status: .ok, headers: headers, body: .bytes(ByteBuffer(bytes: record.body)))
+    }
+
+    func list(_ call: Call) throws -> Answer {
+        let (reader, after) = (records.reader, call.request.parameter("after"))
+        let listing = try reader.listing(
+            of: call.name, prefix: call.request.parameter("prefix") ?? "", site: call.site,
+            as: call.access)
+        let limit = try call.limit()
+        if call.accepts("application/x-ndjson") {
+            return .read { try stream(listing, after: after, limit: limit ?? .max) }
+        }
+        let bytes = try reader.cachedPage(of: listing, named: String(call.request.query)) {
+            let page = try reader.page(of: listing, after: after, limit: limit ?? Self.defaultLimit)
+            var writer = JSONWriter()
+            RecordsView(
+                records: page.records.map { RecordView($0) }, next: page.next, cursor: page.cursor
+            ).write(to: &writer)
+            return writer.bytes
+        }
+        return .now(.json(bytes: ByteBuffer(bytes: bytes)))
+    }
+
+    /// Reads the first page before the head is sent, so that a failure has its proper status.
+    private func stream(_ listing: RecordReader.Listing, after: String?, limit: Int) throws
+        -> Response
+    {
+        let (reader, size, cursor) = (records.reader, Self.streamedPageSize, changes.currentCursor)
+        let first = try reader.page(of: listing, after: after, limit: min(size, limit))
+        return Response(
+            status: .ok, headers: [.contentType: "application/x-ndjson", .cursor: cursor],
+            body: .stream { writer in
+                var (page, left) = (first, limit - size)
+                while true {
+                    var lines = JSONWriter()
+                    for record in page.records {
+                        RecordView(record).write(to: &lines)
+                        lines.endLine()
+                    }
+                    if !lines.bytes.isEmpty {
+                        try await writer.write(ByteBuffer(bytes: lines.bytes))
+                    }
+                    guard left > 0, let next = page.next else { return }
+                    page = try reader.page(of: listing, after: next, limit: min(size, left))
+                    left -= size
+                }
+            })
+    }
+
+    func conflicts(_ call: Call) throws -> Response {
+        let page = try records.conflicts.page(
+            of: call.namespaces, site: call.site, after: call.request.parameter("after"),
+            limit: try call.limit() ?? Self.defaultLimit, as: call.access)
+        var view = ConflictsView(
+            conflicts: page.conflicts.compactMap { versions in
+                versions.first.map {
+                    ConflictView(
+                        scope: $0.scope.description, key: $0.key, etag: $0.version,
+                        versions: versions.map { RecordView($0) })
+                }
+            })
+        view.next = page.next
+        return try .json(view)
+    }
+}
+
+extension RecordView {
+    init(_ record: MeshRecord) {
+        self.init(
+            scope: record.scope.description, key: record.key, contentType: record.contentType,
+            body: record.body, etag: record.version, deleted: record.isDeleted,
+            author: record.dot?.author.node.description ?? "", sequence: record.dot?.sequence ?? 0,
+            writtenMs: record.writtenMilliseconds, siblings: record.siblings,
+            twin: record.hasOtherEntries ? true : nil, field: record.field, cursor: record.cursor)
+    }
+}

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshHTTPServer
+internal import NIOCore
+internal import NIOHTTP1
+
+/// What needs no token: the health probes, the site's servers and the browser client.
+struct ServerResource: Sendable {
+    private static let livenessTimeout = Duration.seconds(5)
+
+    static let browserClient: Response = {
+        let bytes = PackageResources.client_js
+        return Response(
+            status: .ok,
+            headers: [
+                .contentType: "text/javascript; charset=utf-8", .cacheControl: "no-cache",
+                .eTag: "\"\(meshVersion)-\(bytes.count)\"",
+            ], body: .bytes(ByteBuffer(bytes: bytes)))
+    }()
+
+    let node: MeshNode
+
+    func list() async throws -> Response { try .json(try await node.siteDirectory.servers()) }
+
+    /// A server that fails this probe should be restarted.
+    func liveness() async -> Response {
+        let (results, result) = AsyncStream.makeStream(of: Bool.self)
+        // Unstructured, because a stuck engine would never let a child task finish.
+        Task {
+            _ = await node.neighbours()
+            result.yield(true)
+        }
+        let timer = Task {
+            try? await Task.sleep(for: Self.livenessTimeout)
+            result.yield(false)
+        }
+        defer { timer.cancel() }
+        let isAlive = await results.first { _ in true } ?? false
+        return Self.probe(failure: isAlive ? nil : "the engine does not respond")
+    }
+
+    /// Applications should use another server while this probe fails.
+    func readiness() async -> Response { Self.probe(failure: await node.obstacle()) }
+
+    private static func probe(failure: String?) -> Response {
+        var response = Response.plain((failure ?? "ok") + "\n")
+        if failure != nil { response.status = .serviceUnavailable }
+        return response
+    }
+}

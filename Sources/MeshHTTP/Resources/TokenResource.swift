@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import NIOHTTP1
+
+/// `/v1/tokens`, and `/v1/session`, which keeps a token in a browser's cookie.
+struct TokenResource: Sendable {
+    /// Browsers keep no cookie longer.
+    private static let sessionSeconds: UInt64 = 400 * 86_400
+
+    let tokens: TokenRegistry
+
+    func list(_ call: Call) throws -> Response {
+        try .json(TokensView(tokens: try tokens.all(of: call.site)))
+    }
+
+    func post(_ call: Call) async throws -> Response {
+        let wanted = try call.request.json(
+            TokenView.self, members: ["name", "allow", "expires_ms"])
+        return try .json(try await tokens.create(wanted, for: call.site), status: .created)
+    }
+
+    func delete(_ call: Call) async throws -> Response {
+        try await tokens.revoke(named: call.name, of: call.site)
+        return Response(status: .noContent)
+    }
+
+    /// A page cannot add a header when it displays content or follows events, so it needs a cookie.
+    func beginSession(_ call: Call) -> Response {
+        // Programs on the server's own host need no token.
+        guard case .token(let token) = call.access, let secret = Gatekeeper.secret(of: call.request)
+        else { return Response(status: .noContent) }
+        let seconds = min(tokens.remainingSeconds(of: token) ?? .max, Self.sessionSeconds)
+        return Self.setCookie(secret, seconds: seconds)
+    }
+
+    func endSession() -> Response { Self.setCookie("", seconds: 0) }
+
+    private static func setCookie(_ secret: String, seconds: UInt64) -> Response {
+        let cookie =
+            "\(Gatekeeper.cookie)=\(secret); Path=/; Max-Age=\(seconds); HttpOnly; SameSite=Strict"
+        return Response(status: .noContent, headers: [.setCookie: cookie])
+    }
+}
