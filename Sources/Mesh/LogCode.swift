@@ -39,6 +39,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case databaseCorrupt = "database_corrupt"
     case databaseRebuilt = "database_rebuilt"
     case writesLost = "writes_lost"
+    case retryUnverified = "retry_unverified"
     case writtenTwice = "written_twice"
     case folderUnused = "folder_unused"
 
@@ -75,7 +76,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .locked, .keyHanded:
             .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
-        case .databaseCorrupt, .databaseRebuilt, .writesLost: .records
+        case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified: .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
             .releaseComplete, .releaseActive, .probeNotRun:
             .content
@@ -99,7 +100,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .contentUnreadable, .contentChanged, .contentRefused, .probeNotRun, .certificateUnread,
             .settingsWrong:
             .error
-        case .databaseRebuilt: .warning
+        case .databaseRebuilt, .retryUnverified: .warning
         case .databaseCorrupt: .error
         case .diskFailed, .revoked, .writesLost: .critical
         }

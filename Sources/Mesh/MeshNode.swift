@@ -372,7 +372,7 @@ public final class MeshNode: Sendable {
             logger.log(
                 notice.code, "\(notice)", metadata: id.map { ["link.id": "\($0.number)"] } ?? [:])
         case .compare, .ingest, .read, .keep, .show, .heed, .remember, .depart, .keepKey,
-            .findKey, .measure, .look, .rewriteUnproven, .keepReports:
+            .findKey, .measure, .look, .rewriteUnproven, .keepReports, .succession:
             if let work = StoreWork(effect) { lane.add(work) }
         }
     }

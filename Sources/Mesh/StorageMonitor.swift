@@ -3,6 +3,7 @@
 internal import Logging
 internal import MeshCore
 internal import MeshEngine
+internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -32,10 +33,12 @@ struct StorageMonitor {
         let storage = node.storage
         var transactions = node.store.writtenCount
         var nextRecount = ContinuousClock.now
+        var unverified = 0
         while (try? await Task.sleep(for: Self.interval, tolerance: Self.interval / 4)) != nil {
             storage.maintain(isIdle: transactions == node.store.writtenCount)
             transactions = node.store.writtenCount
             if restartIfCorrupt() { return }
+            logUnverifiedRetries(since: &unverified)
             storage.journal.dismissIfRemoved()
             let isDue = storage.journal.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now
             // If the disk fails here, the journal is unchanged and the next round tries again.
@@ -45,6 +48,16 @@ struct StorageMonitor {
             nextRecount = .now + Self.recountInterval
             for loss in losses { node.logger.log(.writesLost, "After the rebuild, \(loss)") }
         }
+    }
+
+    private func logUnverifiedRetries(since logged: inout Int) {
+        let total = node.store.statistics.counts.retriesUnverified
+        guard total > logged else { return }
+        node.logger.log(
+            .retryUnverified,
+            "Writes of a neighbour arrived outside the retry window. Any that a client also sent to this server were applied twice. Check the counters and run 'meshctl conflicts'.",
+            metadata: ["writes": "\(total - logged)"])
+        logged = total
     }
 
     /// Returns whether the node restarts to rebuild its database.

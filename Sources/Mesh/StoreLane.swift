@@ -19,6 +19,7 @@ package enum StoreWork: Sendable {
     case heed(LinkID, [UInt8])
     case remember(NodeID, Address)
     case depart(NodeID, [UInt8]?)
+    case succession(RightsSuccession)
     case keepKey(LinkID, NodeID, Bytes32)
     case findKey(LinkID, NodeID, Digest)
     case measure(LinkID?, LogName, UInt64)
@@ -37,6 +38,7 @@ package enum StoreWork: Sendable {
         case .heed(let id, let bytes): self = .heed(id, bytes)
         case .remember(let node, let address): self = .remember(node, address)
         case .depart(let node, let words): self = .depart(node, words)
+        case .succession(let succession): self = .succession(succession)
         case .keepKey(let id, let node, let key): self = .keepKey(id, node, key)
         case .findKey(let id, let node, let name): self = .findKey(id, node, name)
         case .measure(let id, let log, let place): self = .measure(id, log, place)
@@ -56,7 +58,7 @@ package enum StoreWork: Sendable {
             .show(let id, _), .heed(let id, _), .keepKey(let id, _, _), .findKey(let id, _, _):
             id
         case .measure(let id, _, _): id
-        case .remember, .depart, .look, .rewriteUnproven, .keepReports: nil
+        case .remember, .depart, .succession, .look, .rewriteUnproven, .keepReports: nil
         }
     }
 
@@ -92,6 +94,9 @@ package enum StoreWork: Sendable {
         case .depart(let node, let words):
             // Members tell each other again whenever they link.
             try? store.depart(node, words: words)
+            return nil
+        case .succession(let succession):
+            store.setSuccession(succession)
             return nil
         case .heed(let id, let bytes):
             let revocation = try? Revocation(decoding: bytes, root: store.identity.root)

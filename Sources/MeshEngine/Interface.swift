@@ -232,6 +232,8 @@ package enum Effect: Sendable {
     case remember(NodeID, address: Address)
     /// Keep for the next start that a node has left, in its own words; nil if it is back.
     case depart(NodeID, [UInt8]?)
+    /// The counter rights of the site's former servers have another holder.
+    case succession(RightsSuccession)
     /// Send a beacon on every interface.
     case beacon(counter: UInt64)
     /// Give stamps by a clock that is so much behind this host's.

@@ -63,6 +63,10 @@ public struct Oracle: Sendable {
         /// In which history it was written, where a machine has gone on from an earlier moment, so
         /// that another write may be in the same place; nil where no machine has.
         var history: Int?
+        /// The other disks that took it as a retry.
+        var takers: Set<DiskID> = []
+        /// The disks of the site at which it was taken twice; empty if it was taken once.
+        var site: Set<DiskID> = []
         /// Whether it is of one of several histories.
         var isForked: Bool { history != nil }
     }
@@ -73,6 +77,8 @@ public struct Oracle: Sendable {
     private var spoiled: Set<Cell> = []
     private var revoked: Set<DiskID> = []
     private var departed: Set<DiskID> = []
+    /// Servers that cannot be relied on to reconcile retries.
+    private var impaired: Set<DiskID> = []
     private var forked: [DiskID: Int] = [:]
     /// Cells in which somebody replaced a value of a machine that has written twice.
     private var confused: Set<Cell> = []
@@ -120,14 +126,16 @@ public struct Oracle: Sendable {
         hold(id, on: disk ?? writes[id].disk)
     }
 
-    /// An app that had no answer, or lost it, asked another server, which took the same write once
-    /// more, having shown `saw` there. It is shown once; only which values it replaces is not
-    /// certain any more, since one of the two may be lost with a disk, or be replaced alone.
-    public mutating func again(_ id: WriteID, saw: [WriteID], on disk: DiskID) {
+    /// Another server of `site` took the same write once more, having shown `saw` there.
+    ///
+    /// It is shown once, and whatever replaces one copy replaces both. A value that only one of the
+    /// two servers replaced with it may be shown or not.
+    public mutating func again(_ id: WriteID, saw: [WriteID], on disk: DiskID, site: Set<DiskID>) {
+        writes[id].takers.insert(disk)
+        writes[id].site.formUnion(site)
         // Whoever cut off the first server did not cut off this one.
         if !revoked.contains(disk) { writes[id].isCut = false }
         guard writes[id].kind == .register else { return }
-        writes[id].mayReturn = true
         let held = (byCell[writes[id].cell] ?? []).filter { writes[$0].holders.contains(disk) }
         var replacedHere: Set<WriteID> = []
         for seen in Set(saw).union(held)
@@ -139,6 +147,14 @@ public struct Oracle: Sendable {
             writes[replaced].mayReturn = true
         }
         writes[id].replaces.formUnion(replacedHere)
+    }
+
+    /// A server has lost data or has a wrong clock, so retries at its site may not be reconciled.
+    public mutating func impair(_ disk: DiskID) { impaired.insert(disk) }
+
+    /// Whether all servers of a site can reconcile retries.
+    public func reconcilesRetries(at site: Set<DiskID>) -> Bool {
+        site.isDisjoint(with: impaired) && site.isDisjoint(with: revoked)
     }
 
     /// The write was refused, and must not be shown.
@@ -194,6 +210,7 @@ public struct Oracle: Sendable {
 
     /// A disk is gone, or holds something older: `kept` is what it held when that was made.
     public mutating func lose(_ disk: DiskID, but kept: Set<WriteID> = []) {
+        impair(disk)
         for id in writes.indices where writes[id].holders.contains(disk) && !kept.contains(id) {
             writes[id].holders.remove(disk)
             forfeitIfLost(id)
@@ -232,7 +249,8 @@ public struct Oracle: Sendable {
     /// know does not.
     public mutating func revoke(_ disks: Set<DiskID>, witness shown: [Cell: [WriteID]]) {
         revoked.formUnion(disks)
-        for id in writes.indices where disks.contains(writes[id].disk) {
+        for id in writes.indices
+        where disks.contains(writes[id].disk) || !writes[id].takers.isDisjoint(with: disks) {
             writes[id].mayReturn = true
             let isShown = shown[writes[id].cell]?.contains(id) ?? false
             if isShown { continue }
@@ -243,7 +261,7 @@ public struct Oracle: Sendable {
                     && (writes[other].isDeletion
                         || shown[writes[id].cell]?.contains(other) ?? false)
             }
-            if isKnown || writes[id].isDeletion {
+            if isKnown || writes[id].isDeletion || !writes[id].takers.isEmpty {
                 writes[id].isForfeit = true
             } else {
                 writes[id].isCut = true
@@ -307,6 +325,11 @@ public struct Oracle: Sendable {
         // A machine that goes on from an earlier moment finds replaced what it had not replaced,
         // and writes it again.
         if replacers.contains(where: { writes[$0].isForked }) { return nil }
+        // Only the site that took a write twice knows that both copies are one.
+        if !write.site.isEmpty {
+            let isLocal = replacers.allSatisfy { write.site.contains(writes[$0].disk) }
+            guard isLocal, reconcilesRetries(at: write.site) else { return nil }
+        }
         let replacer = replacers.first { stands($0) }
         return replacer.map { "which \($0) had seen and replaced" }
     }

@@ -179,6 +179,8 @@ package struct RuleCounts: Hashable, Sendable {
     package var waiting = 0
     package var transferred = 0
     package var transfersRefused = 0
+    package var retriesReconciled = 0
+    package var retriesUnverified = 0
 
     /// Nothing was counted yet.
     package init() {}
@@ -193,7 +195,8 @@ package struct RuleCounts: Hashable, Sendable {
             \.written, \.ingested, \.signatures, \.verifications, \.forks, \.rewritten, \.damaged,
             \.signedAgain, \.recordsRevoked, \.recordsRestored, \.undoDropped, \.losersDropped,
             \.contextsCut, \.sealed, \.logsForgotten,
-            \.waiting, \.transferred, \.transfersRefused,
+            \.waiting, \.transferred, \.transfersRefused, \.retriesReconciled,
+            \.retriesUnverified,
         ]
     }
 }

@@ -81,7 +81,7 @@ package struct HeldVersion: Sendable {
         self.id = id
         self.record = record
         self.merge = merge
-        cell = merge == .counter ? try? CounterCell(decoding: record.body) : nil
+        cell = merge == .counter ? CounterCell(record) : nil
     }
 
     /// The version as the merge rule sees it.
@@ -233,6 +233,8 @@ package struct Needs: Sendable {
     package var unproven = 0
     /// Answers to earlier requests.
     package var idempotency: Set<String> = []
+    /// The oldest answer to a request of this server's clients, if older ones were dropped.
+    package var oldestAnswer = false
     /// Names of what may have lost its place, of which is asked whether it is known to.
     package var losers: Set<Digest> = []
 
@@ -252,7 +254,7 @@ package struct Needs: Sendable {
             && lastCommits.isEmpty && gaps.isEmpty && certificates.isEmpty && logsOf.isEmpty
             && strays.isEmpty && inventories.isEmpty && undo.isEmpty && kept.isEmpty && !undoShares
             && oldest.isEmpty && unproven == 0 && emptyLogs.isEmpty
-            && idempotency.isEmpty && losers.isEmpty
+            && idempotency.isEmpty && !oldestAnswer && losers.isEmpty
     }
 }
 
@@ -296,6 +298,8 @@ package struct Facts: Sendable {
     package var undoShares: [UndoShare: UndoUsage] = [:]
     /// Answers to earlier requests, by name.
     package var idempotency: [String: StoredAnswer] = [:]
+    /// The oldest answer to a request of this server's clients; nil until one was dropped.
+    package var oldestAnswer: StoredAnswer?
     /// Which of these are known, and with which of its records each is kept, by their offsets: at
     /// their author records that were written again (none), elsewhere commits kept for him.
     package var losers: [Digest: Set<Int>] = [:]
@@ -317,9 +321,12 @@ package struct StoredAnswer: Sendable {
     package let request: Digest
     /// The receipts.
     package let receipts: [Receipt]
+    /// Nil for an answer that release 0.1.0 stored, or that records of that release gave.
+    package let trace: RequestTrace?
 
     /// Describes an answer.
-    package init(request: Digest, receipts: [Receipt]) {
+    package init(request: Digest, receipts: [Receipt], trace: RequestTrace? = nil) {
+        self.trace = trace
         self.request = request
         self.receipts = receipts
     }

@@ -198,30 +198,11 @@ struct RequestPart: Sendable {
     }
 
     /// What the record of one of the writes carries.
-    func extensions(of index: Int, isNew: Bool) -> Extensions {
+    func extensions(of index: Int, isNew: Bool, withFingerprint: Bool) -> Extensions {
         guard let naming else { return .none }
         let name = RequestName(
             name: naming.name, index: start + index, count: count, isNew: isNew)
-        return Extensions([name.field])
-    }
-}
-
-/// A request's name as records carry it, with the hash of the request.
-struct RequestNaming: Sendable {
-    let name: [UInt8]
-    let hash: Digest
-
-    init(_ idempotency: (name: String, request: Digest)) {
-        name = RequestName.name(of: idempotency.name)
-        hash = idempotency.request
-    }
-
-    /// Under which name this server remembers what it answered.
-    func key(in scope: Scope) -> String { "\(Hex.encode(name)) \(scope)" }
-
-    /// Under which name a server remembers what records of a neighbour say.
-    static func neighbours(_ name: [UInt8], in scope: Scope) -> String {
-        StoredAnswer.neighboursMark + "\(Hex.encode(name)) \(scope)"
+        return Extensions(withFingerprint ? [name.field, naming.fingerprint.field] : [name.field])
     }
 }
 

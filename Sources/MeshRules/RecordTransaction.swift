@@ -2,7 +2,7 @@
 
 package import MeshCore
 package import MeshCrypto
-internal import MeshReplication
+package import MeshReplication
 package import MeshTrust
 
 /// Whose rules these are: the node that writes.
@@ -50,13 +50,16 @@ package struct RuleInput: Sendable {
     package let stamp: HybridTime
     /// Milliseconds since 1970.
     package let wall: UInt64
+    /// Who holds the counter rights of the site's former servers.
+    package let succession: RightsSuccession
 
     /// Names what is so.
     package init(
         life: Life, earlier: [Life], hasSkipped: Bool, isFeedAhead: Bool, spareLife: Life,
         spareEpoch: [UInt8],
-        stamp: HybridTime, wall: UInt64
+        stamp: HybridTime, wall: UInt64, succession: RightsSuccession
     ) {
+        self.succession = succession
         self.life = life
         self.earlier = earlier
         self.hasSkipped = hasSkipped
@@ -98,6 +101,8 @@ package struct RecordTransaction: Sendable {
         case trimming([KeptPlace])
         /// Logs may be spent: whether they still hold records is looked up.
         case forgetting
+        /// Requests may have been applied twice: their versions and attempts are loaded.
+        case reconcilingRetries
     }
 
     /// A job with what could be read of it before anything was known.
@@ -140,6 +145,7 @@ package struct RecordTransaction: Sendable {
     var maybeSpent: Set<LogName> = []
     /// Logs that a peer has shown to go on from the very commit with which they end here.
     var continued: Set<LogName> = []
+    var retries = RetryRepair()
     var conclusion: Conclusion
 
     /// Prepares jobs that are done together, in order.
@@ -206,6 +212,7 @@ package struct RecordTransaction: Sendable {
         case .weighing(let excess): return trim(excess)
         case .trimming(let places): return finishTrim(places)
         case .forgetting: return forgetEmptyLogs()
+        case .reconcilingRetries: return finish()
         }
     }
 
@@ -307,6 +314,12 @@ package struct RecordTransaction: Sendable {
 
     mutating func finish() -> Step {
         signDrafts()
+        if !retries.isIdle {
+            if let needs = retries.nextQuery(work, context) {
+                return step(.reconcilingRetries, needs)
+            }
+            correctRetries()
+        }
         if !maybeSpent.isEmpty { return lookForEmptyLogs() }
         conclusion.revoked = newlyRevoked
         conclusion.life = life

@@ -78,6 +78,9 @@ struct Workspace {
 
     func answer(_ name: String) -> StoredAnswer? { facts.idempotency[name] }
 
+    /// The time before which this server has dropped the answers to its clients' requests.
+    var forgottenBefore: HybridTime? { facts.oldestAnswer?.trace?.origin }
+
     func isLoser(_ name: Digest) -> Bool { facts.losers[name] != nil }
 
     /// With which of its records a commit that lost its place is kept for its author.

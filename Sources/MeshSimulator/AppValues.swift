@@ -136,7 +136,8 @@ extension Apps {
             default: .patch(body)
             }
         let isNamed = random.next() % 3 == 0
+        // The fields that a put or a deletion touches depend on the server. Patches are retried.
         return prepare(
-            [Write(effect, key)], [parts], in: scope, isNamed: isNamed, isForNeighbours: false)
+            [Write(effect, key)], [parts], in: scope, isNamed: isNamed, isForNeighbours: way >= 3)
     }
 }

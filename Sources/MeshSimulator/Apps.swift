@@ -54,12 +54,14 @@ struct Apps {
 
     var oracle = Oracle()
     var sales = Sales()
+    /// The increments of each site's busy counter.
+    var rush = Sales()
     /// By site.
     var wanderers: [String: Wanderer] = [:]
     /// Whether a disk has rotted. Its server may pass a log on without what it could not read, and
     /// the next one believes that it has told all: a limit that `Checkpoints` names.
     var hasRotten = false
-    private var named = 0
+    private var keyCount = 0
     /// Which increments each counter was asked for: the n-th adds the n-th power of two, so the
     /// value shows each of them, and how often.
     var increments: [Oracle.Cell: [Oracle.WriteID]] = [:]
@@ -145,13 +147,20 @@ struct Apps {
     ) -> Prepared {
         var request = WriteRequest(scope: scope, writes: writes)
         if isNamed {
-            named += 1
+            keyCount += 1
             let ids = parts.flatMap { $0.map(\.id) }
-            request.idempotency = ("n\(named)", Blake2b.hash(Array("\(ids)".utf8)))
+            request.idempotency = ("n\(keyCount)", Blake2b.hash(Array("\(ids)".utf8)))
         }
         return Prepared(
             request: request, parts: parts, isForNeighbours: isForNeighbours,
             hasCondition: writes.contains { $0.condition != .none })
+    }
+
+    /// The same request with an idempotency key.
+    mutating func named(_ prepared: Prepared) -> Prepared {
+        prepare(
+            prepared.request.first.writes, prepared.parts, in: prepared.request.scope,
+            isNamed: true, isForNeighbours: prepared.isForNeighbours)
     }
 
     mutating func narrate(_ words: String) { narrated += words }

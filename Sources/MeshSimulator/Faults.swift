@@ -11,17 +11,14 @@ internal import MeshStore
 extension Simulation {
     func perform(_ action: Scenario.Action) {
         say("\(action)")
+        noteImpairment(by: action)
         switch action {
         case .write(let name, let namespace, let count):
-            guard let node = named(name) else { return }
-            for index in 0..<count {
-                schedule(after: .milliseconds(20 * index)) { self.write(node, namespace) }
-            }
-        case .retry(let name, let count):
-            guard let node = named(name) else { return }
-            for index in 0..<count {
-                schedule(after: .milliseconds(20 * index)) { self.retry(node) }
-            }
+            repeatRequest(at: name, count) { self.write($0, namespace) }
+        case .delay(let name, let namespace, let count):
+            repeatRequest(at: name, count) { self.delay(at: $0, namespace) }
+        case .retry(let name, let count): repeatRequest(at: name, count) { self.retry($0) }
+        case .rush(let name, let count): repeatRequest(at: name, count) { self.rush($0) }
         case .wan(let site, let isCut):
             if isCut { network.cut.insert(site) } else { mend(site) }
         case .oneWay(let site, let isOutward):
@@ -42,6 +39,13 @@ extension Simulation {
         case .kill, .stop, .start, .reboot, .pause, .resume, .power, .clock, .sleep, .revoke:
             performOnNode(action)
         }
+    }
+
+    private func repeatRequest(
+        at name: String, _ count: Int, _ request: @escaping (SimulatedNode) -> Void
+    ) {
+        guard let node = named(name) else { return }
+        for index in 0..<count { schedule(after: .milliseconds(20 * index)) { request(node) } }
     }
 
     func named(_ name: String) -> SimulatedNode? {

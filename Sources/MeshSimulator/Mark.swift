@@ -85,6 +85,10 @@ package enum Mark: String, CaseIterable, Sendable {
     /// An app asked another server of the site again; that took the write a second time.
     case retriedElsewhere = "retried-elsewhere"
     case takenTwice = "taken-twice"
+    /// A request reached a server after its client had retried it elsewhere.
+    case delayed
+    /// A server corrected a write that had been applied twice.
+    case retryReconciled = "retry-reconciled"
     /// A server has said that it holds what another's apps wrote.
     case held
     /// An app went on with the feed of another server than the one before.

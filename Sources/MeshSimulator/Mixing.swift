@@ -28,6 +28,7 @@ extension Simulation {
             case 0, 1, 2: retry(node)
             case 3: write(node, atOnce: ["desk", "orders", "stock", "notes", "orders", "stock"])
             case 4, 5: writeOnFalseCondition(node)
+            case 6, 7, 8: delay(at: node, pick(["desk", "desk", "notes", "cards", "stock"]))
             default: write(node, namespace)
             }
         }
@@ -61,11 +62,15 @@ extension Simulation {
             schedule(after: .seconds(6)) { later(.start(name)) }
         case 9:
             perform(.pause(name))
+            perform(.delay(node: name, namespace: pick(["desk", "cards", "stock"]), count: 8))
             later(.resume(name))
         case 10:
             perform(.clock(name, by: chance(0.5) ? .seconds(315_569_520) : .seconds(-315_569_520)))
         case 11:
             perform(.cable(name, isOut: true))
+            if chance(0.5), now.advanced(by: .seconds(3)) < end {
+                perform(.rush(node: name, count: 100))
+            }
             later(.cable(name, isOut: false))
         case 12: perform(.image(name))
         case 13:

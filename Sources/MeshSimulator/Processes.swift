@@ -195,7 +195,7 @@ extension Simulation {
         case .rightsSought(let number, let holder): rightsSought(node, number, from: holder)
         case .note(let notice, _): say("\(node.name): \(notice)")
         case .compare, .ingest, .read, .keep, .show, .heed, .remember, .depart, .keepKey,
-            .findKey, .measure, .look, .rewriteUnproven, .keepReports:
+            .findKey, .measure, .look, .rewriteUnproven, .keepReports, .succession:
             if let work = StoreWork(effect) { submit(node, work) }
         }
     }
@@ -287,6 +287,7 @@ extension Simulation {
             (\.forks, .forked), (\.rewritten, .rewritten), (\.damaged, .rotFound),
             (\.waiting, .logWaited), (\.signedAgain, .signedAgain),
             (\.transferred, .rightsGiven), (\.sealed, .sealed), (\.logsForgotten, .logForgotten),
+            (\.retriesReconciled, .retryReconciled),
         ]
     }
 

@@ -36,6 +36,11 @@ extension Simulation {
         } catch { failed(node, error) }
     }
 
+    /// Submits a request that the oracle already knows.
+    func write(_ node: SimulatedNode, _ prepared: Apps.Prepared) {
+        submit([call(node, prepared)], to: node)
+    }
+
     private func call(_ node: SimulatedNode, _ prepared: Apps.Prepared) -> Call {
         say("\(apps.narrated) as \(prepared.ids)")
         return Call(request: prepared.request) { result in

@@ -14,6 +14,10 @@ package struct Scenario: Sendable {
         case write(node: String, namespace: String, count: Int)
         /// Apps that had an answer of a node, or none, ask it or a neighbour again, so often.
         case retry(node: String, count: Int)
+        /// So many requests to a node are delayed, and retried at a neighbour meanwhile.
+        case delay(node: String, namespace: String, count: Int)
+        /// A node takes so many increments of one counter, and a neighbour takes some of them too.
+        case rush(node: String, count: Int)
         /// A site's line to all others breaks, or is mended.
         case wan(site: String, isCut: Bool)
         /// Only what a site sends is lost, or only what it is sent.
@@ -169,13 +173,8 @@ package struct Scenario: Sendable {
 
     private static func action(_ words: [String]) -> Action? {
         let rest = Array(words.dropFirst())
+        if let requests = requests(words[0], rest) { return requests }
         switch (words[0], rest.count) {
-        case ("write", 3):
-            guard let count = Int(rest[2]), (1...1000).contains(count) else { return nil }
-            return .write(node: rest[0], namespace: rest[1], count: count)
-        case ("retry", 2):
-            guard let count = Int(rest[1]), (1...1000).contains(count) else { return nil }
-            return .retry(node: rest[0], count: count)
         case ("wan", 2):
             guard rest[0] == "cut" || rest[0] == "heal" else { return nil }
             return .wan(site: rest[1], isCut: rest[0] == "cut")
@@ -228,6 +227,20 @@ package struct Scenario: Sendable {
             guard let part = Double(rest[0]), (0..<1).contains(part) else { return nil }
             return .loss(part)
         case ("mix", 1): return time(rest[0]).map { .mix($0) }
+        default: return nil
+        }
+    }
+
+    /// The actions of clients, which end in a number of requests.
+    private static func requests(_ verb: String, _ rest: [String]) -> Action? {
+        guard let count = rest.last.flatMap({ Int($0) }), (1...1000).contains(count) else {
+            return nil
+        }
+        switch (verb, rest.count) {
+        case ("write", 3): return .write(node: rest[0], namespace: rest[1], count: count)
+        case ("delay", 3): return .delay(node: rest[0], namespace: rest[1], count: count)
+        case ("retry", 2): return .retry(node: rest[0], count: count)
+        case ("rush", 2): return .rush(node: rest[0], count: count)
         default: return nil
         }
     }

@@ -133,19 +133,21 @@ extension Simulation {
     /// Holds every server to what the customers of its site have counted.
     func judgeSales() throws -> String? {
         for node in members {
-            guard let store = node.store, let policy = try store.policy(of: Sales.namespace) else {
-                continue
-            }
-            let scope = policy.scope(of: Sales.namespace, site: node.site)
-            guard let state = try store.get(try RecordKey(Self.counter), in: scope) else {
-                continue
-            }
-            let text = String(decoding: state.value?.record.body ?? [], as: UTF8.self)
-            let value = Int64(text.dropFirst(#"{"value":"#.count).dropLast())
-            if let fault = apps.sales.judge(node.site, shows: value ?? .min) {
+            guard let value = try counterValue(Self.counter, at: node) else { continue }
+            if let fault = apps.sales.judge(node.site, shows: value) {
                 return "\(node.name): \(fault)"
             }
         }
         return nil
+    }
+
+    /// The value that a server shows of a counter of its site; nil if it has none.
+    func counterValue(_ key: String, at node: SimulatedNode) throws -> Int64? {
+        guard let store = node.store, let policy = try store.policy(of: Sales.namespace),
+            let state = try store.get(
+                try RecordKey(key), in: policy.scope(of: Sales.namespace, site: node.site))
+        else { return nil }
+        let text = String(decoding: state.value?.record.body ?? [], as: UTF8.self)
+        return Int64(text.dropFirst(#"{"value":"#.count).dropLast()) ?? .min
     }
 }

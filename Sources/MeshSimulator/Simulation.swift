@@ -59,6 +59,8 @@ package final class Simulation {
     var network = SimulatedNetwork()
     /// How namespaces were defined while the mesh was at work.
     var definitions: [String: Set<NamespacePolicy>] = [:]
+    /// When the present round's faults and requests end.
+    private(set) var roundEnd = Instant(nanoseconds: 0)
     package var report: Report
     /// The first thing that went wrong; nothing happens after it.
     var failure: String?
@@ -123,11 +125,14 @@ package final class Simulation {
         for step in scenario.steps {
             schedule(at: begin.advanced(by: step.at)) { self.perform(step.action) }
         }
-        runUntil(begin.advanced(by: scenario.end))
+        roundEnd = begin.advanced(by: scenario.end)
+        runUntil(roundEnd)
         try converge()
         // The follower of a server that has just started is judged once it has connected again.
         for node in members where node.follower.isCutOff { follow(node, isNew: true) }
-        if let fault = try apps.judge(members) ?? apps.judgeWanderers(members) ?? judgeSales() {
+        if let fault = try apps.judge(members) ?? apps.judgeWanderers(members) ?? judgeSales()
+            ?? judgeRush()
+        {
             throw Failed(reason: fault)
         }
     }

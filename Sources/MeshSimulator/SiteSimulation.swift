@@ -222,7 +222,7 @@ package final class SiteSimulation {
         case .show(let id, let node): post(server, .shown(id, shown[node].map { [$0] } ?? []))
         case .read, .remember, .depart, .correctClock, .note, .adopt, .enrol, .handedOver, .keeper,
             .keepKey, .findKey, .measure, .acknowledged, .transfer, .rightsSought, .look,
-            .rewriteUnproven, .keepReports:
+            .rewriteUnproven, .keepReports, .succession:
             break
         }
     }

@@ -11,8 +11,9 @@ package enum StoreLimits {
     static let jobsWaiting = 8192
     /// Certificates, names and families of logs kept in memory.
     package static let cached = 20_000
-    /// Idempotency keys that are remembered.
-    package static let idempotencyKeys = 100_000
+    /// Entries for the requests of this server's clients, and as many for its neighbours'. A write
+    /// takes at most two.
+    package static let idempotencyKeys = 250_000
     /// Sequences that one read for a peer looks up at most.
     static let dotsPerRead = 4096
     /// Headers that prove places of other logs, along with one read for a peer: as many as one

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-internal import MeshReplication
+package import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 internal import Synchronization
@@ -22,6 +22,7 @@ extension Store {
         var revoked: Set<NodeID>
         var revokedTickets: Set<[UInt8]>
         var clockCorrection: Int64 = 0
+        var succession = RightsSuccession()
 
         init(_ start: StartDecision, revoked: Set<NodeID>, tickets: Set<[UInt8]>) {
             (life, written, epoch) = (start.life, start.written, start.epoch)
@@ -77,7 +78,8 @@ extension Store {
                 life: present.life, earlier: present.earlier,
                 hasSkipped: present.pulse.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,
                 spareLife: spare,
-                spareEpoch: random(8), stamp: present.stamp, wall: now)
+                spareEpoch: random(8), stamp: present.stamp, wall: now,
+                succession: present.succession)
         }
     }
 
@@ -93,6 +95,11 @@ extension Store {
     /// it is before it. Stamps are given by the corrected clock.
     package func correctClock(by milliseconds: Int64) {
         present.withLock { $0.clockCorrection = milliseconds }
+    }
+
+    /// Sets who holds the counter rights of the site's former servers.
+    package func setSuccession(_ succession: RightsSuccession) {
+        present.withLock { $0.succession = succession }
     }
 
     /// Milliseconds since 1970, by the corrected clock.

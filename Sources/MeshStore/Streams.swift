@@ -4,6 +4,7 @@ internal import MeshCore
 internal import MeshCrypto
 package import MeshReplication
 internal import MeshRules
+internal import MeshTrust
 
 /// Some messages of a stream, and what is left of it.
 package struct StreamChunk: Sendable {
@@ -29,6 +30,13 @@ extension Store {
             case .tail(let scope, let author, let after):
                 let log = LogName(scope: scope, author: author)
                 return try reader.withEvidence(try reader.tail(log, after), of: log)
+            case .history(let scope, let author, let after):
+                let log = LogName(scope: scope, author: author)
+                let certificates = try snapshot.facts(.certificates(of: author.node)).certificates
+                reader.includesHistory =
+                    certificates[author.node]?.first?.ticket.site
+                    == identity.certificate.ticket.site
+                return try reader.withEvidence(try reader.tail(log, after), of: log)
             case .dots(let scope, let author, let entries):
                 let log = LogName(scope: scope, author: author)
                 return try reader.withEvidence(try reader.dots(log, entries), of: log)
@@ -53,6 +61,9 @@ struct StreamReader {
     let snapshot: any RecordSnapshot
     /// Rows that are missing though their commit counts them.
     private(set) var missing: Set<Damage> = []
+
+    /// Whether superseded records are read too if they carry idempotency keys.
+    var includesHistory = false
 
     init(snapshot: any RecordSnapshot) { self.snapshot = snapshot }
 
@@ -277,7 +288,11 @@ struct StreamReader {
         for row in try snapshot.rows(of: header.log, in: header.range) {
             let offset = header.offset(of: row.sequence)
             guard lacking.remove(offset) != nil else { continue }
-            if row.isLive, wanted?.contains(row.sequence) ?? true {
+            let isSent =
+                row.isLive
+                || includesHistory
+                    && (try? Record(decoding: row.bytes))?.carriesIdempotencyKeys == true
+            if isSent, wanted?.contains(row.sequence) ?? true {
                 records.append(row.bytes)
             } else {
                 dropped[offset] = row.id

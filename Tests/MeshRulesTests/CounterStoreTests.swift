@@ -56,10 +56,11 @@ import Testing
         for sale in 0..<200 {
             #expect(try await site.other.add("a", -1, "sale \(sale)")?.value == -200)
         }
-        // Another amount under the name is another increment.
-        #expect(try await site.other.add("a", -2, "sale 0")?.value == -202)
+        await #expect(throws: StoreError.idempotencyMismatch) {
+            _ = try await site.other.add("a", -2, "sale 0")
+        }
         try await site.meet()
-        #expect(try site.one.shown(stock, "a") == #"{"value":-202}"#)
+        #expect(try site.one.shown(stock, "a") == #"{"value":-200}"#)
     }
 
     @Test func `answers a conditional retry as the first time`() async throws {

@@ -31,7 +31,7 @@ import Testing
         ]
         for count in 0...all.count {
             let some = Array(all.prefix(count))
-            #expect(try StoredReceipts.decode(StoredReceipts.encode(some)) == some)
+            #expect(try StoredReceipts.decode(StoredReceipts.encode(some)).receipts == some)
         }
     }
 
@@ -40,10 +40,19 @@ import Testing
         let node = [UInt8](repeating: 1, count: 32)
         let place: [UInt8] = node + [7, 0, 0, 0, 0, 0, 0, 0] + [5, 0, 0, 0, 0, 0, 0, 0]
         #expect(
-            try StoredReceipts.decode([3, 1] + place + place) == [receipt(author, 5)])
+            try StoredReceipts.decode([3, 1] + place + place).receipts == [receipt(author, 5)])
         #expect(
-            try StoredReceipts.decode([2, 1] + place + place)
+            try StoredReceipts.decode([2, 1] + place + place).receipts
                 == [receipt(author, 5, isNew: false)])
+    }
+
+    @Test func `keep the trace of their request`() throws {
+        let receipts = [receipt(try author(1), 5)]
+        let trace = RequestTrace(
+            fingerprint: RequestFingerprint(bits: 7), origin: HybridTime(9),
+            marks: [Dot(author: try author(2), sequence: 3)])
+        let decoded = try StoredReceipts.decode(StoredReceipts.encode(receipts, trace: trace))
+        #expect(decoded.receipts == receipts && decoded.trace == trace)
     }
 
     @Test func `of a large request take little room`() throws {
@@ -59,7 +68,7 @@ import Testing
         for bit in 0..<bytes.count * 8 {
             var rotten = bytes
             rotten[bit / 8] ^= 1 << (bit % 8)
-            #expect((try? StoredReceipts.decode(rotten))?.count ?? 0 <= 1024)
+            #expect((try? StoredReceipts.decode(rotten))?.receipts.count ?? 0 <= 1024)
         }
         #expect(throws: WireError.self) { try StoredReceipts.decode(Array(bytes.dropLast())) }
     }

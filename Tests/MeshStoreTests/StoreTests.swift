@@ -167,7 +167,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         }
     }
 
-    @Test func `forgets the name of a request after 100,000 later ones, and no sooner`()
+    @Test func `forgets the name of a request after 250,000 later ones, and no sooner`()
         async throws
     {
         let mesh = try TestMesh()
@@ -180,7 +180,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         }
         let (first, second) = (try await write("first"), try await write("second"))
         store.close()
-        try mesh.rot(store.identity, "INSERT INTO idempotency VALUES(100000, 'later', x'', x'')")
+        try mesh.rot(store.identity, "INSERT INTO idempotency VALUES(250000, 'later', x'', x'')")
         store = try mesh.store(store.identity)
         _ = try await write("one more")
         #expect(try await write("second") == second)

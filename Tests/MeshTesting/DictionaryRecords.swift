@@ -165,12 +165,6 @@ extension DictionaryRecords.State {
         evidence[log] = nil
     }
 
-    /// Of what neighbours' records say, what was told first stands.
-    private mutating func remember(_ name: String, _ answer: StoredAnswer) {
-        let isFirst = name.hasPrefix(StoredAnswer.neighboursMark)
-        answers[name] = isFirst ? answers[name] ?? answer : answer
-    }
-
     private mutating func keepLoser(_ name: Digest, of node: NodeID, _ message: CommitsMessage?) {
         let kept = losers[name]
         if kept != nil, message == nil { return }
@@ -233,7 +227,7 @@ extension DictionaryRecords.State {
         case .loser(let name, let node, let message): keepLoser(name, of: node, message)
         case .revocation(let revocation):
             if !revocations.contains(revocation) { revocations.append(revocation) }
-        case .answer(let name, let answer): remember(name, answer)
+        case .answer(let name, let answer): answers[name] = answer
         case .life(let life):
             guard let old = stored else { return }
             stored = StoredStart(

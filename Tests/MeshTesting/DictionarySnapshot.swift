@@ -125,7 +125,7 @@ final class DictionarySnapshot: RecordSnapshot {
             facts.oldest += byAge.filter { $0.row.gone?.undo == share }.prefix(count).map {
                 KeptPlace(
                     log: $0.log, sequence: $0.sequence, id: $0.row.id, share: share,
-                    byteCount: $0.row.bytes.count)
+                    byteCount: $0.row.bytes.count, stamp: $0.row.record.stamp)
             }
         }
     }

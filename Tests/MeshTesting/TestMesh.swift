@@ -240,7 +240,8 @@ extension Store {
         for request in requests {
             var rest: StreamRequest? = request
             while let next = rest {
-                let chunk = try self.next(next)
+                let sites = [self, other].map(\.identity.certificate.ticket.site)
+                let chunk = try self.next(sites[0] == sites[1] ? next.forNeighbour : next)
                 for message in chunk.messages {
                     let decoded = try CommitsMessage(decoding: message.encoded)
                     let outcomes = try await other.ingest([decoded])

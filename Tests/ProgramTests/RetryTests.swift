@@ -51,8 +51,7 @@ import Testing
                 .contains(#""durable_on":["hq/second","hq/centre"]"#))
         let other = try put(first, "a", "salad", named: "n1")
         #expect(other.status == 422 && other.body.contains("idempotency"))
-        // A neighbour takes it for another request, and the key of a log is taken.
-        #expect(try put(second, "a", "salad", named: "n1").body.contains("\"exists\""))
+        #expect(try put(second, "a", "salad", named: "n1").status == 422)
         // Without the name the key of a log is taken.
         #expect(try put(second, "a", "soup", named: "n2").status == 409)
         #expect(try put(second, "b", "soup", named: "n3").status == 201)

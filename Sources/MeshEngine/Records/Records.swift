@@ -246,7 +246,10 @@ extension Engine {
             request.scope.map { !peer.allows(.read, $0) } ?? false
         }
         if let next, next.refused > 0 { counters.add(.streamNotGranted, UInt64(next.refused)) }
-        if let stream = next?.stream { return emit(.read(id, stream)) }
+        if let stream = next?.stream {
+            let isNeighbour = peer.ticket.site == own.ticket.site
+            return emit(.read(id, isNeighbour ? stream.forNeighbour : stream))
+        }
         finishStreams(id)
         guard links[id]?.outbox.isEmpty == true, link.credit.hasRoom,
             let page = links[id]?.losers.next(of: link.node)

@@ -2,6 +2,7 @@
 
 internal import MeshCore
 internal import MeshLink
+internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
@@ -18,6 +19,23 @@ extension Engine {
     /// Records of a node came, and with them perhaps what it was asked for.
     mutating func rightsCame(from node: NodeID, in scope: Scope) {
         perform(rights.came(from: node, in: scope))
+    }
+
+    /// Tells the store if a change to a member has moved the rights of the site's former servers.
+    mutating func updateSuccession(after node: NodeID) {
+        guard membership.site(of: node) == own.ticket.site else { return }
+        let members = membership.byNode.values.filter { $0.site == own.ticket.site }
+        let isReplaced = !names.hasName(own.node)
+        let former =
+            members.filter { $0.state == .left || $0.state == .revoked }.map(\.node)
+            + (isReplaced ? [own.node] : [])
+        let present = (members.map(\.node) + [own.node]).filter { !former.contains($0) }
+        let succession = RightsSuccession(
+            former: former,
+            present: present.compactMap { node in names.serial(of: node).map { (node, $0) } })
+        guard succession != rights.succession else { return }
+        rights.succession = succession
+        emit(.succession(succession))
     }
 
     private var linkedNode: (UInt64) -> NodeID? {
@@ -41,8 +59,9 @@ extension Engine {
             counters.add(.messageMalformed)
             return close(id, .malformed(.message, error))
         }
+        // Who may write depends on the namespace's policy, which the store checks.
         guard let link = links[id], !isRevoked,
-            link.peer.certificate.allows(.write, message.scope), own.allows(.write, message.scope)
+            link.peer.certificate.allows(.read, message.scope), own.allows(.read, message.scope)
         else { return counters.add(.rightsRefused) }
         guard link.rightsWanted < limits.rightsWanted else { return counters.add(.rightsOverLimit) }
         links[id]?.rightsWanted += 1

@@ -28,6 +28,7 @@ extension Engine {
     /// ticket was made for it.
     mutating func admit(_ card: Certificate, _ now: Instant) {
         guard card.node != own.node else { return }
+        defer { updateSuccession(after: card.node) }
         waitingRoom.leave(card.node)
         // A revoked node has no ticket that another could not have.
         guard revoked[card.node] != nil || uses(card) == .only else { return }
@@ -114,6 +115,7 @@ extension Engine {
                 }
                 if state == .left || state == .revoked { reporting.book.forget(node) }
                 noteDeparture(node, state)
+                updateSuccession(after: node)
                 // Nothing answers there: the link need not wait for its own silence.
                 if state == .away, let id = link(to: node) { close(id, .away) }
             case .wantCertificate(let node, let teller):

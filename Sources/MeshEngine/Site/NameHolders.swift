@@ -38,6 +38,9 @@ struct NameHolders {
     /// What a node is called; nil where it has no name.
     func name(of node: NodeID) -> String? { newest[node]?.name?.description }
 
+    /// The serial of a node's newest ticket.
+    func serial(of node: NodeID) -> [UInt8]? { newest[node]?.serial }
+
     /// Whether a node has the name that its newest ticket gives it.
     func hasName(_ node: NodeID) -> Bool {
         newest[node]?.name.map { holders[$0] == node } ?? false

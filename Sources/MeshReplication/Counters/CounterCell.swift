@@ -79,8 +79,28 @@ package struct CounterCell: Hashable, Sendable {
     /// The lives, each once, the one that wrote the cell last.
     package var entries: [Entry]
 
+    /// What the node has subtracted as duplicates, oldest first. A record extension holds them.
+    package internal(set) var cancellations: [Cancellation] = []
+
     /// Holds what lives have added.
     package init(_ entries: [Entry]) { self.entries = entries }
+
+    /// Decodes the cell that a record holds; nil if it holds none.
+    package init?(_ record: Record) {
+        guard let cell = try? CounterCell(decoding: record.body) else { return nil }
+        self = cell
+        cancellations = Cancellation.list(in: record.extensions)
+    }
+
+    /// The record that holds the cell.
+    package func record(_ key: RecordKey, stamp: HybridTime) -> Record {
+        Record(
+            kind: .put, stamp: stamp, key: key, context: .empty, contentType: "", body: encoded,
+            extensions: Cancellation.extensions(of: cancellations))
+    }
+
+    /// Whether peers accept the cell. One that they refuse blocks its author's log.
+    package var isValid: Bool { (try? CounterCell(decoding: encoded))?.entries == entries }
 
     /// The bytes of the record's body.
     package var encoded: [UInt8] {
@@ -203,6 +223,16 @@ package struct CounterCell: Hashable, Sendable {
         let theirs = Dictionary(
             other.entries.map { ($0.life, $0.count) }, uniquingKeysWith: { first, _ in first })
         return mine.filter { $0.value > 0 } == theirs.filter { $0.value > 0 }
+    }
+
+    /// How many increments it counts beyond earlier cells of its node without listing them.
+    package func unlistedCount(since earlier: [CounterCell]) -> Int {
+        let states = earlier.flatMap(\.entries)
+        return entries.reduce(0) { sum, entry in
+            let known = states.filter { $0.life == entry.life }.map(\.count).max() ?? 0
+            let unlisted = entry.count - min(entry.count, known + UInt64(entry.recent.count))
+            return sum + Int(UInt32(clamping: unlisted))
+        }
     }
 
     /// Whether it names an increment among those that it took.

@@ -58,6 +58,7 @@ extension CounterCell {
         if let receiver { entry.transfer(receiver) }
         joined.entries.append(entry)
         joined.trim(beside: apart)
+        joined.cancellations = Cancellation.compacted(joined.cancellations)
         return joined
     }
 
@@ -68,6 +69,7 @@ extension CounterCell {
     /// Of each life the later state; of the present life what it wrote itself.
     private func joining(_ other: Written, keeping life: Life) -> CounterCell {
         var all = self
+        all.cancellations += other.cell.cancellations.filter { !cancellations.contains($0) }
         let places = Dictionary(
             entries.indices.map { (entries[$0].life, $0) }, uniquingKeysWith: { first, _ in first })
         var next = 0
@@ -105,6 +107,22 @@ extension CounterCell {
                     entries[index].shared.append(oldest)
                 }
             }
+        }
+        dropShared(beside: others)
+    }
+
+    /// Stops listing some increments. The recent list must stay contiguous, so it loses the
+    /// increments before them too; those that another cell lists become shared.
+    mutating func unlist(_ increments: Set<Increment>, beside others: [Written]) {
+        for index in entries.indices {
+            if let last = entries[index].recent.lastIndex(where: increments.contains) {
+                let shared = entries[index].recent[...last].filter {
+                    namer(of: $0, besides: index, others) != nil
+                }
+                entries[index].shared += shared
+                entries[index].recent.removeSubrange(...last)
+            }
+            entries[index].shared.removeAll(where: increments.contains)
         }
         dropShared(beside: others)
     }

@@ -24,7 +24,9 @@ package struct CounterRights: Sendable {
     private var amounts: [UInt64: Int128] = [:]
 
     /// Finds the rights that cells show.
-    package init(_ cells: [(node: NodeID, cell: CounterCell)]) {
+    package init(
+        _ cells: [(node: NodeID, cell: CounterCell)], succession: RightsSuccession = .init()
+    ) {
         var named: Set<Increment> = []
         for (author, states) in CounterSum.states(cells).sorted(by: { $0.key < $1.key }) {
             var own: Int128 = 0
@@ -41,6 +43,11 @@ package struct CounterRights: Sendable {
             }
             amounts[CounterCell.Transfer.name(of: author.node), default: 0] += own
         }
+        for (node, amount) in Cancellation.unwitnessed(in: cells) {
+            amounts[CounterCell.Transfer.name(of: node), default: 0] += amount
+        }
+        amounts = Dictionary(
+            amounts.map { (succession.holder(of: $0.key), $0.value) }, uniquingKeysWith: +)
     }
 
     /// What a life has given, by any of its states: each goes on from the one before.

@@ -10,9 +10,9 @@ package struct CounterSum: Sendable {
     /// Adds up cells, in whatever order they come.
     package init(_ cells: [(node: NodeID, cell: CounterCell)]) {
         // Cells of many lives add up to more than 64 bits hold.
-        var sum: Int128 = 0
+        var sum: Int128 = Cancellation.unwitnessed(in: cells).values.reduce(0, +)
         if let plain = Self.plainSum(cells.map(\.cell)) {
-            value = Self.clamped(plain)
+            value = Self.clamped(sum + plain)
             return
         }
         var named: Set<Increment> = []

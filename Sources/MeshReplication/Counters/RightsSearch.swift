@@ -53,6 +53,8 @@ package struct RightsSearch: Sendable {
     package static let wantsMax = 4096
 
     private var waiting: [Waiting] = []
+    /// The succession that the store was last given.
+    package var succession = RightsSuccession()
 
     /// Nobody waits.
     package init() {}

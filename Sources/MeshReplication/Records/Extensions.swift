@@ -36,6 +36,14 @@ package struct Extensions: Hashable, Sendable {
     /// Takes fields that ascend by tag.
     package init(_ fields: [Field]) { self.fields = fields }
 
+    /// The bytes of the field with a tag.
+    package subscript(tag: UInt8) -> [UInt8]? { fields.first { $0.tag == tag }?.bytes }
+
+    /// The same fields with one added or replaced.
+    package func setting(_ field: Field) -> Extensions {
+        Extensions((fields.filter { $0.tag != field.tag } + [field]).sorted { $0.tag < $1.tag })
+    }
+
     /// The first field that nobody may pass over; nil if there is none.
     package var critical: UInt8? { fields.first.flatMap { $0.tag < 128 ? $0.tag : nil } }
 

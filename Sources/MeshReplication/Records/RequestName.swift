@@ -69,6 +69,14 @@ package struct RequestName: Hashable, Sendable {
     }
 }
 
+extension Record {
+    /// Whether the record tells a neighbour of a request that a client may retry there.
+    package var carriesIdempotencyKeys: Bool {
+        extensions[RequestFingerprint.tag] != nil
+            || (contentType.isEmpty && (try? CounterCell(decoding: body)) != nil)
+    }
+}
+
 /// A write that has a name, whoever took it: two records of one key that are equal in this are of
 /// one write that two servers took.
 package struct OneWrite: Hashable, Sendable {

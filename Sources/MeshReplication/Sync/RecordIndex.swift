@@ -21,6 +21,9 @@ package protocol RecordIndex {
 package enum StreamRequest: Hashable, Sendable {
     /// What lives of a log after a sequence, up to where it is known.
     case tail(Scope, Author, after: UInt64)
+    /// The same for a server of the same site, which also gets the superseded records that carry
+    /// idempotency keys.
+    case history(Scope, Author, after: UInt64)
     /// Some sequences of a log, by leaf.
     case dots(Scope, Author, [SyncPart.LeafEntry])
 
@@ -31,11 +34,17 @@ package enum StreamRequest: Hashable, Sendable {
     /// Commits of the peer that lost their place, after the one of a number; 0 for all.
     case losers(of: NodeID, after: UInt64 = 0)
 
+    /// The request as it is served to a server of the same site.
+    package var forNeighbour: StreamRequest {
+        guard case .tail(let scope, let author, let after) = self else { return self }
+        return .history(scope, author, after: after)
+    }
+
     /// The scope whose records are meant; nil for what is the peer's own.
     package var scope: Scope? {
         switch self {
         case .tail(let scope, _, _), .dots(let scope, _, _), .commits(let scope, _, _, _),
-            .evidence(let scope, _):
+            .evidence(let scope, _), .history(let scope, _, _):
             scope
         case .losers: nil
         }

@@ -11,6 +11,8 @@ extension RecordTransaction {
         let (scope, node) = (message.scope, message.author.node)
         needs.certificates.insert(node)
         needs.inventories.insert(message.log)
+        needs.oldestAnswer = true
+        needs.families.insert(FamilyName(scope: scope, node: context.node))
         needs.families.insert(FamilyName(scope: scope, node: node))
         if let name = BuiltIn.policyKey(of: scope.namespace) { needs.keys.insert(name) }
         var ranges: [ClosedRange<UInt64>] = []
@@ -22,6 +24,7 @@ extension RecordTransaction {
                 if let name = RequestName(record.extensions) {
                     needs.idempotency.insert(
                         RequestNaming.neighbours(name.name, in: scope))
+                    needs.idempotency.insert(RequestNaming.own(name.name, in: scope))
                 }
                 for dot in record.context.dots {
                     needs.families.insert(FamilyName(scope: scope, node: dot.author.node))
@@ -237,7 +240,7 @@ extension RecordTransaction {
         if !rivals.isEmpty, !settleFork(admitted, rivals, isFill: isFill, outcome: &outcome) {
             return false
         }
-        if admitted.merge == .counter, isOfOwnSite(outcome) { rememberIncrements(admitted) }
+        detectRetries(in: admitted, isNeighbour: isOfOwnSite(outcome))
         var rows = known?.rows ?? orphans(of: header)
         if known == nil { saveOrphans(admitted) }
         for (index, sequence) in commit.sequences.enumerated() {
@@ -264,7 +267,6 @@ extension RecordTransaction {
                 held, bytes: commit.records[index], in: header.scope, isFill: isFill, &outcome)
             rows[sequence] = HeldCommit.Row(id: id, isLive: isLive)
         }
-        if isOfOwnSite(outcome) { rememberNames(admitted) }
         // Its proof and ours are of one signed root, so together they are one too.
         let proof = known.flatMap { $0.proof.merging(commit.proof) } ?? commit.proof
         work.keep(

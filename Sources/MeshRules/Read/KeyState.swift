@@ -95,9 +95,7 @@ package struct KeyState: Sendable {
         else { return [] }
         let sum = CounterSum(
             cells.compactMap { version in
-                (try? CounterCell(decoding: version.record.body)).map {
-                    (version.dot.author.node, $0)
-                }
+                CounterCell(version.record).map { (version.dot.author.node, $0) }
             })
         let body = Array("{\"value\":\(sum.value)}".utf8)
         return [latest.showing(.put, "application/json", body: body, position: newest(of: cells))]
@@ -129,13 +127,16 @@ package struct KeyState: Sendable {
         versions.map(\.position).max() ?? .beginning
     }
 
-    /// Of records of one write the one that would come first without the others.
+    /// One record for each write: its earliest attempt, so that a delayed one hides no later value.
     private static func distinct(_ versions: [StoredVersion]) -> [StoredVersion] {
         var first: [OneWrite: StoredVersion] = [:]
         let writes = versions.map { OneWrite($0.record, $0.merge) }
         for (write, version) in zip(writes, versions) {
             guard let write else { continue }
-            if let known = first[write], !version.precedes(known) { continue }
+            // Entries of a log are shown oldest first, and everything else newest first.
+            if let known = first[write], version.precedes(known) != (version.merge == .log) {
+                continue
+            }
             first[write] = version
         }
         if first.isEmpty { return versions }

@@ -38,11 +38,15 @@ package struct UndoShare: Hashable, Sendable {
     /// The share in which a record is kept.
     init(_ scope: Scope, of old: Dot, by new: Dot) {
         let (author, by) = (old.author.node, new.author.node)
-        if scope.namespace.hasPrefix("_") {
-            undo = .mesh
-        } else {
-            undo = author == by ? .own : .others
-        }
+        let undo: UndoClass = scope.namespace.hasPrefix("_") ? .mesh : author == by ? .own : .others
+        self.init(undo, author: author, by: by)
+    }
+
+    /// The share of the application records that a node has superseded itself.
+    init(ownOf node: NodeID) { self.init(.own, author: node, by: node) }
+
+    private init(_ undo: UndoClass, author: NodeID, by: NodeID) {
+        self.undo = undo
         let hash = Blake2b.hash(author.array + by.array).array
         pair = hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } & Self.pairMask
     }
@@ -87,9 +91,15 @@ package struct KeptPlace: Sendable {
     package let share: UndoShare
     /// How long it is.
     package let byteCount: Int
+    /// When it was written.
+    package let stamp: HybridTime
 
     /// Describes a place.
-    package init(log: LogName, sequence: UInt64, id: Digest, share: UndoShare, byteCount: Int) {
+    package init(
+        log: LogName, sequence: UInt64, id: Digest, share: UndoShare, byteCount: Int,
+        stamp: HybridTime
+    ) {
+        self.stamp = stamp
         self.log = log
         self.sequence = sequence
         self.id = id

@@ -25,16 +25,20 @@ extension RecordTransaction {
     /// - Returns: nil for one that is new, as also if its author was revoked with a cut before it.
     func known(_ increment: Increment, of key: RecordKey, in scope: Scope) -> Receipt? {
         let versions = live(key, in: scope)
-        let told = work.answer(IncrementMemory.name(increment.name, of: key, in: scope))
-        let remembered = told.flatMap { told -> Dot? in
-            guard told.request == IncrementMemory.hash(increment) else { return nil }
-            return told.receipts.first?.dot
+        let hash = IncrementMemory.hash(increment)
+        let remembered = entries(for: increment, of: key, in: scope).first { $0.request == hash }
+        let listed = versions.first { $0.cell?.names(increment) ?? false }
+        return (listed?.dot ?? remembered?.receipts.first?.dot).map {
+            counted(at: $0, among: versions)
         }
-        let dot = versions.first { $0.cell?.names(increment) ?? false }?.dot ?? remembered
-        guard let dot, dot.sequence <= work.revoked.end(of: dot.author, in: scope) ?? .max else {
-            return nil
-        }
-        return counted(at: dot, among: versions)
+    }
+
+    /// The stored entries under an increment's name, except those that a revocation has removed.
+    func entries(for increment: Increment, of key: RecordKey, in scope: Scope) -> [StoredAnswer] {
+        [
+            IncrementMemory.own(increment.name, of: key, in: scope),
+            IncrementMemory.name(increment.name, of: key, in: scope),
+        ].compactMap(work.answer).filter { !isRevoked($0, in: scope) }
     }
 
     /// What is told of an increment that a cell counts.
@@ -73,45 +77,32 @@ extension RecordTransaction {
         return receipts
     }
 
-    /// Remembers the answer to a part of a request; where another server took some of its
-    /// increments, the others alone.
-    mutating func remember(_ plan: Plan, of part: RequestPart, _ made: [Receipt]) {
+    /// Remembers the answer to a part of a request, unless another server took some of it, and each
+    /// increment that this server took.
+    mutating func remember(
+        _ plan: Plan, of part: RequestPart, _ made: [Receipt], trace: RequestTrace?
+    ) {
         guard let naming = part.naming else { return }
         if plan.isOwn {
-            return work.remember(
+            work.remember(
                 naming.key(in: part.scope),
-                StoredAnswer(request: naming.hash, receipts: made.map(\.kept)))
+                StoredAnswer(request: naming.hash, receipts: made.map(\.kept), trace: trace))
         }
         for (index, step) in plan.steps.enumerated() {
-            guard case .increment(let increment) = step else { continue }
+            guard case .increment(let increment) = step, let dot = made[index].dot else { continue }
             work.remember(
-                IncrementMemory.name(
-                    increment.name, of: part.writes[index].key, in: part.scope),
-                StoredAnswer(
-                    request: IncrementMemory.hash(increment), receipts: [made[index].kept]))
+                IncrementMemory.own(increment.name, of: part.writes[index].key, in: part.scope),
+                IncrementMemory.entry(increment, at: dot, trace: trace))
         }
     }
 
-    /// Remembers which increments a neighbour's cell names that those before it did not: it names
-    /// them for a while only, and a retry can come later.
-    mutating func rememberIncrements(_ admitted: Admitted) {
-        let header = admitted.commit.header
-        for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
-            guard let cell = try? CounterCell(decoding: record.body) else { continue }
-            let known = live(record.key, in: header.scope)
-                .filter { $0.dot.author.node == header.author.node }
-                .compactMap(\.cell)
-                .reduce(into: Set<Increment>()) { $0.formUnion($1.entries.flatMap(\.named)) }
-            let dot = Dot(author: header.author, sequence: sequence)
-            let recent = cell.entries.flatMap(\.recent).filter { $0.amount != 0 }
-            for increment in recent where !known.contains(increment) {
-                work.remember(
-                    IncrementMemory.name(increment.name, of: record.key, in: header.scope),
-                    StoredAnswer(
-                        request: IncrementMemory.hash(increment),
-                        receipts: [Receipt(dot: dot, live: [dot], isNew: false)]))
-            }
-        }
+    /// Remembers an increment of a neighbour: its cell lists it for a while only, and a retry can
+    /// come later.
+    mutating func remember(_ increment: Increment, of key: RecordKey, at dot: Dot, in scope: Scope)
+    {
+        work.remember(
+            IncrementMemory.name(increment.name, of: key, in: scope),
+            IncrementMemory.entry(increment, at: dot))
     }
 
     /// Judges whether a counter has room for one more increment of a request.
@@ -148,30 +139,32 @@ extension RecordTransaction {
         of versions: [HeldVersion], by increment: Increment,
         for receiver: CounterCell.Transfer? = nil, in life: Life
     ) -> CounterCell {
-        let cells = versions.compactMap { version in
+        let author = Author(node: context.node, life: life)
+        return .grown(by: increment, for: receiver, of: author, beside: writtenCells(versions))
+    }
+
+    /// Writes this node's next cell. If a duplicate has left its recent list, it may be time to
+    /// cancel that.
+    mutating func append(_ cell: CounterCell, of key: RecordKey, at dot: Dot, to scope: Scope) {
+        let before = live(key, in: scope).filter { $0.dot.author.node == context.node }
+            .compactMap(\.cell).flatMap(\.entries)
+        let hasNewShared = cell.entries.contains { entry in
+            !entry.shared.isEmpty
+                && !before.contains { $0.life == entry.life && $0.shared == entry.shared }
+        }
+        if hasNewShared { retries.counters.insert(KeyName(scope: scope, key: key)) }
+        append(cell.record(key, stamp: nextStamp()), at: dot, .counter, to: scope)
+    }
+
+    func writtenCells(_ versions: [HeldVersion]) -> [CounterCell.Written] {
+        versions.compactMap { version in
             version.cell.map { CounterCell.Written(version.dot.author, $0) }
         }
-        let author = Author(node: context.node, life: life)
-        return .grown(by: increment, for: receiver, of: author, beside: cells)
     }
 
     func counterValue(of versions: [HeldVersion]) -> Int64 { CounterSum(cells(versions)).value }
 
     func cells(_ versions: [HeldVersion]) -> [(node: NodeID, cell: CounterCell)] {
         versions.compactMap { version in version.cell.map { (version.dot.author.node, $0) } }
-    }
-}
-
-/// How increments of a neighbour are remembered.
-enum IncrementMemory {
-    static func name(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
-        StoredAnswer.neighboursMark + String(name, radix: 16) + " \(scope) \(key)"
-    }
-
-    static func hash(_ increment: Increment) -> Digest {
-        var writer = WireWriter(reserving: 20)
-        writer.u64(increment.name)
-        writer.signed(increment.amount)
-        return Blake2b.hash(writer.bytes)
     }
 }

@@ -14,7 +14,7 @@ extension RecordTransaction {
         if increment.amount >= 0 { return }
         let versions = live(key, in: scope)
         let value = counterValue(of: versions)
-        let rights = CounterRights(cells(versions))
+        let rights = CounterRights(cells(versions), succession: input.succession)
         let own = sellable(rights, value)
         // Bounded: both are below 2^53.
         let wanted = -increment.amount - plan.added.amount
@@ -39,6 +39,7 @@ extension RecordTransaction {
         let scope = wish.message.scope
         needs.keys.insert(KeyName(scope: scope, key: wish.message.key))
         if let name = BuiltIn.policyKey(of: scope.namespace) { needs.keys.insert(name) }
+        needs.certificates.insert(wish.receiver)
         needs.families.insert(FamilyName(scope: scope, node: context.node))
     }
 
@@ -46,12 +47,16 @@ extension RecordTransaction {
     mutating func transfer(_ wish: RightsWish) {
         let (scope, key) = (wish.message.scope, wish.message.key)
         let part = RequestPart(scope: scope, writes: [], start: 0, count: 0, naming: nil)
-        guard let policy = try? admit(part), policy.policy.merge == .counter else {
+        guard let policy = try? admit(part), policy.policy.merge == .counter,
+            policy.policy.admits(work.certificates(of: wish.receiver), to: scope)
+        else {
             return conclusion.counts.transfersRefused += 1
         }
         if hasLostOwn(in: scope) { beginLife() }
         let versions = live(key, in: scope)
-        let rights = sellable(CounterRights(cells(versions)), counterValue(of: versions))
+        let rights = sellable(
+            CounterRights(cells(versions), succession: input.succession), counterValue(of: versions)
+        )
         let amount = CounterRights.gift(wanted: wish.message.amount, of: rights)
         guard amount > 0 else { return conclusion.counts.transfersRefused += 1 }
         // It adds nothing. Its name tells it from what another machine of this node's key did.
@@ -63,18 +68,14 @@ extension RecordTransaction {
         let cell = grownCell(
             of: versions, by: mark, for: .init(to: receiver, amount: amount), in: life)
         // One that peers refuse, since it has no room for more, would block this log for good.
-        guard (try? CounterCell(decoding: cell.encoded)) == cell else {
+        guard cell.isValid else {
             return conclusion.counts.transfersRefused += 1
         }
         makeRoom(
             in: scope, policy.id, records: 1,
             bytes: versions.reduce(256) { $0 + $1.record.body.count })
         let place = nextPlace(in: scope, policy.id, .counter)
-        append(
-            Record(
-                kind: .put, stamp: nextStamp(), key: key, context: .empty, contentType: "",
-                body: cell.encoded),
-            at: place, .counter, to: scope)
+        append(cell, of: key, at: place, to: scope)
         conclusion.counts.transferred += 1
     }
 }

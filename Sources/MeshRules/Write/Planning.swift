@@ -39,6 +39,13 @@ extension RecordTransaction {
         var recordCount = 0
         var byteCount = 0
 
+        /// Whether fingerprints fit too. They do not count against the limit of a batch.
+        var hasFingerprints: Bool { fingerprintedByteCount <= CommitHeader.recordBytesMax }
+
+        var fingerprintedByteCount: Int {
+            byteCount + recordCount * RequestFingerprint.fieldByteCount
+        }
+
         /// Whether all of it is this server's own to remember.
         var isOwn: Bool {
             !steps.contains { if case .known = $0 { true } else { false } }
@@ -104,7 +111,9 @@ extension RecordTransaction {
                 let lives = version.cell?.entries.count { $0.count > 0 && $0.life != life } ?? 0
                 return version.dot.author.node == context.node && lives < CounterTuning.livesMax
             }
-            plan.cellBytes = joined.reduce(64) { $0 + $1.record.body.count }
+            plan.cellBytes = joined.reduce(64) {
+                $0 + $1.record.body.count + ($1.record.extensions[Cancellation.tag]?.count ?? 0)
+            }
             plan.contextCount = 0
         case .fields:
             let fields = FieldDraft(live)
@@ -142,6 +151,9 @@ extension RecordTransaction {
             let increment = try increment(write, amount, at: index, of: request)
             // What was counted before has its answer, whatever became of the key since.
             if known(increment, of: write.key, in: scope) != nil { return .known(increment) }
+            guard entries(for: increment, of: write.key, in: scope).isEmpty else {
+                throw .idempotencyMismatch
+            }
             try check(write, key, in: scope, merge: merge)
             if hasFloor { try checkFloor(increment, key, key: write.key, in: scope) }
             try add(increment, to: &key, write.key, in: scope)

@@ -57,6 +57,8 @@ extension RecordTransaction {
                 if let increment = part.increment(at: index) {
                     needs.idempotency.insert(
                         IncrementMemory.name(increment.name, of: write.key, in: part.scope))
+                    needs.idempotency.insert(
+                        IncrementMemory.own(increment.name, of: write.key, in: part.scope))
                 }
             }
             if let name = BuiltIn.policyKey(of: part.scope.namespace) { needs.keys.insert(name) }
@@ -91,6 +93,7 @@ extension RecordTransaction {
                 plans.append(.known(receipts))
                 continue
             }
+            if isKeyReused(part) { throw .idempotencyMismatch }
             let policy = try admit(part)
             if let objection = part.objection { throw .objection(objection) }
             if hasLostOwn(in: part.scope) { beginLife() }
@@ -105,13 +108,18 @@ extension RecordTransaction {
                 // Writes of one scope are never split: all are in one commit, and stand or fall
                 // with it everywhere.
                 makeRoom(
-                    in: part.scope, policy.id, records: plan.recordCount, bytes: plan.byteCount)
+                    in: part.scope, policy.id, records: plan.recordCount,
+                    bytes: plan.fingerprintedByteCount)
+                let trace = trace(of: part, policy.policy.merge)
                 var made: [Receipt] = []
                 made.reserveCapacity(plan.steps.count)
                 for (index, step) in plan.steps.enumerated() {
-                    made.append(apply(step, at: index, of: part, policy))
+                    made.append(
+                        apply(
+                            step, at: index, of: part, policy, withFingerprint: plan.hasFingerprints
+                        ))
                 }
-                remember(plan, of: part, made)
+                remember(plan, of: part, made, trace: trace)
                 conclusion.counts.written += made.count
                 receipts += made
             }
@@ -177,11 +185,12 @@ extension RecordTransaction {
     /// Does what was planned of one write: it has no record, one, or one for each field.
     private mutating func apply(
         _ step: PlannedWrite, at index: Int, of request: RequestPart,
-        _ policy: Workspace.NamedPolicy
+        _ policy: Workspace.NamedPolicy, withFingerprint: Bool
     ) -> Receipt {
         let (write, scope, merge) = (request.writes[index], request.scope, policy.policy.merge)
         let before = live(write.key, in: scope)
-        let extensions = request.extensions(of: index, isNew: before.isEmpty)
+        let extensions = request.extensions(
+            of: index, isNew: before.isEmpty, withFingerprint: withFingerprint)
         var last: Dot?
         var value: Int64?
         func put(_ part: PartialWrite, _ extensions: Extensions) {
@@ -203,7 +212,8 @@ extension RecordTransaction {
         case .increment(let increment):
             let place = nextPlace(in: scope, policy.id, merge)
             let cell = grownCell(of: before, by: increment, in: place.author.life)
-            put(PartialWrite(.put, body: cell.encoded), .none)
+            append(cell, of: write.key, at: place, to: scope)
+            last = place
             value = counterValue(of: live(write.key, in: scope))
         }
         return Receipt(
@@ -227,7 +237,7 @@ extension RecordTransaction {
     }
 
     /// What this node's life will be known to have inherited once its first commit is signed.
-    private func livesOfWriter(in scope: Scope) -> ScopeLives {
+    func livesOfWriter(in scope: Scope) -> ScopeLives {
         var lives = work.lives(in: scope)
         guard let draft = drafts[scope], !draft.inherits.isEmpty else { return lives }
         lives[node: context.node].add(life, inherits: draft.inherits)
@@ -244,11 +254,19 @@ extension RecordTransaction {
         sign(draft)
     }
 
+    /// The dot that the next record of a scope will have, without beginning a draft.
+    func upcomingDot(in scope: Scope) -> Dot {
+        drafts[scope]?.next
+            ?? Dot(
+                author: author,
+                sequence: work.head(LogName(scope: scope, author: author)).frontier + 1)
+    }
+
     /// The place of the next record of a scope; its draft is begun where there is none.
     mutating func nextPlace(in scope: Scope, _ policy: PolicyID, _ merge: MergeKind) -> Dot {
         // Whoever holds a copy of a draft as it grows has all of it copied, record by record.
         if let place = drafts[scope]?.next { return place }
-        let first = work.head(LogName(scope: scope, author: author)).frontier + 1
+        let first = upcomingDot(in: scope).sequence
         let draft = Draft(
             scope: scope, author: author, policy: policy, first: first,
             inherits: first == 1 ? chooseLineage(in: scope, policy: policy, merge: merge) : [])
@@ -267,7 +285,9 @@ extension RecordTransaction {
             let lives = livesOfWriter(in: scope)
             for version in versions where held.version.supersedes(version.version, lives: lives) {
                 work.supersede(version, in: scope, by: dot)
-                drafts[scope]?.noteSuperseded(version)
+                if !Self.hidesRequest(version, by: record) {
+                    drafts[scope]?.noteSuperseded(version)
+                }
             }
         }
         work.insert(held, in: scope, bytes: bytes)

@@ -39,6 +39,7 @@ struct SQLiteFacts {
         }
         if needs.unproven > 0 { facts.unproven = try unproven(needs.unproven) }
         for name in needs.idempotency { facts.idempotency[name] = try answer(name) }
+        if needs.oldestAnswer { facts.oldestAnswer = try oldestAnswer() }
         for name in needs.losers {
             let loser = try SQLiteChanges.loser(name, snapshot.seal, db: db)
             if loser.isKnown { facts.losers[name] = loser.message?.presentOffsets ?? [] }
@@ -214,7 +215,8 @@ struct SQLiteFacts {
                 all.append(
                     KeptPlace(
                         log: one.log, sequence: one.held.dot.sequence, id: one.held.id,
-                        share: share, byteCount: snapshot.seal.storedByteCount(one.bytes.count)))
+                        share: share, byteCount: snapshot.seal.storedByteCount(one.bytes.count),
+                        stamp: one.held.record.stamp))
             }
             return true
         }
@@ -238,7 +240,16 @@ struct SQLiteFacts {
         ) { (Digest($0.bytes(0)), $0.bytes(1)) }
         guard let (request, bytes) = row, let request else { return nil }
         return (try? StoredReceipts.decode(bytes)).map {
-            StoredAnswer(request: request, receipts: $0)
+            StoredAnswer(request: request, receipts: $0.receipts, trace: $0.trace)
         }
+    }
+
+    private func oldestAnswer() throws -> StoredAnswer? {
+        let newest = try db.first("SELECT coalesce(max(number), 0) FROM idempotency") { $0.int(0) }
+        guard newest ?? 0 > StoreLimits.idempotencyKeys else { return nil }
+        let name = try db.first(
+            "SELECT name FROM idempotency WHERE number > 0 ORDER BY number LIMIT 1"
+        ) { $0.text(0) }
+        return try name.flatMap(answer)
     }
 }

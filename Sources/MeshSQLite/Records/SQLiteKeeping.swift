@@ -89,14 +89,14 @@ extension SQLiteChanges {
         try db.run(
             isNeighbours
                 ? """
-                INSERT OR IGNORE INTO idempotency
+                INSERT OR REPLACE INTO idempotency
                 VALUES((SELECT min(0, coalesce(min(number), 0)) FROM idempotency) - 1, ?, ?, ?)
                 """
                 : """
                 INSERT OR REPLACE INTO idempotency
                 VALUES((SELECT max(0, coalesce(max(number), 0)) FROM idempotency) + 1, ?, ?, ?)
                 """, .text(name), .fixed(answer.request),
-            .bytes(StoredReceipts.encode(answer.receipts)))
+            .bytes(StoredReceipts.encode(answer.receipts, trace: answer.trace)))
         try db.run(
             isNeighbours
                 ? "DELETE FROM idempotency WHERE number >= (SELECT min(number) FROM idempotency) + ? AND number < 0"

@@ -16,6 +16,8 @@ enum StoredReceipts {
         static let isRun: UInt8 = 4
         static let hasValue: UInt8 = 8
         static let hasTag: UInt8 = 16
+        /// A trace, before the receipts.
+        static let isTrace: UInt8 = 32
     }
 
     /// Receipts whose own place is all that lives, at places that follow each other.
@@ -43,8 +45,15 @@ enum StoredReceipts {
         }
     }
 
-    static func encode(_ receipts: [Receipt]) -> [UInt8] {
+    static func encode(_ receipts: [Receipt], trace: RequestTrace? = nil) -> [UInt8] {
         var writer = WireWriter()
+        if let trace {
+            writer.u8(Flag.isTrace)
+            writer.u64(trace.fingerprint.bits)
+            writer.u64(trace.origin.value)
+            writer.count(trace.marks.count)
+            for mark in trace.marks { write(mark, to: &writer) }
+        }
         var rest = receipts[...]
         while let receipt = rest.popFirst() {
             if var run = Run(receipt) {
@@ -70,8 +79,11 @@ enum StoredReceipts {
     }
 
     /// - Throws: for what a disk has made of them.
-    static func decode(_ bytes: [UInt8]) throws(WireError) -> [Receipt] {
+    static func decode(
+        _ bytes: [UInt8]
+    ) throws(WireError) -> (receipts: [Receipt], trace: RequestTrace?) {
         var reader = WireReader(bytes)
+        let trace = bytes.first == Flag.isTrace ? try Self.trace(&reader) : nil
         var receipts: [Receipt] = []
         while reader.left > 0 {
             let flags = try reader.u8()
@@ -101,7 +113,18 @@ enum StoredReceipts {
             default: throw .invalid("receipt")
             }
         }
-        return receipts
+        return (receipts, trace)
+    }
+
+    private static func trace(_ reader: inout WireReader) throws(WireError) -> RequestTrace {
+        _ = try reader.u8()
+        let fingerprint = RequestFingerprint(bits: try reader.u64())
+        let origin = HybridTime(try reader.u64())
+        var marks: [Dot] = []
+        for _ in 0..<(try reader.count("marks", limit: RequestTrace.marksMax)) {
+            marks.append(try dot(&reader))
+        }
+        return RequestTrace(fingerprint: fingerprint, origin: origin, marks: marks)
     }
 
     private static func write(_ dot: Dot, to writer: inout WireWriter) {

@@ -11,9 +11,7 @@ internal import MeshTrust
 /// to a request that asks for what they hold: whoever makes one up has to write what was asked for.
 extension RecordTransaction {
     /// Remembers what a neighbour's records say of the requests that they are of.
-    mutating func rememberNames(_ admitted: Admitted) {
-        // A record of a field does not tell what its request asked for.
-        guard admitted.merge == .register || admitted.merge == .log else { return }
+    mutating func rememberNames(_ admitted: Admitted, _ traces: [[UInt8]: RequestTrace]) {
         let header = admitted.commit.header
         var told: [String: NeighboursWrites] = [:]
         for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
@@ -21,9 +19,15 @@ extension RecordTransaction {
             let name = RequestNaming.neighbours(carried.name, in: header.scope)
             // What was told first stands.
             if work.answer(name) != nil { continue }
+            // A record of a field does not tell what its request asked for; a fingerprint does.
+            let (trace, isOfFields) = (traces[carried.name], admitted.merge == .fields)
+            if isOfFields, trace == nil { continue }
             let dot = Dot(author: header.author, sequence: sequence)
-            told[name, default: NeighboursWrites(count: carried.count)]
-                .add(record, carried, at: dot)
+            told[
+                name,
+                default: NeighboursWrites(
+                    count: carried.count, trace: trace, isOfFields: isOfFields)
+            ].add(record, carried, at: dot)
         }
         for (name, writes) in told.sorted(by: { $0.key < $1.key }) {
             if let answer = writes.answer { work.remember(name, answer) }
@@ -34,21 +38,58 @@ extension RecordTransaction {
     func neighboursAnswer(to part: RequestPart) -> [Receipt]? {
         guard let naming = part.naming else { return nil }
         let name = RequestNaming.neighbours(naming.name, in: part.scope)
-        guard let told = work.answer(name), told.receipts.count == part.count else { return nil }
+        guard let told = work.answer(name), told.receipts.count == part.count,
+            !isRevoked(told, in: part.scope)
+        else { return nil }
         var writes: [Int: Digest] = [:]
         for (index, receipt) in told.receipts.enumerated() {
-            guard let dot = receipt.dot else { continue }
-            // What was cut off with its author is not there any more.
-            if let end = work.revoked.end(of: dot.author, in: part.scope), dot.sequence > end {
-                return nil
-            }
+            if receipt.dot == nil { continue }
             guard part.writes.indices.contains(index - part.start) else { return nil }
             let write = part.writes[index - part.start]
             writes[index] = NeighboursWrites.content(
                 write.kind, write.key, type: write.contentType, body: write.body)
         }
-        guard NeighboursWrites.hash(writes) == told.request else { return nil }
-        return Array(told.receipts[part.start..<part.start + part.writes.count])
+        let isSame =
+            told.request == NeighboursWrites.unknownContent
+            ? told.trace?.fingerprint == naming.fingerprint
+            : told.request == NeighboursWrites.hash(writes)
+        return isSame ? Array(told.receipts[part.start..<part.start + part.writes.count]) : nil
+    }
+
+    /// Whether a neighbour took a different request under the same idempotency key.
+    func isKeyReused(_ part: RequestPart) -> Bool {
+        guard let naming = part.naming,
+            let told = work.answer(RequestNaming.neighbours(naming.name, in: part.scope)),
+            let trace = told.trace
+        else { return false }
+        return trace.fingerprint != naming.fingerprint && !isRevoked(told, in: part.scope)
+    }
+
+    /// Whether a revocation has removed a record of an answer.
+    func isRevoked(_ answer: StoredAnswer, in scope: Scope) -> Bool {
+        answer.receipts.lazy.compactMap(\.dot).contains {
+            $0.sequence > work.revoked.end(of: $0.author, in: scope) ?? .max
+        }
+    }
+
+    /// The trace of a request that this server is about to apply.
+    func trace(of part: RequestPart, _ merge: MergeKind) -> RequestTrace? {
+        part.naming.map {
+            RequestTrace(
+                fingerprint: $0.fingerprint, origin: stamp.next(wall: input.wall),
+                marks: merge == .register || merge == .fields ? [upcomingDot(in: part.scope)] : [])
+        }
+    }
+
+    /// Whether neighbours would miss a request if a version were left out of its own commit
+    /// because a later record there supersedes it.
+    static func hidesRequest(_ version: HeldVersion, by record: Record) -> Bool {
+        if let entry = version.cell?.entries.last {
+            return entry.count.isMultiple(of: UInt64(CounterSpecification.recentMax))
+        }
+        return RequestName(version.record.extensions).map {
+            $0.name != RequestName(record.extensions)?.name
+        } ?? false
     }
 }
 
@@ -58,11 +99,22 @@ private struct NeighboursWrites {
     private var receipts: [Int: Receipt] = [:]
     private var writes: [Int: Digest] = [:]
 
-    init(count: Int) { self.count = count }
+    private let trace: RequestTrace?
+    private let isOfFields: Bool
+
+    /// Stands for the hash of the writes where the records do not show them.
+    static let unknownContent = Digest.zero
+
+    init(count: Int, trace: RequestTrace?, isOfFields: Bool) {
+        (self.count, self.trace, self.isOfFields) = (count, trace, isOfFields)
+    }
 
     mutating func add(_ record: Record, _ carried: RequestName, at dot: Dot) {
-        guard carried.count == count, receipts[carried.index] == nil else { return }
-        receipts[carried.index] = Receipt(dot: dot, live: [dot], isNew: carried.isNew)
+        let earlier = receipts[carried.index]
+        guard carried.count == count, earlier == nil || isOfFields else { return }
+        receipts[carried.index] = Receipt(
+            dot: dot, live: (earlier?.live ?? []) + [dot], isNew: carried.isNew)
+        if isOfFields { return }
         writes[carried.index] = Self.content(
             record.kind, record.key, type: record.contentType, body: record.body)
     }
@@ -80,7 +132,8 @@ private struct NeighboursWrites {
         }
         let nothing = Receipt(dot: nil, live: [], isNew: false)
         return StoredAnswer(
-            request: Self.hash(writes), receipts: (0..<count).map { receipts[$0] ?? nothing })
+            request: isOfFields ? Self.unknownContent : Self.hash(writes),
+            receipts: (0..<count).map { receipts[$0]?.kept ?? nothing }, trace: trace)
     }
 
     static func content(

@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Decides which cells a node writes about increments that it and another node both took.
+///
+/// The node with the lower ID keeps its copy. See the design in `Documentation/Retries.md`.
+package struct DuplicateIncrements: Sendable {
+    /// An increment that this node took and has not cancelled, and another node's claim to it.
+    package struct Duplicate: Sendable {
+        let increment: Increment
+        let life: Life
+        let rival: NodeID
+        let witness: Cancellation.Witness
+
+        /// Describes a duplicate.
+        ///
+        /// - Parameters:
+        ///   - life: The life in which this node took it.
+        ///   - witness: The state of `rival` that listed it.
+        package init(
+            _ increment: Increment, in life: Life, rival: NodeID, witness: Cancellation.Witness
+        ) {
+            (self.increment, self.life) = (increment, life)
+            (self.rival, self.witness) = (rival, witness)
+        }
+    }
+
+    /// The cells to write, in order. Each must reach the neighbours.
+    package private(set) var corrections: [CounterCell] = []
+    /// The increments that those cells cancel.
+    package private(set) var cancelled: [Increment] = []
+    /// How many duplicates no valid cell can correct.
+    package private(set) var failures = 0
+
+    private let author: Author
+    private var cells: [CounterCell.Written]
+
+    /// Plans the corrections.
+    ///
+    /// - Parameters:
+    ///   - duplicates: In the order in which they were found; an increment may have several rivals.
+    ///   - author: This node, in the life that writes.
+    ///   - cells: The live cells of the counter.
+    package init(_ duplicates: [Duplicate], of author: Author, among cells: [CounterCell.Written]) {
+        (self.author, self.cells) = (author, cells)
+        var seen: Set<Increment> = []
+        let lost = duplicates.filter {
+            $0.rival < author.node && seen.insert($0.increment).inserted
+        }
+        let won = duplicates.filter { seen.insert($0.increment).inserted }
+        if lost.contains(where: { !isDeduplicatedByName($0.increment) }) { cancel(lost) }
+        let unlisted = won.filter { one in !own.contains { $0.names(one.increment) } }
+        for start in stride(from: 0, to: unlisted.count, by: CounterSpecification.sharedMax) {
+            announce(Array(unlisted[start...].prefix(CounterSpecification.sharedMax)))
+        }
+    }
+
+    private var own: [CounterCell] { cells.filter { $0.author.node == author.node }.map(\.cell) }
+
+    /// While both cells list an increment, every reader counts it once. Cancelling can wait until
+    /// it leaves this node's recent list, which keeps that list whole for detecting forks.
+    private func isDeduplicatedByName(_ increment: Increment) -> Bool {
+        own.contains { $0.entries.contains { $0.recent.contains(increment) } }
+            && cells.contains { $0.author.node < author.node && $0.cell.names(increment) }
+    }
+
+    /// The name is the same if a restored disk makes this node repeat the correction.
+    private func mark(_ duplicates: [Duplicate], amount: Int64) -> Increment {
+        let name = duplicates.reduce(CounterCell.Transfer.name(of: author.node)) {
+            $0 ^ $1.increment.name
+        }
+        return Increment(name: name, amount: amount)
+    }
+
+    private mutating func cancel(_ all: [Duplicate]) {
+        // A full cell is never rewritten. It goes on listing its increments, and they count once.
+        let next = CounterCell.grown(by: mark(all, amount: 0), of: author, beside: cells)
+        let frozen = own.filter { !next.counts($0) }
+        let duplicates = all.filter { one in
+            own.contains { $0.entries.contains { $0.life == one.life } }
+                && !frozen.contains { $0.names(one.increment) }
+        }
+        if duplicates.isEmpty { return }
+        guard let total = Self.sum(duplicates) else { return failures += duplicates.count }
+        var cell = CounterCell.grown(
+            by: mark(duplicates, amount: -total), of: author, beside: cells)
+        cell.unlist(
+            Set(duplicates.map(\.increment)), beside: cells.filter { $0.author.node != author.node }
+        )
+        let groups = Dictionary(grouping: duplicates) {
+            Author(node: $0.rival, life: $0.witness.life)
+        }
+        for (_, group) in groups.sorted(by: { $0.key < $1.key }) {
+            guard let witness = group.map(\.witness).max(), let amount = Self.sum(group) else {
+                return failures += duplicates.count
+            }
+            cell.cancellations.append(Cancellation(witness: witness, amount: amount))
+        }
+        cell.cancellations = Cancellation.compacted(cell.cancellations)
+        if write(cell, for: duplicates) { cancelled = duplicates.map(\.increment) }
+    }
+
+    private mutating func announce(_ duplicates: [Duplicate]) {
+        var cell = CounterCell.grown(by: mark(duplicates, amount: 0), of: author, beside: cells)
+        var excess = cell.entries.reduce(duplicates.count) { $0 + $1.shared.count }
+        excess -= CounterSpecification.sharedMax
+        for index in cell.entries.indices {
+            let dropped = min(max(0, excess), cell.entries[index].shared.count)
+            excess -= dropped
+            cell.entries[index].shared.removeFirst(dropped)
+            let life = cell.entries[index].life
+            cell.entries[index].shared += duplicates.filter { $0.life == life }.map(\.increment)
+        }
+        let missing = duplicates.count { !cell.names($0.increment) }
+        if missing == duplicates.count { return failures += missing }
+        if write(cell, for: duplicates) { failures += missing }
+    }
+
+    private mutating func write(_ cell: CounterCell, for duplicates: [Duplicate]) -> Bool {
+        guard cell.isValid else {
+            failures += duplicates.count
+            return false
+        }
+        corrections.append(cell)
+        cells.removeAll { $0.author.node == author.node && cell.counts($0.cell) }
+        cells.append(CounterCell.Written(author, cell))
+        return true
+    }
+
+    /// The sum of the amounts; nil if one increment cannot hold it.
+    private static func sum(_ duplicates: [Duplicate]) -> Int64? {
+        // Bounded: 128 bits hold the sum of far more amounts than a transaction has.
+        let sum = duplicates.reduce(Int128(0)) { $0 + Int128($1.increment.amount) }
+        return sum.magnitude <= CounterSpecification.amountMax.magnitude ? Int64(sum) : nil
+    }
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Marks a record that repeats its author's earlier write in order to supersede a stale retry.
+///
+/// The merge rule ignores it. Layout: the article `RecordFormat`.
+package struct Reassertion: Hashable, Sendable {
+    /// The tag of the record extension.
+    package static let tag: UInt8 = 131
+    /// Most overruled writes that one record lists.
+    package static let overruledMax = 16
+    /// Longest chain of reassertions that overrule each other.
+    package static let generationMax: UInt8 = 16
+
+    /// A write, identified independently of its reassertions.
+    package struct Write: Hashable, Sendable {
+        /// The dot of the record that was first written.
+        package let dot: Dot
+        /// The timestamp of the earliest known attempt.
+        package let origin: HybridTime
+
+        /// Identifies a write.
+        package init(dot: Dot, origin: HybridTime) {
+            self.dot = dot
+            self.origin = origin
+        }
+    }
+
+    /// The write that the record repeats.
+    package let original: Write
+    /// One more than the highest generation that it overrules; other records have 0.
+    package let generation: UInt8
+    /// The writes that its author found to be stale.
+    package let overruled: [Write]
+
+    /// Describes a reassertion; the caller keeps to `overruledMax`.
+    package init(of original: Write, generation: UInt8, overruling overruled: [Write]) {
+        self.original = original
+        self.generation = generation
+        self.overruled = overruled
+    }
+
+    /// Reads a record's mark; nil if it has none or a malformed one.
+    package init?(_ extensions: Extensions) {
+        guard let bytes = extensions[Self.tag] else { return nil }
+        do throws(WireError) {
+            var reader = WireReader(bytes)
+            original = try Self.write(&reader)
+            generation = try reader.u8()
+            var list: [Write] = []
+            for _ in 0..<(try reader.count("overruled writes", limit: Self.overruledMax)) {
+                list.append(try Self.write(&reader))
+            }
+            overruled = list
+            try reader.finish()
+        } catch { return nil }
+    }
+
+    /// The record extension.
+    package var field: Extensions.Field {
+        var writer = WireWriter()
+        func append(_ write: Write) {
+            writer.author(write.dot.author)
+            writer.u64(write.dot.sequence)
+            writer.u64(write.origin.value)
+        }
+        append(original)
+        writer.u8(generation)
+        writer.count(overruled.count)
+        overruled.forEach(append)
+        return Extensions.Field(tag: Self.tag, bytes: writer.bytes)
+    }
+
+    private static func write(_ reader: inout WireReader) throws(WireError) -> Write {
+        let dot = Dot(author: try reader.author(), sequence: try reader.sequence())
+        return Write(dot: dot, origin: HybridTime(try reader.u64()))
+    }
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// A request's name as records carry it, with the hash of the request.
+struct RequestNaming: Sendable {
+    let name: [UInt8]
+    let hash: Digest
+    let fingerprint: RequestFingerprint
+
+    init(_ idempotency: (name: String, request: Digest)) {
+        name = RequestName.name(of: idempotency.name)
+        hash = idempotency.request
+        fingerprint = RequestFingerprint(of: hash)
+    }
+
+    /// Under which name this server remembers what it answered.
+    func key(in scope: Scope) -> String { Self.own(name, in: scope) }
+
+    static func own(_ name: [UInt8], in scope: Scope) -> String { "\(Hex.encode(name)) \(scope)" }
+
+    /// Under which name a server remembers what records of a neighbour say.
+    static func neighbours(_ name: [UInt8], in scope: Scope) -> String {
+        StoredAnswer.neighboursMark + own(name, in: scope)
+    }
+
+    /// The entry of a request that several servers have applied.
+    static func attempts(_ name: [UInt8], in scope: Scope) -> String {
+        StoredAnswer.neighboursMark + "=" + own(name, in: scope)
+    }
+}
+
+/// The entries for single increments.
+enum IncrementMemory {
+    /// The entry of an increment that a neighbour's cell has listed.
+    static func name(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
+        StoredAnswer.neighboursMark + String(name, radix: 16) + " \(scope) \(key)"
+    }
+
+    /// The entry of an increment that this server took.
+    static func own(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
+        "+" + String(name, radix: 16) + " \(scope) \(key)"
+    }
+
+    static func hash(_ increment: Increment) -> Digest {
+        var writer = WireWriter(reserving: 20)
+        writer.u64(increment.name)
+        writer.signed(increment.amount)
+        return Blake2b.hash(writer.bytes)
+    }
+
+    /// The entry for an increment that the cell at `dot` counts.
+    static func entry(_ increment: Increment, at dot: Dot, trace: RequestTrace? = nil)
+        -> StoredAnswer
+    {
+        StoredAnswer(
+            request: hash(increment), receipts: [Receipt(dot: dot, live: [dot], isNew: false)],
+            trace: trace)
+    }
+
+    /// The entry after this server has cancelled its copy: it gains a receipt without a dot.
+    static func cancelled(_ entry: StoredAnswer, at stamp: HybridTime) -> StoredAnswer {
+        StoredAnswer(
+            request: entry.request,
+            receipts: entry.receipts + [Receipt(dot: nil, live: [], isNew: false)],
+            trace: entry.trace.map {
+                RequestTrace(fingerprint: $0.fingerprint, origin: stamp, marks: [])
+            })
+    }
+
+    static func isCancelled(_ entry: StoredAnswer) -> Bool { entry.receipts.count > 1 }
+}

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+
+/// What a server stores about the attempts of a request, to recognise and order a further one.
+package struct RequestTrace: Hashable, Sendable {
+    /// Most marks of one request.
+    package static let marksMax = 16
+
+    /// The fingerprint of the request.
+    package let fingerprint: RequestFingerprint
+    /// The timestamp of the earliest known attempt.
+    package let origin: HybridTime
+    /// Dots that follow an attempt: a write that has seen one is later than the request. The first
+    /// is where the earliest attempt began. Empty for logs and counters, which need no order.
+    package let marks: [Dot]
+
+    /// Describes a request.
+    package init(fingerprint: RequestFingerprint, origin: HybridTime, marks: [Dot]) {
+        self.fingerprint = fingerprint
+        self.origin = origin
+        self.marks = marks
+    }
+
+    /// The author of the earliest known attempt.
+    var author: Author? { marks.first?.author }
+
+    /// Combines two traces of one request.
+    func merging(_ other: RequestTrace) -> RequestTrace {
+        let (earlier, later) = other.origin < origin ? (other, self) : (self, other)
+        let all = earlier.marks + later.marks.filter { !earlier.marks.contains($0) }
+        return RequestTrace(
+            fingerprint: fingerprint, origin: earlier.origin,
+            marks: Array(all.prefix(Self.marksMax)))
+    }
+}

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// Compares a neighbour's commit, before it is applied, with the requests that this node knows.
+struct RetryDetection {
+    let admitted: RecordTransaction.Admitted
+    let work: Workspace
+    /// The dot of this node's next record in the scope.
+    let next: Dot
+
+    private var header: CommitHeader { admitted.commit.header }
+
+    /// The first record of each request in the commit, as a trace under the request's name.
+    var traces: [[UInt8]: RequestTrace] {
+        var traces: [[UInt8]: RequestTrace] = [:]
+        for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
+            guard let fingerprint = RequestFingerprint(record.extensions),
+                let request = RequestName(record.extensions), traces[request.name] == nil
+            else { continue }
+            let first =
+                Reassertion(record.extensions)?.original.dot
+                ?? Dot(author: header.author, sequence: sequence)
+            // An attempt need not write every field, so a later write may not name its records.
+            let marks =
+                switch admitted.merge {
+                case .register: [first]
+                case .fields: [first, next]
+                case .log, .counter: [Dot]()
+                }
+            traces[request.name] = RequestTrace(
+                fingerprint: fingerprint, origin: record.stamp, marks: marks)
+        }
+        return traces
+    }
+
+    /// Adds the requests that another author has applied too.
+    ///
+    /// - Returns: How many requests are too old to check.
+    func findAttempts(_ traces: [[UInt8]: RequestTrace], for repair: inout RetryRepair) -> Int {
+        guard admitted.merge == .register || admitted.merge == .fields else { return 0 }
+        var unverified = 0
+        var repeated: Set<[UInt8]> = []
+        for (request, trace) in traces {
+            let known = [
+                RequestNaming.own(request, in: header.scope),
+                RequestNaming.neighbours(request, in: header.scope),
+            ].compactMap { work.answer($0)?.trace }
+            if known.isEmpty, isForgotten(trace.origin) { unverified += 1 }
+            let others = known.filter {
+                $0.fingerprint == trace.fingerprint && $0.author != trace.author
+            }
+            if others.isEmpty { continue }
+            let name = RequestNaming.attempts(request, in: header.scope)
+            let earlier = repair.attempts[name].map { [$0] } ?? []
+            repair.attempts[name] = (others + earlier).reduce(trace) { $1.merging($0) }
+            repeated.insert(request)
+        }
+        for record in admitted.records where !repeated.isEmpty {
+            guard let request = RequestName(record.extensions), repeated.contains(request.name)
+            else { continue }
+            repair.keys.insert(KeyName(scope: header.scope, key: record.key))
+        }
+        return unverified
+    }
+
+    /// Adds the increments that the commit's cells list for the first time, and those that they
+    /// stop listing while this node still does.
+    ///
+    /// - Returns: The new increments with their cells' dots, and how many are too old to check.
+    func findIncrements(
+        for repair: inout RetryRepair
+    ) -> (new: [(key: RecordKey, increment: Increment, dot: Dot)], unverified: Int) {
+        let node = header.author.node
+        var new: [(key: RecordKey, increment: Increment, dot: Dot)] = []
+        var unverified = 0
+        var previous: [RecordKey: [HeldVersion]] = [:]
+        for (index, sequence) in admitted.commit.sequences.enumerated() {
+            let held = HeldVersion(
+                dot: Dot(author: header.author, sequence: sequence), id: admitted.ids[index],
+                record: admitted.records[index], merge: .counter)
+            guard let cell = held.cell else { continue }
+            let name = KeyName(scope: header.scope, key: held.record.key)
+            let live = work.live(name)
+            let before = previous[name.key] ?? live.filter { $0.dot.author.node == node }
+            let cells = before.compactMap(\.cell)
+            let known = Set(cells.flatMap(\.entries).flatMap(\.named))
+            let claims = RetryRepair.Claim.all(of: cell, by: node) { !known.contains($0) }
+            new += claims.map { (name.key, $0.increment, held.dot) }
+            previous[name.key] =
+                before.filter { $0.cell.map { !cell.counts($0) } ?? false } + [held]
+            let own = live.filter { $0.dot.author.node == next.author.node }
+            guard node != next.author.node, !own.isEmpty else { continue }
+            if isForgotten(held.record.stamp) { unverified += claims.count }
+            let listed = Set(cell.entries.flatMap(\.named))
+            let dropped = cells.filter(cell.counts).flatMap { old in
+                RetryRepair.Claim.all(of: old, by: node) { increment in
+                    !listed.contains(increment)
+                        && own.contains { $0.cell?.names(increment) ?? false }
+                }
+            }
+            repair.claims[name, default: []] += claims + dropped
+            let since = before.map(\.record.stamp).max() ?? HybridTime(0)
+            let missed = cell.unlistedCount(since: cells)
+            if missed > 0, own.contains(where: { $0.record.stamp > since }) {
+                repair.gaps.append(RetryRepair.Gap(since: since, count: missed))
+            }
+        }
+        return (new, unverified)
+    }
+
+    /// Whether this node has dropped entries of its own requests from after a timestamp.
+    private func isForgotten(_ stamp: HybridTime) -> Bool {
+        header.author.node != next.author.node && work.forgottenBefore.map { stamp < $0 } ?? false
+    }
+}

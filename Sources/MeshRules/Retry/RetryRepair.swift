@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// The last job of a transaction: loads what is needed to reconcile the requests that may have been
+/// applied twice. `VersionRepair` and `DuplicateIncrements` decide.
+struct RetryRepair {
+    /// A neighbour's cell lists an increment, or did until now.
+    struct Claim {
+        let increment: Increment
+        let node: NodeID
+        let witness: Cancellation.Witness
+
+        /// The claims of a cell to some increments.
+        static func all(
+            of cell: CounterCell, by node: NodeID, where isWanted: (Increment) -> Bool
+        ) -> [Claim] {
+            cell.entries.flatMap { entry in
+                (entry.shared + entry.recent).filter { $0.amount != 0 && isWanted($0) }.map {
+                    Claim(increment: $0, node: node, witness: .init(entry, of: node))
+                }
+            }
+        }
+    }
+
+    /// Increments of a neighbour that no received cell lists.
+    struct Gap {
+        /// The timestamp of the neighbour's last cell before them.
+        let since: HybridTime
+        let count: Int
+    }
+
+    /// Queries in one transaction. Each follows a chain of stale retries one step further.
+    private static let roundsMax = 32
+    /// Superseded versions of one key that are examined, the newest first.
+    private static let supersededMax = 256
+
+    /// Newly found attempts, by the name under which they are stored.
+    var attempts: [String: RequestTrace] = [:]
+    /// Registers and objects of which a copy arrived.
+    var keys: Set<KeyName> = []
+    var claims: [KeyName: [Claim]] = [:]
+    /// Counters of which this node may have to cancel an increment.
+    var counters: Set<KeyName> = []
+    var gaps: [Gap] = []
+
+    private var needs = Needs()
+    private var rounds = 0
+
+    var isIdle: Bool { keys.isEmpty && claims.isEmpty && counters.isEmpty && gaps.isEmpty }
+
+    /// The next query, given the response to the last; nil when everything is loaded.
+    mutating func nextQuery(_ work: Workspace, _ context: RuleContext) -> Needs? {
+        let before = size
+        if rounds == 0 {
+            needs.idempotency = Set(attempts.keys)
+            if !gaps.isEmpty { needs.oldest[UndoShare(ownOf: context.node)] = 1 }
+        }
+        for (name, list) in claims {
+            let names = list.map {
+                IncrementMemory.own($0.increment.name, of: name.key, in: name.scope)
+            }
+            // Most claims are to increments that this node never took, and need no further query.
+            if names.contains(where: { work.answer($0) != nil }) { counters.insert(name) }
+            needs.idempotency.formUnion(names)
+        }
+        for name in keys where needs.keys.contains(name) { follow(name, work) }
+        for name in counters where needs.keys.contains(name) {
+            for claim in currentClaims(to: name, work, context.node) {
+                needs.certificates.insert(claim.node)
+                needs.idempotency.insert(
+                    IncrementMemory.own(claim.increment.name, of: name.key, in: name.scope))
+            }
+        }
+        for name in keys.union(counters) {
+            needs.keys.insert(name)
+            needs.families.insert(FamilyName(scope: name.scope, node: context.node))
+            if let policy = BuiltIn.policyKey(of: name.scope.namespace) {
+                needs.keys.insert(policy)
+            }
+        }
+        rounds += 1
+        return rounds == 1 || (size != before && rounds <= Self.roundsMax) ? needs : nil
+    }
+
+    /// Grows whenever the query does.
+    private var size: [UInt64] {
+        let sets = [
+            needs.keys.count, needs.idempotency.count, needs.families.count,
+            needs.certificates.count,
+        ]
+        return sets.map { UInt64($0) }
+            + needs.undo.values.flatMap { [$0.lowerBound, $0.upperBound] }.sorted()
+    }
+
+    /// Adds the attempts of each loaded version, and what the copies among them superseded.
+    private mutating func follow(_ name: KeyName, _ work: Workspace) {
+        for version in versions(of: name, work) {
+            let (dot, record) = (version.held.dot, version.held.record)
+            if let request = RequestName(record.extensions) {
+                needs.idempotency.insert(RequestNaming.attempts(request.name, in: name.scope))
+            }
+            for seen in record.context.dots + [dot] {
+                needs.families.insert(FamilyName(scope: name.scope, node: seen.author.node))
+            }
+            guard version.isCopy else { continue }
+            let log = LogName(scope: name.scope, author: dot.author)
+            let range = needs.undo[log] ?? dot.sequence...dot.sequence
+            needs.undo[log] =
+                min(range.lowerBound, dot.sequence)...max(range.upperBound, dot.sequence)
+        }
+    }
+
+    /// The stored attempts of a request together with those found in this transaction.
+    func trace(_ name: String, _ work: Workspace) -> RequestTrace? {
+        guard let stored = work.answer(name)?.trace else { return attempts[name] }
+        guard let found = attempts[name], found.fingerprint == stored.fingerprint else {
+            return stored
+        }
+        return stored.merging(found)
+    }
+
+    func versions(of name: KeyName, _ work: Workspace) -> [TracedVersion] {
+        func traced(_ held: HeldVersion, isLive: Bool) -> TracedVersion {
+            let request = RequestName(held.record.extensions)
+            let attempts = request.flatMap {
+                trace(RequestNaming.attempts($0.name, in: name.scope), work)
+            }
+            return TracedVersion(held, isLive: isLive, attempts: attempts)
+        }
+        let superseded = work.undo.values.joined()
+            .filter { $0.held.record.key == name.key && $0.scope == name.scope }.map(\.held)
+            .sorted { ($0.record.stamp, $0.dot) > ($1.record.stamp, $1.dot) }
+        let all =
+            work.live(name).sorted { $0.dot < $1.dot }.map { traced($0, isLive: true) }
+            + superseded.prefix(Self.supersededMax).map { traced($0, isLive: false) }
+        return all.filter { $0.held.merge == .register || $0.held.merge == .fields }
+    }
+
+    /// The claims of live cells of lower nodes to increments that this node's cells list.
+    private func currentClaims(to name: KeyName, _ work: Workspace, _ node: NodeID) -> [Claim] {
+        let live = work.live(name).sorted { $0.dot < $1.dot }
+        let own = Set(
+            live.filter { $0.dot.author.node == node }.compactMap(\.cell).flatMap(\.entries)
+                .flatMap(\.named))
+        return live.filter { $0.dot.author.node < node }.flatMap { version in
+            version.cell.map {
+                Claim.all(of: $0, by: version.dot.author.node, where: own.contains)
+            } ?? []
+        }
+    }
+
+    /// The increments of a counter that this node took, has not cancelled, and a neighbour claims.
+    func duplicates(
+        of name: KeyName, _ work: Workspace, _ context: RuleContext
+    ) -> [DuplicateIncrements.Duplicate] {
+        let site = context.certificates.first?.ticket.site
+        let current = currentClaims(to: name, work, context.node).filter {
+            work.certificates(of: $0.node).first?.ticket.site == site
+        }
+        return ((claims[name] ?? []) + current).compactMap { claim in
+            let stored = work.answer(
+                IncrementMemory.own(claim.increment.name, of: name.key, in: name.scope))
+            guard let stored, stored.request == IncrementMemory.hash(claim.increment),
+                !IncrementMemory.isCancelled(stored), let dot = stored.receipts.first?.dot
+            else { return nil }
+            return DuplicateIncrements.Duplicate(
+                claim.increment, in: dot.author.life, rival: claim.node, witness: claim.witness)
+        }
+    }
+
+    /// How many increments in gaps neither side can check. The neighbour checks them against this
+    /// node's superseded cells, unless those have been dropped too.
+    func unverifiedCount(_ work: Workspace) -> Int {
+        guard let oldest = work.oldest.first, let usage = work.undoUsage[.own] else { return 0 }
+        let room = UndoClass.own.room
+        guard usage.rows >= room.rows * 9 / 10 || usage.bytes >= room.bytes * 9 / 10 else {
+            return 0
+        }
+        return gaps.filter { $0.since < oldest.stamp }.reduce(0) { $0 + $1.count }
+    }
+}

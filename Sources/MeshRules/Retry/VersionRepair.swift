@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+
+/// A version of a register or field, with what is known about other copies of the same write.
+struct TracedVersion {
+    let held: HeldVersion
+    let isLive: Bool
+    /// Nil unless several servers took the request.
+    let attempts: RequestTrace?
+    let reassertion: Reassertion?
+    private let request: [[UInt8]]?
+
+    init(_ held: HeldVersion, isLive: Bool, attempts: RequestTrace?) {
+        let fingerprint = RequestFingerprint(held.record.extensions)
+        self.held = held
+        self.isLive = isLive
+        self.attempts = attempts?.fingerprint == fingerprint ? attempts : nil
+        reassertion = Reassertion(held.record.extensions)
+        request = fingerprint.flatMap { fingerprint in
+            RequestName(held.record.extensions).map { [$0.name, fingerprint.field.bytes] }
+        }
+    }
+
+    /// Whether the same write exists under another dot.
+    var isCopy: Bool { attempts != nil || reassertion != nil }
+
+    /// Whether another server took the request first.
+    var isLateAttempt: Bool { attempts.map { $0.author != write.dot.author } ?? false }
+
+    var write: Reassertion.Write {
+        let own = reassertion?.original ?? .init(dot: held.dot, origin: held.record.stamp)
+        return Reassertion.Write(
+            dot: own.dot, origin: min(own.origin, attempts?.origin ?? own.origin))
+    }
+
+    func isSameWrite(as other: TracedVersion) -> Bool {
+        write.dot == other.write.dot || (request != nil && request == other.request)
+    }
+}
+
+/// Decides which of a node's own versions of one key it reasserts over stale retries.
+///
+/// See the design in `Documentation/Retries.md`.
+struct VersionRepair {
+    /// How long after a delayed attempt the value that it overwrote is restored.
+    static let restoreMilliseconds: UInt64 = 600_000
+
+    /// A record to write, and the versions that it is meant to supersede.
+    struct Correction {
+        let record: Record
+        let merge: MergeKind
+        let supersedes: Set<Dot>
+        let overruledCount: Int
+    }
+
+    /// The live versions, and the superseded ones that copies among them have replaced.
+    let versions: [TracedVersion]
+    let lives: ScopeLives
+    let node: NodeID
+    /// Milliseconds since 1970.
+    let wall: UInt64
+
+    /// The records to write, in order.
+    var corrections: [Correction] {
+        let own = versions.filter { $0.held.dot.author.node == node }
+        var plans: [(version: TracedVersion, stale: [TracedVersion])] = own.compactMap { version in
+            let stale = version.isLive ? staleSiblings(of: version) : displacers(of: version)
+            return stale.isEmpty ? nil : (version, stale)
+        }
+        // Rewriting a whole object supersedes its author's fields, so they follow it.
+        if plans.contains(where: { $0.version.held.record.part.isEmpty }) {
+            let planned = Set(plans.flatMap { $0.stale + [$0.version] }.map(\.held.dot))
+            plans += own.filter {
+                $0.isLive && !$0.held.record.part.isEmpty && !planned.contains($0.held.dot)
+            }.map { ($0, []) }
+        }
+        let wholeFirst =
+            plans.filter(\.version.held.record.part.isEmpty)
+            + plans.filter { !$0.version.held.record.part.isEmpty }
+        return wholeFirst.compactMap { reassert($0.version, over: $0.stale) }
+            + own.filter { $0.isLive && $0.held.record.part.isEmpty }.flatMap(tombstones)
+    }
+
+    /// Whether a version is later than a write of which `copy` is one of several copies.
+    private func outranks(_ version: TracedVersion, _ copy: TracedVersion) -> Bool {
+        // A reassertion's context covers more than its client had seen.
+        guard !version.isSameWrite(as: copy), let original = original(of: version) else {
+            return false
+        }
+        let marks =
+            (copy.attempts?.marks ?? []) + (copy.reassertion.map { [$0.original.dot] } ?? [])
+        let follows = marks.contains {
+            lives.isBehind($0, original.dot) || original.record.context.covers($0, lives: lives)
+        }
+        guard follows else { return false }
+        // A late attempt may have seen writes that its client made afterwards.
+        let overruled = copy.reassertion?.overruled.first { $0.dot == version.write.dot }
+        guard version.isLateAttempt || overruled != nil else { return true }
+        let origin = min(version.write.origin, overruled?.origin ?? version.write.origin)
+        return (origin, version.write.dot) > (copy.write.origin, copy.write.dot)
+    }
+
+    /// Whether `attempt` is a recent late attempt of a request that began before `version`.
+    private func isDelayed(_ attempt: TracedVersion, past version: TracedVersion) -> Bool {
+        let applied = attempt.held.record.stamp
+        return attempt.isLateAttempt && attempt.reassertion == nil && !version.isLateAttempt
+            && attempt.write.origin < version.write.origin && version.write.origin < applied
+            && wall <= applied.milliseconds &+ Self.restoreMilliseconds
+    }
+
+    private func original(of version: TracedVersion) -> HeldVersion? {
+        guard let dot = version.reassertion?.original.dot else { return version.held }
+        return versions.first { $0.held.dot == dot }?.held
+    }
+
+    private func staleSiblings(of version: TracedVersion) -> [TracedVersion] {
+        let record = version.held.record
+        return versions.filter { other in
+            let isObjectMarker =
+                other.held.merge == .fields && other.held.record.part.isEmpty
+                && other.held.record.kind == .put && record.kind == .put
+            return other.isLive && other.held.merge == version.held.merge && !isObjectMarker
+                && other.held.record.part == record.part && outranks(version, other)
+        }
+    }
+
+    /// The stale retries that superseded a version; empty if anything else did too.
+    private func displacers(of version: TracedVersion) -> [TracedVersion] {
+        var stale: [TracedVersion] = []
+        for other in versions
+        where other.held.version.supersedes(version.held.version, lives: lives) {
+            if other.isSameWrite(as: version) { return [] }
+            if outranks(version, other) || isDelayed(other, past: version) {
+                stale.append(other)
+                continue
+            }
+            // A reassertion that covers it only by way of a stale retry says nothing about it.
+            guard let reassertion = other.reassertion, original(of: other) != nil,
+                !reassertion.overruled.contains(where: { $0.dot == version.write.dot })
+            else { return [] }
+        }
+        return stale
+    }
+
+    private func reassert(_ version: TracedVersion, over stale: [TracedVersion]) -> Correction? {
+        let record = version.held.record
+        return correction(
+            of: version, kind: record.kind, part: record.part, body: record.body, over: stale)
+    }
+
+    /// Deletes stale fields of an object that was deleted or created again. A context on the whole
+    /// object would also cover the other fields of their author.
+    private func tombstones(under whole: TracedVersion) -> [Correction] {
+        let fields = versions.filter { $0.isLive && !$0.held.record.part.isEmpty }
+        return Dictionary(grouping: fields, by: \.held.record.part)
+            .sorted { $0.key.lexicographicallyPrecedes($1.key) }
+            .compactMap { part, siblings in
+                guard siblings.contains(where: { $0.held.record.kind == .put }),
+                    siblings.allSatisfy({ $0.held.merge == whole.held.merge && outranks(whole, $0) }
+                    )
+                else { return nil }
+                return correction(of: whole, kind: .delete, part: part, body: [], over: siblings)
+            }
+    }
+
+    private func correction(
+        of version: TracedVersion, kind: Record.Kind, part: [UInt8], body: [UInt8],
+        over stale: [TracedVersion]
+    ) -> Correction? {
+        let depth = stale.compactMap(\.reassertion?.generation).max() ?? 0
+        guard depth < Reassertion.generationMax else { return nil }
+        let mark = Reassertion(
+            of: version.write, generation: depth + 1,
+            overruling: stale.prefix(Reassertion.overruledMax).map(\.write))
+        let source = version.held.record
+        let isRepeat = part == source.part
+        let replaced = (isRepeat ? stale + [version] : stale).map(\.held)
+        let dots = Set(replaced.map(\.dot))
+        let context = Context(replaced.flatMap { $0.record.context.dots + [$0.dot] })
+        let record = Record(
+            kind: kind, stamp: source.stamp, key: source.key, part: part,
+            context: context.cut(keeping: dots), contentType: isRepeat ? source.contentType : "",
+            body: body, extensions: (isRepeat ? source.extensions : .none).setting(mark.field))
+        let copies = versions.filter { $0.isSameWrite(as: version) }.map(\.held.dot)
+        return Correction(
+            record: record, merge: version.held.merge, supersedes: dots.union(copies),
+            overruledCount: stale.count)
+    }
+}

@@ -1,0 +1,272 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Synchronization
+import Testing
+
+private let carts = Scope("carts@site/s1")!
+
+private final class Clock: Sendable {
+    let milliseconds = Atomic<UInt64>(1_700_000_000_000)
+}
+
+/// Three servers of a site and the centre, with one clock. They exchange records only when told to.
+private struct Shop {
+    let mesh: TestMesh
+    let centre: Store
+    /// Ascending by node ID.
+    var servers: [Store]
+    let clock = Clock()
+
+    init() async throws {
+        let mesh = try TestMesh()
+        self.mesh = mesh
+        centre = try await mesh.centre([
+            "carts": NamespacePolicy(audience: .site, writers: .site, merge: .register),
+            "cards": NamespacePolicy(audience: .site, writers: .site, merge: .fields),
+            "stock": NamespacePolicy(audience: .site, writers: .site, merge: .counter),
+        ])
+        servers = try ["a", "b", "c"].map { [clock] name in
+            try mesh.store(
+                mesh.identity(name), clock: { clock.milliseconds.load(ordering: .relaxed) })
+        }.sorted { $0.author.node < $1.author.node }
+        try await heal()
+    }
+
+    /// Writes under an idempotency key, a millisecond after the last write.
+    @discardableResult
+    func send(
+        _ effect: Write.Effect, to server: Int, key: String?, in scope: Scope = carts
+    ) async throws -> [Receipt] {
+        clock.milliseconds.add(1, ordering: .relaxed)
+        return try await servers[server].write(
+            WriteRequest(
+                scope: scope, writes: [Write(effect, try RecordKey("t"))],
+                idempotency: key.map { ($0, Blake2b.hash(Array("\(effect)".utf8))) }))
+    }
+
+    func sell(_ keys: some Sequence<String>, at server: Int) async throws {
+        for key in keys { try await send(.increment(-1), to: server, key: key, in: stock) }
+    }
+
+    func sync(_ one: Int, _ other: Int) async throws {
+        #expect(try await servers[one].reconcile(with: servers[other]) != nil)
+    }
+
+    func heal() async throws {
+        for _ in 0..<2 {
+            for (one, other) in [(0, 1), (1, 2), (0, 2)] { try await sync(one, other) }
+            #expect(try await servers[0].reconcile(with: centre) != nil)
+        }
+    }
+
+    /// Heals, and expects the same live values on every server: none for a deleted key.
+    func expect(
+        _ values: [String], in scope: Scope = carts, _ location: SourceLocation = #_sourceLocation
+    ) async throws {
+        try await heal()
+        for store in servers + [centre] {
+            let state = try #require(try store.get(RecordKey("t"), in: scope))
+            let shown = state.versions.filter { $0.record.kind == .put }
+                .map { String(decoding: $0.record.body, as: UTF8.self) }
+            #expect(shown == values, sourceLocation: location)
+            #expect(state.isContested == (values.count > 1), sourceLocation: location)
+        }
+    }
+}
+
+private func put(_ text: String) -> Write.Effect {
+    .put(contentType: "application/json", body: Array(text.utf8))
+}
+
+private func patch(_ text: String) -> Write.Effect { .patch(Array(text.utf8)) }
+
+private func keys(_ prefix: String, _ count: Int) -> [String] {
+    (0..<count).map { "\(prefix)\($0)" }
+}
+
+@Suite struct `A write that two servers applied` {
+    @Test(arguments: [true, false], [put("paid"), .delete])
+    func `is replaced by what replaced either attempt`(isLate: Bool, next: Write.Effect)
+        async throws
+    {
+        let shop = try await Shop()
+        if !isLate { try await shop.send(put("open"), to: 0, key: "a") }
+        try await shop.send(put("open"), to: 1, key: "a")
+        try await shop.send(next, to: 1, key: nil)
+        if isLate { try await shop.send(put("open"), to: 0, key: "a") }
+        try await shop.expect(next == .delete ? [] : ["paid"])
+    }
+
+    @Test func `is replaced by a third server's write, also during the correction`() async throws {
+        let shop = try await Shop()
+        try await shop.send(put("open"), to: 1, key: "a")
+        try await shop.send(put("paid"), to: 1, key: nil)
+        try await shop.sync(1, 2)
+        try await shop.send(put("shipped"), to: 2, key: nil)
+        try await shop.send(put("open"), to: 0, key: "a")
+        try await shop.sync(0, 1)
+        try await shop.expect(["shipped"])
+    }
+
+    @Test func `does not undo the value that it overwrote without knowing the key`() async throws {
+        let shop = try await Shop()
+        try await shop.send(put("open"), to: 1, key: "a")
+        try await shop.send(put("paid"), to: 1, key: "b")
+        // The centre passes on live records only.
+        #expect(try await shop.centre.reconcile(with: shop.servers[1]) != nil)
+        #expect(try await shop.centre.reconcile(with: shop.servers[0]) != nil)
+        try await shop.send(put("open"), to: 0, key: "a")
+        #expect(try shop.servers[0].text(carts, "t") == "open")
+        try await shop.expect(["paid"])
+    }
+
+    @Test(arguments: [true, false])
+    func `keeps its order when a paused server reverses two`(hasHistory: Bool) async throws {
+        let shop = try await Shop()
+        try await shop.send(put("open"), to: 1, key: "a")
+        try await shop.send(put("paid"), to: 1, key: "b")
+        try await shop.send(put("paid"), to: 0, key: "b")
+        try await shop.send(put("open"), to: 0, key: "a")
+        for server in hasHistory ? [] : [0, 1, 0, 1, 0] {
+            #expect(try await shop.centre.reconcile(with: shop.servers[server]) != nil)
+        }
+        try await shop.expect(["paid"])
+    }
+
+    @Test func `restores a newer value that its delayed attempt overwrote`() async throws {
+        let shop = try await Shop()
+        try await shop.send(put("open"), to: 1, key: "a")
+        try await shop.send(put("paid"), to: 0, key: "b")
+        try await shop.send(put("open"), to: 0, key: "a")
+        // Server 0 had not seen "open", so the two conflict as they would without the retry.
+        try await shop.expect(["paid", "open"])
+    }
+
+    @Test func `leaves a true conflict alone`() async throws {
+        let shop = try await Shop()
+        for (server, next) in [(0, "paid"), (1, "void")] {
+            try await shop.send(put("open"), to: server, key: "a")
+            try await shop.send(put(next), to: server, key: next)
+        }
+        try await shop.expect(["void", "paid"])
+    }
+
+    @Test(arguments: [
+        (patch(#"{"state":"paid"}"#), [#"{"state":"paid","table":4}"#]),
+        (put(#"{"note":1}"#), [#"{"note":1}"#]), (.delete, []),
+    ])
+    func `of fields is replaced too`(next: Write.Effect, expected: [String]) async throws {
+        let shop = try await Shop()
+        let first = patch(#"{"state":"open","table":4}"#)
+        try await shop.send(first, to: 1, key: "a", in: cards)
+        try await shop.send(next, to: 1, key: "b", in: cards)
+        try await shop.send(first, to: 0, key: "a", in: cards)
+        try await shop.expect(expected, in: cards)
+    }
+
+    @Test func `of fields does not reach into an object that was created again`() async throws {
+        let shop = try await Shop()
+        try await shop.send(patch(#"{"old":1}"#), to: 1, key: "a", in: cards)
+        try await shop.send(.delete, to: 1, key: "b", in: cards)
+        try await shop.send(patch(#"{"new":2}"#), to: 1, key: "c", in: cards)
+        try await shop.send(patch(#"{"old":1}"#), to: 0, key: "a", in: cards)
+        try await shop.send(.delete, to: 2, key: "b", in: cards)
+        try await shop.expect([#"{"new":2}"#], in: cards)
+    }
+
+    @Test(arguments: [(0, 0), (70, 0), (0, 70), (150, 150)])
+    func `counts once, however many increments follow`(lower: Int, higher: Int) async throws {
+        let shop = try await Shop()
+        for (server, count) in [(0, lower), (1, higher)] {
+            try await shop.sell(keys("both", 3) + keys("own\(server)-", count), at: server)
+        }
+        try await shop.expect(["{\"value\":\(-3 - lower - higher)}"], in: stock)
+        for server in 0..<2 { try await shop.sell(keys("more\(server)-", 70), at: server) }
+        try await shop.expect(["{\"value\":\(-143 - lower - higher)}"], in: stock)
+    }
+
+    @Test func `counts once when three servers took more than a cell lists`() async throws {
+        let shop = try await Shop()
+        for server in 0..<3 { try await shop.sell(keys("all", 150), at: server) }
+        try await shop.expect([#"{"value":-150}"#], in: stock)
+    }
+
+    @Test(arguments: [0, 1])
+    func `counts once when only one server can notice`(returning: Int) async throws {
+        let shop = try await Shop()
+        let busy = 1 - returning
+        try await shop.sell(["both"], at: returning)
+        try await shop.sell(["both"] + keys("own", 70), at: busy)
+        // The centre passes on the last cell only.
+        for server in [busy, returning] {
+            #expect(try await shop.centre.reconcile(with: shop.servers[server]) != nil)
+        }
+        try await shop.expect([#"{"value":-71}"#], in: stock)
+    }
+
+    @Test(arguments: [carts, stock])
+    func `is reported when it arrives after the window`(scope: Scope) async throws {
+        var shop = try await Shop()
+        let effect = scope == stock ? .increment(1) : put("open")
+        try await shop.send(effect, to: 0, key: "a", in: scope)
+        try await shop.send(effect, to: 1, key: "b", in: scope)
+        // As if server 1 had taken a full window of requests meanwhile.
+        let identity = shop.servers[1].identity
+        shop.servers[1].close()
+        try shop.mesh.rot(
+            identity, "UPDATE idempotency SET number = number + 250000 WHERE number > 0")
+        shop.servers[1] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
+        try await shop.sync(0, 1)
+        #expect(shop.servers[1].statistics.counts.retriesUnverified == 1)
+        #expect(shop.servers[0].statistics.counts.retriesUnverified == 0)
+    }
+
+    @Test func `counts again when the server that kept it is revoked`() async throws {
+        let shop = try await Shop()
+        try await shop.sell(["both"], at: 0)
+        try await shop.sell(["both"] + keys("own", 70), at: 1)
+        try await shop.sync(0, 1)
+        #expect(shop.servers[1].statistics.counts.retriesReconciled == 1)
+        let revocation = Revocation(
+            of: shop.servers[0].author.node, created: 1, reason: "", cuts: [],
+            key: shop.mesh.revoke, mesh: shop.mesh.root.meshID)
+        _ = try await withCheckedThrowingContinuation { continuation in
+            shop.servers[1].revoke(revocation) { continuation.resume(with: $0) }
+        }
+        #expect(try shop.servers[1].text(stock, "t") == #"{"value":-71}"#)
+    }
+}
+
+@Suite struct `A retry at a neighbour` {
+    @Test(arguments: [carts, cards])
+    func `changes nothing after its write was replaced`(scope: Scope) async throws {
+        let shop = try await Shop()
+        try await shop.send(put(#"{"n":1}"#), to: 0, key: "a", in: scope)
+        try await shop.send(put(#"{"n":2}"#), to: 0, key: "b", in: scope)
+        try await shop.sync(0, 1)
+        try await shop.send(put(#"{"n":1}"#), to: 1, key: "a", in: scope)
+        #expect(try shop.servers[1].text(scope, "t") == #"{"n":2}"#)
+    }
+
+    @Test(arguments: [
+        (carts, put("1"), put("2")), (cards, patch(#"{"n":1}"#), patch(#"{"n":2}"#)),
+        (stock, .increment(5), .increment(6)),
+    ])
+    func `is refused if it differs`(scope: Scope, first: Write.Effect, second: Write.Effect)
+        async throws
+    {
+        let shop = try await Shop()
+        try await shop.send(first, to: 0, key: "a", in: scope)
+        try await shop.sync(0, 1)
+        await #expect(throws: StoreError.idempotencyMismatch) {
+            try await shop.send(second, to: 1, key: "a", in: scope)
+        }
+    }
+}
