@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshCore
+import MeshCrypto
+import MeshLink
+import Testing
+
+/// Plays one end of a multiplexed link through a transcript. Format: the article `LinkProtocol`.
+private struct Player {
+    private static let now = Instant(nanoseconds: 0)
+
+    private var multiplexer: Multiplexer?
+    private var data: [UInt8] = []
+    /// The result of the last `in`, until a step has claimed it.
+    private(set) var delivered: [UInt8]?
+    private(set) var closed: String?
+
+    mutating func play(_ line: Substring) throws {
+        let words = line.split(separator: " ")
+        let (step, fields) = (try #require(words.first), words.dropFirst())
+        let place: Comment = "\(line.prefix(80))"
+        if step != "deliver:" { #expect(delivered == nil, place) }
+        if step != "close:" { #expect(closed == nil, place) }
+        switch step {
+        case "data:": data = try bytes(fields)
+        case "plain:", "compressed:":
+            let remainder = multiplexer?.remainder ?? []
+            multiplexer = Multiplexer(
+                salt: Salt(try bytes(fields)), codec: step == "plain:" ? nil : Zstd())
+            multiplexer?.resume(from: remainder)
+        case "send:":
+            let message = try bytes(fields)
+            multiplexer?.send(message)
+        case "out:", "idle:":
+            let expected: [UInt8]? = step == "idle:" ? nil : try bytes(fields)
+            let sent = multiplexer?.next(now: Self.now)
+            #expect(sent == expected, place)
+        case "in:": receive(try bytes(fields))
+        case "deliver:":
+            let expected = try bytes(fields)
+            #expect(delivered == expected, place)
+            delivered = nil
+        case "close:":
+            #expect(closed == fields.joined(separator: " "), place)
+            closed = nil
+        default: Issue.record("unknown step \(step)")
+        }
+    }
+
+    private mutating func receive(_ message: [UInt8]) {
+        do throws(LinkError) {
+            delivered = try multiplexer?.receive(message, now: Self.now)
+        } catch { closed = error.code.rawValue }
+    }
+
+    private func bytes(_ fields: ArraySlice<Substring>) throws -> [UInt8] {
+        var bytes: [UInt8] = []
+        for field in fields {
+            let parts = field.split { "*[:]".contains($0) }
+            let numbers = parts.dropFirst().compactMap { Int($0) }
+            if field.hasPrefix("data[") {
+                try #require(numbers.count == 2)
+                bytes += data[numbers[0]..<numbers[1]]
+            } else {
+                let unit = try #require(Hex.decode(parts[0]))
+                bytes += repeatElement(unit, count: numbers.first ?? 1).joined()
+            }
+        }
+        return bytes
+    }
+}
+
+@Suite struct `The vectors of wire version 2` {
+    private static let folder = Vector.folder.appendingPathComponent("Multiplex")
+
+    @Test(arguments: try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted())
+    func `match the multiplexer`(name: String) throws {
+        try Sodium.start()
+        let file = Self.folder.appendingPathComponent(name)
+        var player = Player()
+        for line in try String(contentsOf: file, encoding: .utf8).split(separator: "\n")
+        where !line.hasPrefix("#") {
+            try player.play(line)
+        }
+        #expect(player.delivered == nil && player.closed == nil)
+    }
+
+    @Test func `decode to the metered messages`() throws {
+        let vectors = try Vector.all()
+        func message(_ name: String) throws -> LinkMessage {
+            let vector = vectors.first { $0.name == "link-message-\(name)-ok.txt" }
+            return try LinkMessage(decoding: try #require(vector).bytes)
+        }
+        #expect(try message("metered") == .metered)
+        #expect(try message("metered-report") == .meteredReport(age: 258, [1, 2, 3]))
+    }
+}
