@@ -11,6 +11,7 @@ extension Simulation {
         network.changed = 0.0005
         network.loss = [0, 0.02, 0.1, 0.3][Int(random.next() % 4)]
         work(until: end)
+        varyBandwidth(until: end)
         // A disk that goes in the instant of a write may have held it for nobody.
         schedule(after: .milliseconds(100)) { self.trouble(until: end) }
     }
@@ -33,6 +34,14 @@ extension Simulation {
             }
         }
         schedule(after: random.jittered(.milliseconds(400), by: 0.9)) { self.work(until: end) }
+    }
+
+    /// Links between sites are slow for about a third of the time.
+    private func varyBandwidth(until end: Instant) {
+        guard now < end else { return }
+        network.bytesPerSecond = nil
+        if chance(0.33) { perform(.bandwidth(pick([32, 64, 256, 1024]))) }
+        schedule(after: random.jittered(.seconds(12), by: 0.9)) { self.varyBandwidth(until: end) }
     }
 
     private func pick<T>(_ all: [T]) -> T { all[Int(random.next() % UInt64(all.count))] }

@@ -208,6 +208,7 @@ extension Simulation {
             case .bytes(let bytes) = segment
         {
             at = at.advanced(by: .seconds(bytes.count) / rate)
+            mark(.linkSlow)
         }
         end.lastArrival = at
         schedule(at: at) { self.arrive(other, segment) }
