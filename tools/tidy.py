@@ -56,6 +56,11 @@ IMPURE = re.compile(
     r"(?:\b(?:async|await|actor|Task|Date\(|ContinuousClock|SuspendingClock|SystemRandomNumberGenerator|"
     r"print\(|DispatchQueue|Mutex|Logger)|\.random\(|\.shuffled\(|\.randomElement\()(?!\w)"
 )
+# The simulator may wait and print, but a seed must fix its run: no real clock, no threads, no system randomness.
+NONDETERMINISTIC = re.compile(
+    r"\b(?:Task|Thread|DispatchQueue|ContinuousClock|SuspendingClock|SystemRandomNumberGenerator|ObjectIdentifier|"
+    r"clock_gettime|Sodium\.random)\b|\.(?:random|shuffled?|randomElement)\((?!.*using:)"
+)
 BANNED = re.compile(r"\btry!|\bas! |\bfatalError\(|@unchecked Sendable|\bTODO\b|\bFIXME\b|nonisolated\(unsafe\)")
 FORCE = re.compile(r"[\w\)\]]!(?=[\s\.\)\],]|$)")
 FUNCTION = re.compile(r"^(\s*)(?:@\w+(?:\(.*\))?\s+)*(?:[\w\(\)]+\s+)*(?:func|init|deinit)\b")
@@ -152,6 +157,8 @@ def check(path):
             find(path, number, "a position of the feed is opaque outside the adapters of the port")
         if FORCE.search(code) and "import" not in code:
             find(path, number, "a force unwrap")
+        if target == "MeshSimulator" and NONDETERMINISTIC.search(code):
+            find(path, number, f"'{NONDETERMINISTIC.search(code)[0]}' makes a simulation nondeterministic")
         if target in PURE and IMPURE.search(code):
             find(path, number, f"'{IMPURE.search(code)[0]}' below the line")
 

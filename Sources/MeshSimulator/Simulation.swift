@@ -24,6 +24,8 @@ package final class Simulation {
         package var lies: Set<Lie> = []
         /// Stands for everything that every node did, in order.
         package var trace: UInt64 = 0xcbf2_9ce4_8422_2325
+        /// A hash of the final database files, which can differ long before a trace does.
+        package var diskHash = ""
         /// How many nodes there were.
         package var nodes = 0
         /// Steps of engines.
@@ -93,6 +95,7 @@ package final class Simulation {
         } catch {
             failure = failure ?? "\(error)"
         }
+        report.diskHash = hashDisks()
         for node in nodes {
             if failure != nil {
                 for (name, bytes) in node.disk.contents {
@@ -117,6 +120,18 @@ package final class Simulation {
         report.nodes = nodes.count
         report.acknowledged = apps.oracle.acknowledgedCount
         return report
+    }
+
+    /// Of a WAL only the length counts: SQLite salts it from a generator that all threads share.
+    private func hashDisks() -> String {
+        var writer = WireWriter()
+        for node in nodes {
+            for (name, bytes) in node.disk.contents.sorted(by: { $0.key < $1.key }) {
+                writer.count(bytes.count)
+                if !name.hasSuffix("-wal") { writer.append(Blake2b.hash(bytes)) }
+            }
+        }
+        return Hex.encode(Blake2b.hash(writer.bytes).array.prefix(8))
     }
 
     /// Everything that the scenario has, then peace, and what the judge says.

@@ -33,6 +33,8 @@ struct MeshSim: ParsableCommand {
     @Option(help: "With --loss: for so many hours.") var hours = 24
     @Flag(help: "Say what happens.")
     var verbose = false
+    @Flag(help: "Print hashes of each run's events and final disks, to compare runs.")
+    var trace = false
     @Option(help: "A folder for the servers' disks after a run that fails, to look into.")
     var keep: String?
 
@@ -51,6 +53,7 @@ struct MeshSim: ParsableCommand {
     }
 
     func run() throws {
+        try DeterministicHashing.enable()
         try Sodium.start()
         if let site { return try showSites(site) }
         let jobs = try jobs()
@@ -67,7 +70,17 @@ struct MeshSim: ParsableCommand {
             }
         }
         let took = ContinuousClock.now - begin
-        try conclude(reports.withLock { $0 }, took)
+        let finished = reports.withLock { $0 }
+        if trace { Self.printTraces(finished) }
+        try conclude(finished, took)
+    }
+
+    private static func printTraces(_ reports: [(Job, Simulation.Report)]) {
+        let lines = reports.map { job, report in
+            "trace \(job.scenario.name) 0x\(String(job.seed, radix: 16)): "
+                + "events \(String(report.trace, radix: 16)), disks \(report.diskHash)"
+        }
+        for line in lines.sorted() { print(line) }
     }
 
     private func showSites(_ list: String) throws {
@@ -133,7 +146,11 @@ struct MeshSim: ParsableCommand {
         var report = simulation.run()
         guard job.isTwice, report.failure == nil else { return report }
         let again = Simulation(job.scenario, seed: job.seed).run()
-        if again.trace != report.trace { report.failure = "one seed gave two traces" }
+        if again.trace != report.trace {
+            report.failure = "one seed gave two traces"
+        } else if again.diskHash != report.diskHash {
+            report.failure = "one seed gave two disk images"
+        }
         return report
     }
 
