@@ -45,6 +45,11 @@ def _happens(probe: Callable[[], bool], seconds: float) -> bool:
         return False
 
 
+def _lacks(host: Host, probe: str) -> bool:
+    """A server that is refilling responds with 503 instead of 404."""
+    return host.admin("GET", probe).status in (404, 503)
+
+
 @contextmanager
 def pause(it: Injection) -> Iterator[None]:
     it.host.process.send_signal(signal.SIGSTOP)
@@ -69,7 +74,7 @@ def partition(it: Injection) -> Iterator[None]:
         probe = it.cluster.write_probe(it.host)
         yield
         running = [peer for peer in it.peers if peer.process.poll() is None]
-        it.took_effect = all(peer.admin("GET", probe).status == 404 for peer in running)
+        it.took_effect = all(_lacks(peer, probe) for peer in running)
 
 
 @contextmanager
@@ -78,7 +83,7 @@ def cable(it: Injection) -> Iterator[None]:
     with it.cluster.network.partition(it.host.ip, [ROUTER, *(peer.ip for peer in it.peers)]):
         probe = it.cluster.write_probe(it.host)
         yield
-        isolated = all(peer.admin("GET", probe).status == 404 for peer in it.peers if peer in it.cluster.site)
+        isolated = all(_lacks(peer, probe) for peer in it.peers if peer in it.cluster.site)
         it.took_effect = isolated and it.host.status_for_clients("/livez", 0.2) is None
 
 

@@ -28,6 +28,14 @@ def _deck(kinds: Sequence[str], random: Random) -> Iterator[str]:
         yield from random.sample(kinds, len(kinds))
 
 
+def _versions(hosts: Sequence[Host]) -> list[object] | None:
+    """Changes whenever a server's records do. None while a server does not respond."""
+    try:
+        return [(host.digests(), host.log.read_text().count("database_corrupt")) for host in hosts]
+    except ConnectionError:
+        return None
+
+
 class Run:
     def __init__(self, cluster: Cluster, sales: int, seed: int, kinds: Collection[str]) -> None:
         self.cluster = cluster
@@ -125,10 +133,10 @@ class Run:
             else:
                 self._violations.append(Violation("unavailable", host.name, "not running at the end"))
         snapshots: dict[str, Snapshot] = {}
-        # Reading can uncover damage and start a rebuild. The servers are then read again.
+        # Late corrections, or a rebuild that the reading triggers, can change a server. All are then read again.
         for _ in range(TRIES):
             converged = wait_for_equal_digests(running, HEAL_SECONDS)
-            rebuilds = [host.log.read_text().count("database_corrupt") for host in running]
+            before = _versions(running)
             for host in running:
                 try:
                     snapshots[host.name] = eventually(host.snapshot, f"{host.name} to list its records")
@@ -137,8 +145,10 @@ class Run:
             if not converged:
                 self._violations.append(Violation("diverged", "digests", f"still differ after {HEAL_SECONDS} s"))
                 break
-            if rebuilds == [host.log.read_text().count("database_corrupt") for host in running]:
+            if before and before == _versions(running):
                 break
+        else:
+            self._violations.append(Violation("diverged", "digests", "the servers keep changing without writes"))
         return snapshots
 
     def _say(self, text: str) -> None:
