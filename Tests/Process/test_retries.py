@@ -3,12 +3,16 @@
 
 import http.client
 import json
+import os
 import signal
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import Mesh, Sandbox, Server, eventually
 
 RECORDS = "/v1/records/"
+# How many sales the site takes while a server is away. A cell lists 64.
+SALES = int(os.environ.get("RETRY_SALES", "70"))
 
 
 class SiteTestCase(unittest.TestCase):
@@ -30,7 +34,9 @@ class SiteTestCase(unittest.TestCase):
         server.start("--mesh-seeds", ",".join(peers))
 
     def add(self, server, key, by, query="", **options):
-        return server.http("POST", f"{RECORDS}stock/p/increment{query}", {"by": by, **options}, {"Idempotency-Key": key})
+        return server.http(
+            "POST", f"{RECORDS}stock/p/increment{query}", {"by": by, **options}, {"Idempotency-Key": key}
+        )
 
 
 class RetryTests(SiteTestCase):
@@ -94,18 +100,20 @@ class RetryTests(SiteTestCase):
         self.start(self.two)
         self.two.http("PUT", RECORDS + "carts/t", "open", {"Idempotency-Key": "a"})
         self.two.http("PUT", RECORDS + "carts/t", "paid")
-        for sale in range(70):
-            self.add(self.two, f"sale {sale}", -1)
+        self.add(self.two, "sale 0", -1)
+        with ThreadPoolExecutor(8) as tills:
+            statuses = tills.map(lambda sale: self.add(self.two, f"sale {sale}", -1).status, range(1, SALES))
+            self.assertEqual(set(statuses), {200})
         self.start(self.centre)
         self.start(self.one)
         self.wait_for_exchange()
         self.expect("carts/t", "paid")
-        self.expect("stock/p", {"value": -70})
+        self.expect("stock/p", {"value": -SALES})
 
     def test_a_neighbour_refuses_a_key_that_was_used_for_another_amount(self):
         self.assertTrue(self.add(self.one, "k", 5, "?ack=site:2&wait=30s").json()["reached"])
         response = self.add(self.two, "k", 6)
-        self.assertEqual((response.status, response.json()["code"]), (422, "idempotency_mismatch"))
+        self.assertEqual((response.status, response.json().get("code")), (422, "idempotency_mismatch"))
 
 
 class RightsTests(SiteTestCase):

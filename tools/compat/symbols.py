@@ -17,7 +17,9 @@ MODULES: tuple[str, ...] = ("Mesh", "MeshClient", "MeshAPI", "MeshCore")
 def declaration(symbol: dict[str, Any]) -> str:
     """The declaration without what callers cannot depend on, such as internal parameter names."""
     text = "".join(part["spelling"] for part in symbol["declarationFragments"] if part["kind"] != "internalParam")
-    text = re.sub(r"@discardableResult |nonisolated\(nonsending\) |\b(?:final|convenience) ", "", " ".join(text.split()))
+    text = re.sub(
+        r"@discardableResult |nonisolated\(nonsending\) |\b(?:final|convenience) ", "", " ".join(text.split())
+    )
     return re.sub(r"\bvar (.*) \{ get \}", r"let \1", text.replace(" :", ":").replace(" { get set }", ""))
 
 
