@@ -180,16 +180,12 @@ package enum Damage: Hashable, Sendable {
     case commit(LogName, ClosedRange<UInt64>)
     /// What is known of the end of a log.
     case head(LogName)
-    /// Records were not found by their keys, and are again.
-    case index
-    /// Records were not found by their places, and are again.
-    case places
 
     /// The log that it is of; nil where that is not known.
     package var log: LogName? {
         switch self {
         case .record(let log, _), .commit(let log, _), .head(let log): log
-        case .row, .index, .places: nil
+        case .row: nil
         }
     }
 }

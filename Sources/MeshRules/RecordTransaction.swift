@@ -77,32 +77,17 @@ package struct RuleInput: Sendable {
 /// all in one transaction of its own. Nothing here reads a database, a clock or chance, so every
 /// store that answers the same does the same. A job that is refused leaves no trace.
 package struct RecordTransaction: Sendable {
-    enum Phase {
-        /// Jobs are judged, one after the other.
+    /// Who waits for the next facts. After judging, maintenance jobs run in this order.
+    private enum Phase {
         case judging
-        /// Commits of this node have rotted: what stands beside them is looked up.
-        case lookingBeside
-        /// Their records are looked up, to be signed again.
-        case signingAgain([LogName: [Gap]])
-        /// Nodes were revoked: their logs are looked up.
-        case cutting
-        /// The commits in which those logs are cut are looked up.
-        case removing([LogName: UInt64])
-        /// What the removed records had superseded is looked up.
-        case restoring(cut: Set<LogName>)
-        /// It is put among what lives now.
-        case reviving([KeptVersion])
-        /// Records have lost their proof: whether this node may write them anew is looked up.
-        case rewritingUnproven(in: Set<Scope>)
-        /// By how much shares of superseded records have more than their part is known: what was
-        /// kept longest of them is looked up.
-        case weighing([UndoShare: UndoUsage])
-        /// They are known: their commits are looked up.
-        case trimming([KeptPlace])
-        /// Logs may be spent: whether they still hold records is looked up.
-        case forgetting
+        case rewritingUnproven(UnprovenRewrite)
+        case trimming(HistoryTrim)
+        case resigning(CommitResigning)
+        case cutting(RevocationCut)
+        case restoring(Restoration)
         /// Requests may have been applied twice: their versions and attempts are loaded.
         case reconcilingRetries
+        case removingLogs(SpentLogRemoval)
     }
 
     /// A job with what could be read of it before anything was known.
@@ -127,7 +112,7 @@ package struct RecordTransaction: Sendable {
     var drafts: [Scope: Draft] = [:]
     var newlyRevoked: [Revocation] = []
     /// Nodes whose enrol keys were retired.
-    private(set) var retired: Set<NodeID> = []
+    private var retired: Set<NodeID> = []
     /// Logs of revoked nodes of which it came to be known which commits stand.
     var inventoried: Set<LogName> = []
     /// Ranges whose records are gone, so that what they had superseded may live again.
@@ -135,10 +120,8 @@ package struct RecordTransaction: Sendable {
     /// Nodes of whose lives it is no longer known what they had inherited, or something else is.
     var disowned: Set<FamilyName> = []
     var rewrites: [Rewrite] = []
-    /// Sites of which a server is away that may know more of what has lost its proof.
-    private(set) var absentSites: Set<String> = []
     /// Where commits of this node have rotted.
-    var lostCommits: [LogName: Set<UInt64>] = [:]
+    private var lostCommits: [LogName: Set<UInt64>] = [:]
     /// Lives of this node that began in this transaction and inherit nothing.
     var rescueLives: Set<Life> = []
     /// Logs that were sealed, or lost superseded records, in this transaction.
@@ -180,6 +163,10 @@ package struct RecordTransaction: Sendable {
     /// This node as it writes now.
     var author: Author { Author(node: context.node, life: life) }
 
+    /// This node as it wrote when the transaction began. If the head of one of its logs is
+    /// unreadable, writing on could reuse a sequence number.
+    private var initialAuthor: Author { Author(node: context.node, life: input.life) }
+
     /// What must be known to judge the jobs.
     package func begin() -> Needs {
         var needs = Needs()
@@ -188,9 +175,9 @@ package struct RecordTransaction: Sendable {
             case .write(let request): add(request, to: &needs)
             case .ingest(let message, let records): add(message, records, to: &needs)
             case .transfer(let wish): add(wish, to: &needs)
-            case .damaged(let damage): add(damage, to: &needs)
+            case .damaged(let damage): Quarantine(damage).add(to: &needs)
             case .trim: needs.undoShares = true
-            case .rewriteUnproven: needs.unproven = Self.unprovenMax
+            case .rewriteUnproven: needs.unproven = UnprovenRewrite.batchSize
             case .judgeAnew, .refused: break
             }
         }
@@ -202,22 +189,37 @@ package struct RecordTransaction: Sendable {
         work.absorb(facts)
         switch phase {
         case .judging: return judge()
-        case .lookingBeside: return lookIntoGaps()
-        case .signingAgain(let gaps): return signAgain(gaps)
-        case .cutting: return findCuts()
-        case .removing(let ends): return cut(ends)
-        case .restoring(let cut): return restore(cut)
-        case .reviving(let kept): return revive(kept)
-        case .rewritingUnproven(let scopes): return rewriteUnproven(in: scopes)
-        case .weighing(let excess): return trim(excess)
-        case .trimming(let places): return finishTrim(places)
-        case .forgetting: return forgetEmptyLogs()
+        case .rewritingUnproven(let job):
+            rewrites += job.finish(in: &work, context)
+            return beginResigning()
+        case .trimming(var job):
+            if let needs = job.resume(in: &work, &conclusion) { return wait(.trimming(job), needs) }
+            maybeSpent.formUnion(job.trimmedLogs)
+            // Other jobs of the transaction may have brought a revocation or something to rewrite.
+            return beginResigning()
+        case .resigning(var job):
+            guard let needs = job.resume(in: &work, &conclusion) else { return beginCutting() }
+            return wait(.resigning(job), needs)
+        case .cutting(var job):
+            if let needs = job.resume(in: &work, &conclusion) { return wait(.cutting(job), needs) }
+            for (log, range) in job.removed { undo(log, range) }
+            disowned.formUnion(job.disowned)
+            return beginRestoring(after: job.truncatedLogs)
+        case .restoring(var job):
+            if let needs = job.resume(in: &work, &conclusion) {
+                return wait(.restoring(job), needs)
+            }
+            rewrite()
+            return finish()
         case .reconcilingRetries: return finish()
+        case .removingLogs(let job):
+            job.finish(in: &work, &conclusion, writer: author)
+            return finish()
         }
     }
 
     private mutating func judge() -> Step {
-        giveUpDamagedLife()
+        if Quarantine(work.damage).hitsLogHead(of: initialAuthor) { beginLife() }
         if input.hasSkipped, life == input.life {
             life = input.spareLife
             work.change(.life(life))
@@ -225,6 +227,7 @@ package struct RecordTransaction: Sendable {
             if input.isFeedAhead { beginEpoch() }
         }
         var trims = false
+        var absentSites: Set<String> = []
         for job in jobs {
             switch job {
             case .write(let request):
@@ -246,7 +249,7 @@ package struct RecordTransaction: Sendable {
                 conclusion.answers.append(.done)
             case .damaged(let damage):
                 signDrafts()
-                quarantine(damage)
+                apply(Quarantine(damage))
                 conclusion.answers.append(.done)
             case .judgeAnew(let nodes, let revocations):
                 retired.formUnion(nodes)
@@ -264,63 +267,61 @@ package struct RecordTransaction: Sendable {
             }
         }
         signDrafts()
-        conclusion.wantsTrim = isOverRoom && !trims
+        conclusion.wantsTrim = HistoryTrim.isDue(in: work) && !trims
         // Either is asked for again where both come together.
-        if !work.unproven.isEmpty { return lookForPolicies(of: work.unproven) }
-        if trims, let step = beginTrim() { return step }
-        return afterJobs()
-    }
-
-    /// The next step after jobs were judged and room was made.
-    mutating func afterJobs() -> Step {
-        lostCommits.isEmpty ? proceed() : step(.lookingBeside, lookBeside(lostCommits))
-    }
-
-    /// The next step after jobs were judged and lost commits signed again.
-    mutating func proceed() -> Step {
-        if !newlyRevoked.isEmpty || !retired.isEmpty || !inventoried.isEmpty {
-            phase = .cutting
-            var needs = Needs()
-            needs.logsOf = retired.union(newlyRevoked.map(\.node))
-            needs.strays = inventoried
-            for revocation in newlyRevoked {
-                for cut in revocation.cuts where !cut.lists.isEmpty {
-                    let author = Author(node: revocation.node, life: cut.life)
-                    needs.strays.insert(LogName(scope: cut.scope, author: author))
-                }
-            }
-            return .more(work.takeChanges(), needs)
+        if let job = UnprovenRewrite(work.unproven, absentSites: absentSites) {
+            return wait(.rewritingUnproven(job), job.needs)
         }
-        if !undone.isEmpty || !rewrites.isEmpty { return lookForUndo(cut: []) }
-        return finish()
+        if trims, let job = HistoryTrim(work.undoShares) { return wait(.trimming(job), job.needs) }
+        return beginResigning()
     }
 
-    mutating func lookForUndo(cut: Set<LogName>) -> Step {
-        phase = .restoring(cut: cut)
-        var needs = Needs()
-        needs.undo = undone
-        needs.kept = disowned
-        needs.lastCommits = cut
-        for log in cut {
-            needs.families.insert(FamilyName(scope: log.scope, node: log.author.node))
+    private mutating func apply(_ job: Quarantine) {
+        if job.hitsLogHead(of: initialAuthor) { beginLife() }
+        let outcome = job.apply(in: &work, &conclusion, context: context)
+        if outcome.invalidatesCursors { beginEpoch() }
+        lostCommits.merge(outcome.ownLostCommits) { $0.union($1) }
+    }
+
+    private mutating func beginResigning() -> Step {
+        if lostCommits.isEmpty { return beginCutting() }
+        let job = CommitResigning(lostCommits, context)
+        return wait(.resigning(job), job.needs)
+    }
+
+    private mutating func beginCutting() -> Step {
+        if let job = RevocationCut(newlyRevoked, retired: retired, inventoried: inventoried) {
+            return wait(.cutting(job), job.needs)
         }
-        return .more(work.takeChanges(), needs)
+        return undone.isEmpty && rewrites.isEmpty ? finish() : beginRestoring(after: [])
     }
 
-    mutating func step(_ phase: Phase, _ needs: Needs) -> Step {
+    private mutating func beginRestoring(after truncated: Set<LogName>) -> Step {
+        let job = Restoration(
+            removed: undone, disowned: disowned, truncated: truncated, rewrites: rewrites,
+            context: context)
+        (undone, disowned) = ([:], [])
+        return wait(.restoring(job), job.needs)
+    }
+
+    private mutating func wait(_ phase: Phase, _ needs: Needs) -> Step {
         self.phase = phase
         return .more(work.takeChanges(), needs)
     }
 
-    mutating func finish() -> Step {
+    private mutating func finish() -> Step {
         signDrafts()
         if !retries.isIdle {
             if let needs = retries.nextQuery(work, context) {
-                return step(.reconcilingRetries, needs)
+                return wait(.reconcilingRetries, needs)
             }
             correctRetries()
         }
-        if !maybeSpent.isEmpty { return lookForEmptyLogs() }
+        if !maybeSpent.isEmpty {
+            let job = SpentLogRemoval(candidates: maybeSpent)
+            maybeSpent = []
+            return wait(.removingLogs(job), job.needs)
+        }
         conclusion.revoked = newlyRevoked
         conclusion.life = life
         conclusion.stamp = stamp

@@ -131,29 +131,4 @@ extension RecordTransaction {
             maybeSpent.insert(LogName(scope: seal.scope, author: Author(node: node, life: life)))
         }
     }
-
-    /// Asks which of the logs that may be spent hold no record any more.
-    mutating func lookForEmptyLogs() -> Step {
-        var needs = Needs()
-        needs.emptyLogs = maybeSpent
-        needs.families = Set(maybeSpent.map { FamilyName(scope: $0.scope, node: $0.author.node) })
-        maybeSpent = []
-        return step(.forgetting, needs)
-    }
-
-    /// Forgets sealed logs without records. Superseded records keep a log, since a revocation may
-    /// bring them back. So does the evidence of a fork, or of a seal that lies.
-    mutating func forgetEmptyLogs() -> Step {
-        // A copy of this node may have sealed the life in which it still writes.
-        for log in work.emptyLogs.sorted() where log.author != author {
-            let (head, lives) = (work.head(log), work.lives(in: log.scope))
-            guard head.isWhole, lives.isSealed(log.author, through: head.provenTo),
-                head.frontier == 0 || lives[node: log.author.node].isRepeated(log.author.life)
-            else { continue }
-            work.change(.removePast(log, from: 1))
-            work.change(.removeLog(log))
-            conclusion.counts.logsForgotten += 1
-        }
-        return finish()
-    }
 }

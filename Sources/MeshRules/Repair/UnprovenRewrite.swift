@@ -7,23 +7,32 @@ internal import MeshReplication
 ///
 /// No other server takes them without that proof. A server that has it sends it again; the author
 /// signs again. Where neither is left, this server writes the records anew in its own name.
-extension RecordTransaction {
-    /// Records that are written anew at once, at most.
-    static let unprovenMax = CommitHeader.recordsMax
+struct UnprovenRewrite {
+    /// The most records that one transaction rewrites.
+    static let batchSize = CommitHeader.recordsMax
 
-    /// The records are known: whether this server may write there is looked up. They are read
-    /// again, since the jobs beside this one may have replaced them.
-    mutating func lookForPolicies(of found: [KeptVersion]) -> Step {
-        var needs = Needs()
-        needs.unproven = Self.unprovenMax
-        for one in found {
-            if let name = BuiltIn.policyKey(of: one.scope.namespace) { needs.keys.insert(name) }
-        }
-        return step(.rewritingUnproven(in: Set(found.map(\.scope))), needs)
+    private let scopes: Set<Scope>
+    /// Sites with an unreachable server that may know more.
+    private let absentSites: Set<String>
+
+    /// Returns nil if no record lacks its proof.
+    init?(_ found: [KeptVersion], absentSites: Set<String>) {
+        if found.isEmpty { return nil }
+        scopes = Set(found.map(\.scope))
+        self.absentSites = absentSites
     }
 
-    /// Takes the records out, and has them written anew.
-    mutating func rewriteUnproven(in scopes: Set<Scope>) -> Step {
+    /// The policies, and the records again: other jobs of the transaction may have replaced them.
+    var needs: Needs {
+        var needs = Needs()
+        needs.unproven = Self.batchSize
+        needs.keys = Set(scopes.compactMap { BuiltIn.policyKey(of: $0.namespace) })
+        return needs
+    }
+
+    /// Removes the records that this node may write, and returns them to be written again.
+    func finish(in work: inout Workspace, _ context: RuleContext) -> [Rewrite] {
+        var rewrites: [Rewrite] = []
         for one in work.unproven where scopes.contains(one.scope) && !isAwaited(one.scope) {
             let (dot, merge) = (one.held.dot, one.held.merge)
             let policy = work.policies(of: one.scope.namespace, root: context.root).first {
@@ -39,7 +48,7 @@ extension RecordTransaction {
                     scope: one.scope, policy: policy.id, origin: dot, record: one.held.record,
                     merge: merge, isUnproven: true))
         }
-        return afterJobs()
+        return rewrites
     }
 
     /// Whether a server is away that may have the proof, or have replaced the record since.

@@ -9,9 +9,26 @@ internal import MeshReplication
 /// Nobody else may have them yet, and no peer takes their records without them. Each commit names
 /// the one before it by its hash, so headers that are put together from the records either lead to
 /// what the next commit says or are thrown away. The signature of Ed25519 is the same each time.
-extension RecordTransaction {
-    /// Commits of this node that were taken out: what stands beside them is looked up.
-    func lookBeside(_ lost: [LogName: Set<UInt64>]) -> Needs {
+struct CommitResigning {
+    private enum Phase {
+        /// Waits for the commits on both sides of the lost ones.
+        case findingGaps
+        /// Waits for the records in the gaps.
+        case signing([LogName: [Gap]])
+    }
+
+    private let lost: [LogName: Set<UInt64>]
+    private let context: RuleContext
+    private var phase = Phase.findingGaps
+
+    /// - Parameter lost: The first sequence number of each lost commit.
+    init(_ lost: [LogName: Set<UInt64>], _ context: RuleContext) {
+        self.lost = lost
+        self.context = context
+    }
+
+    /// What the first phase reads.
+    var needs: Needs {
         var needs = Needs()
         for (log, places) in lost {
             needs.gaps[log] = places
@@ -20,8 +37,17 @@ extension RecordTransaction {
         return needs
     }
 
-    /// What stands beside the lost commits is known: their records are looked up.
-    mutating func lookIntoGaps() -> Step {
+    /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
+    mutating func resume(in work: inout Workspace, _ conclusion: inout Conclusion) -> Needs? {
+        switch phase {
+        case .findingGaps: return findGaps(in: work)
+        case .signing(let gaps):
+            sign(gaps, in: &work, conclusion: &conclusion)
+            return nil
+        }
+    }
+
+    private mutating func findGaps(in work: Workspace) -> Needs? {
         var needs = Needs()
         var gaps: [LogName: [Gap]] = [:]
         for (log, found) in work.gaps {
@@ -35,13 +61,16 @@ extension RecordTransaction {
             needs.families.insert(FamilyName(scope: log.scope, node: log.author.node))
             if let name = BuiltIn.policyKey(of: log.scope.namespace) { needs.keys.insert(name) }
         }
-        return gaps.isEmpty ? proceed() : step(.signingAgain(gaps), needs)
+        phase = .signing(gaps)
+        return gaps.isEmpty ? nil : needs
     }
 
-    mutating func signAgain(_ gaps: [LogName: [Gap]]) -> Step {
+    private func sign(
+        _ gaps: [LogName: [Gap]], in work: inout Workspace, conclusion: inout Conclusion
+    ) {
         for (log, gaps) in gaps.sorted(by: { $0.key < $1.key }) {
             for gap in gaps {
-                for header in headers(of: log, in: gap) {
+                for header in headers(of: log, in: gap, &work) {
                     let signature = context.key.sign(
                         header.encoded, for: .commit, in: context.mesh)
                     let proof = CommitProof(allPresent: header.count)
@@ -54,16 +83,15 @@ extension RecordTransaction {
                 }
             }
         }
-        return proceed()
     }
 
     /// The headers that lead to the hash that the commit after the gap names; none if they can't
     /// be put together.
-    private mutating func headers(of log: LogName, in gap: Gap) -> [CommitHeader] {
+    private func headers(of log: LogName, in gap: Gap, _ work: inout Workspace) -> [CommitHeader] {
         let ids = work.records(of: log, in: gap.range).map(\.held.id)
         guard ids.count == gap.range.count else { return [] }
         let known = work.policies(of: log.scope.namespace, root: context.root).map(\.id)
-        let beginnings = gap.before == nil ? beginnings(of: log) : [[]]
+        let beginnings = gap.before == nil ? beginnings(of: log, in: work) : [[]]
         for policy in [gap.after.policy] + known {
             for inherits in beginnings {
                 var search = HeaderSearch(
@@ -81,7 +109,7 @@ extension RecordTransaction {
     }
 
     /// What the first commit of a life may have said of the node's earlier lives.
-    private func beginnings(of log: LogName) -> [[Inheritance]] {
+    private func beginnings(of log: LogName, in work: Workspace) -> [[Inheritance]] {
         let family = work.family(FamilyName(scope: log.scope, node: log.author.node))
         let life = log.author.life
         // A later life of its lineage repeats it. Without one, the lineage looks open.
@@ -148,7 +176,7 @@ private struct HeaderSearch {
 }
 
 /// Places of a log that lost commits had, between two that are held.
-struct Gap {
+private struct Gap {
     /// The commit before; nil if the lost one is the first.
     let before: CommitHeader?
     let after: CommitHeader

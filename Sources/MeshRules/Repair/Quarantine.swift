@@ -4,12 +4,24 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 
-/// What has rotted, and what there is no more room for.
+/// Removes corrupt rows and marks them to be refetched.
 ///
 /// Rot is of a row, never of the disk: a row that does not match is taken out, and fetched again
 /// from a peer with its proof. No neighbour goes with it.
-extension RecordTransaction {
-    func add(_ damage: Set<Damage>, to needs: inout Needs) {
+struct Quarantine {
+    /// What the transaction must do next.
+    struct Outcome {
+        /// Whether records vanished whose keys are unknown, so the feed cannot report them.
+        var invalidatesCursors = false
+        /// The first sequence number of each removed commit that this node had signed.
+        var ownLostCommits: [LogName: Set<UInt64>] = [:]
+    }
+
+    private let damage: Set<Damage>
+
+    init(_ damage: Set<Damage>) { self.damage = damage }
+
+    func add(to needs: inout Needs) {
         for one in damage {
             switch one {
             case .record(let log, let sequence):
@@ -19,25 +31,24 @@ extension RecordTransaction {
                 needs.lastCommits.insert(log)
                 needs.commits[log, default: []].append(1...1)
                 needs.families.insert(FamilyName(scope: log.scope, node: log.author.node))
-            case .row, .index, .places: break
+            case .row: break
             }
         }
     }
 
-    /// Where the end of one of this life's own logs cannot be read, a place might be used twice.
-    mutating func giveUpDamagedLife() {
-        let own = Author(node: context.node, life: input.life)
-        let isDamaged = work.damage.contains {
-            if case .head(let log) = $0 { return log.author == own }
+    func hitsLogHead(of author: Author) -> Bool {
+        damage.contains {
+            if case .head(let log) = $0 { return log.author == author }
             return false
         }
-        if isDamaged { beginLife() }
     }
 
-    mutating func quarantine(_ damage: Set<Damage>) {
+    func apply(
+        in work: inout Workspace, _ conclusion: inout Conclusion, context: RuleContext
+    ) -> Outcome {
+        var outcome = Outcome()
         conclusion.counts.damaged += damage.count
         for case .head(let log) in damage {
-            if log.author == Author(node: context.node, life: input.life) { beginLife() }
             guard let last = work.lastCommit(of: log) else {
                 work.change(.removeLog(log))
                 continue
@@ -48,8 +59,6 @@ extension RecordTransaction {
             (head.inherits, head.hasBeginning) = (first?.inherits ?? [], first != nil)
             work.set(log, head, header: last.header, signature: last.signature)
         }
-        // A key may show what was hidden from those who follow: they look at everything anew.
-        if damage.contains(.index) { beginEpoch() }
         for case .row(let number) in damage { work.change(.discard(row: number)) }
         for case .commit(let log, let range) in damage {
             // It was found twice, and is mended since.
@@ -62,32 +71,37 @@ extension RecordTransaction {
             work.change(.removeCommit(log, first: range.lowerBound))
             work.change(.doubt(log, range))
             if log.author.node == context.node {
-                lostCommits[log, default: []].insert(range.lowerBound)
+                outcome.ownLostCommits[log, default: []].insert(range.lowerBound)
             }
         }
         var lost: [LogName: Set<UInt64>] = [:]
         for case .record(let log, let sequence) in damage {
             lost[log, default: []].insert(sequence)
         }
-        for (log, sequences) in lost { lose(log, sequences) }
+        for (log, sequences) in lost { lose(log, sequences, in: &work, outcome: &outcome) }
+        return outcome
     }
 
-    private mutating func lose(_ log: LogName, _ sequences: Set<UInt64>) {
+    private func lose(
+        _ log: LogName, _ sequences: Set<UInt64>, in work: inout Workspace, outcome: inout Outcome
+    ) {
         var homeless = sequences
         for commit in work.commits(of: log, overlapping: 1...Dot.sequenceMax) {
             let lost = sequences.filter(commit.header.range.contains)
-            if !lost.isEmpty { lose(lost, of: commit) }
+            if !lost.isEmpty { lose(lost, of: commit, in: &work, outcome: &outcome) }
             homeless.subtract(lost)
         }
         for sequence in homeless {
             work.remove(log, sequence)
             work.change(.hole(log, sequence))
         }
-        if !homeless.isEmpty { beginEpoch() }
+        if !homeless.isEmpty { outcome.invalidatesCursors = true }
     }
 
     /// Takes rotten records out and keeps their neighbours provable; live ones are fetched again.
-    private mutating func lose(_ lost: Set<UInt64>, of commit: HeldCommit) {
+    private func lose(
+        _ lost: Set<UInt64>, of commit: HeldCommit, in work: inout Workspace, outcome: inout Outcome
+    ) {
         let (log, ids) = (commit.header.log, commit.ids)
         var (rows, dropped, isProofLost) = (commit.rows, [Int: Digest](), false)
         for sequence in lost.sorted() {
@@ -102,7 +116,7 @@ extension RecordTransaction {
                 work.remove(log, sequence)
             } else if commit.proof.present[offset] {
                 // Nobody knows its key, so those who follow cannot be told that it went.
-                beginEpoch()
+                outcome.invalidatesCursors = true
             }
             if row?.isLive ?? true { work.change(.hole(log, sequence)) }
             rows[sequence] = nil

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+
+/// Drops the oldest superseded records of the shares that exceed their quota.
+struct HistoryTrim {
+    private enum Phase {
+        /// Waits for the oldest records of the shares, given by how much each is over.
+        case selecting([UndoShare: UndoUsage])
+        /// Waits for the commits of the selected records.
+        case dropping([KeptPlace])
+    }
+
+    private var phase: Phase
+    /// What the first phase reads.
+    let needs: Needs
+    /// The logs that lost records.
+    private(set) var trimmedLogs: Set<LogName> = []
+
+    /// Whether enough has accumulated to make a trim worthwhile.
+    static func isDue(in work: Workspace) -> Bool {
+        work.undoUsage.contains { undo, usage in
+            usage.rows > undo.room.rows + Trim.slack
+                || usage.bytes > undo.room.bytes + undo.room.bytes / 64
+        }
+    }
+
+    /// Returns nil if every share is within its quota.
+    init?(_ shares: [UndoShare: UndoUsage]) {
+        var excess: [UndoShare: UndoUsage] = [:]
+        var needs = Needs()
+        for undo in UndoClass.allCases {
+            let over = Trim.excess(of: shares.filter { $0.key.undo == undo }, room: undo.room)
+            excess.merge(over) { one, _ in one }
+            needs.oldest.merge(Trim.rows(of: over)) { one, _ in one }
+        }
+        if needs.oldest.isEmpty { return nil }
+        phase = .selecting(excess)
+        self.needs = needs
+    }
+
+    /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
+    mutating func resume(in work: inout Workspace, _ conclusion: inout Conclusion) -> Needs? {
+        switch phase {
+        case .selecting(let excess): return select(excess, in: work)
+        case .dropping(let places):
+            remove(places, in: &work)
+            conclusion.counts.undoDropped += places.count
+            return nil
+        }
+    }
+
+    private mutating func select(_ excess: [UndoShare: UndoUsage], in work: Workspace) -> Needs {
+        var excess = excess
+        var needs = Needs()
+        var places: [KeptPlace] = []
+        for place in work.oldest {
+            guard let over = excess[place.share], over.rows > 0 || over.bytes > 0 else { continue }
+            excess[place.share] = UndoUsage(
+                rows: over.rows - 1, bytes: over.bytes - place.byteCount)
+            places.append(place)
+            needs.proofs[place.log, default: []].append(place.sequence...place.sequence)
+        }
+        phase = .dropping(places)
+        return needs
+    }
+
+    private mutating func remove(_ places: [KeptPlace], in work: inout Workspace) {
+        var gone: [LogName: [UInt64: Digest]] = [:]
+        for place in places {
+            work.change(.remove(place.log, place.sequence))
+            gone[place.log, default: [:]][place.sequence] = place.id
+        }
+        for (log, ids) in gone.sorted(by: { $0.key < $1.key }) {
+            for commit in work.commits(of: log, overlapping: 1...Dot.sequenceMax) {
+                var dropped: [Int: Digest] = [:]
+                for (offset, isPresent) in commit.proof.present.enumerated() where isPresent {
+                    dropped[offset] = ids[commit.header.sequence(at: offset)]
+                }
+                drop(dropped, from: commit, in: &work)
+            }
+        }
+        trimmedLogs = Set(gone.keys)
+    }
+
+    private func drop(_ dropped: [Int: Digest], from commit: HeldCommit, in work: inout Workspace) {
+        if dropped.isEmpty { return }
+        let proof = commit.proof.dropping(dropped)
+        // The first commit stays for what it says of the lives before.
+        if proof.isEmpty, commit.header.first > 1 {
+            work.change(.removeCommit(commit.header.log, first: commit.header.first))
+        } else {
+            let parity = commit.parity.dropping(dropped)
+            work.change(.commit(commit.header, commit.signature, proof, parity))
+        }
+    }
+}

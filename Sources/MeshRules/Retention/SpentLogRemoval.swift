@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+
+/// Removes sealed logs that hold no records.
+///
+/// Superseded records keep a log, since a revocation may restore them. So does the evidence of a
+/// fork or of a false seal.
+struct SpentLogRemoval {
+    /// Logs that were sealed or trimmed in this transaction.
+    let candidates: Set<LogName>
+
+    var needs: Needs {
+        var needs = Needs()
+        needs.emptyLogs = candidates
+        needs.families = Set(candidates.map { FamilyName(scope: $0.scope, node: $0.author.node) })
+        return needs
+    }
+
+    /// - Parameter writer: This node in its current life.
+    func finish(in work: inout Workspace, _ conclusion: inout Conclusion, writer: Author) {
+        // A copy of this node may have sealed the life in which it still writes.
+        for log in work.emptyLogs.sorted() where log.author != writer {
+            let (head, lives) = (work.head(log), work.lives(in: log.scope))
+            guard head.isWhole, lives.isSealed(log.author, through: head.provenTo),
+                head.frontier == 0 || lives[node: log.author.node].isRepeated(log.author.life)
+            else { continue }
+            work.change(.removePast(log, from: 1))
+            work.change(.removeLog(log))
+            conclusion.counts.logsForgotten += 1
+        }
+    }
+}

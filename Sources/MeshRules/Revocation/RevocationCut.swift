@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshTrust
+
+/// Removes the records of revoked nodes that lie past their cuts or are not in their inventories.
+///
+/// `Restoration` runs only after all of them are gone, so the order of nodes and logs is
+/// irrelevant.
+struct RevocationCut {
+    private enum Phase {
+        /// Waits for the logs of the revoked nodes.
+        case findingCuts
+        /// Waits for the commits that straddle the new ends of the logs.
+        case truncating([LogName: UInt64])
+    }
+
+    private let retired: Set<NodeID>
+    private var phase = Phase.findingCuts
+    /// What the first phase reads.
+    let needs: Needs
+    /// The ranges that were removed.
+    private(set) var removed: [(log: LogName, range: ClosedRange<UInt64>)] = []
+    /// The logs whose heads must move back.
+    private(set) var truncatedLogs: Set<LogName> = []
+    /// Nodes that lost the first commit of a log, and with it what that life inherited.
+    private(set) var disowned: Set<FamilyName> = []
+
+    /// Returns nil if there is nothing to cut.
+    ///
+    /// - Parameters:
+    ///   - retired: Nodes whose enrol keys were retired.
+    ///   - inventoried: Logs of revoked nodes whose inventories have just arrived.
+    init?(_ revocations: [Revocation], retired: Set<NodeID>, inventoried: Set<LogName>) {
+        if revocations.isEmpty, retired.isEmpty, inventoried.isEmpty { return nil }
+        var needs = Needs()
+        needs.logsOf = retired.union(revocations.map(\.node))
+        needs.strays = inventoried
+        for revocation in revocations {
+            for cut in revocation.cuts where !cut.lists.isEmpty {
+                let author = Author(node: revocation.node, life: cut.life)
+                needs.strays.insert(LogName(scope: cut.scope, author: author))
+            }
+        }
+        self.needs = needs
+        self.retired = retired
+    }
+
+    /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
+    mutating func resume(in work: inout Workspace, _ conclusion: inout Conclusion) -> Needs? {
+        defer {
+            if removed.contains(where: { $0.log.scope == NamespacePolicy.scope }) {
+                conclusion.touchesPolicies = true
+            }
+        }
+        switch phase {
+        case .findingCuts: return findCuts(in: &work)
+        case .truncating(let ends):
+            truncate(ends, in: &work)
+            return nil
+        }
+    }
+
+    private mutating func findCuts(in work: inout Workspace) -> Needs {
+        var ends: [LogName: UInt64] = [:]
+        for logs in work.logsOf.values {
+            // What stands by its own signatures is not cut. But the log of a retired node goes
+            // whole, since nobody takes its certificate any more: its records are brought anew.
+            for (log, frontier) in logs
+            where !DocumentAdmission.appliesTo(log.scope) || retired.contains(log.author.node) {
+                if let end = work.revoked.end(of: log.author, in: log.scope), frontier > end {
+                    ends[log] = end
+                }
+            }
+        }
+        for (log, strays) in work.strays { remove(strays, of: log, &ends, in: &work) }
+        var needs = Needs()
+        for (log, end) in ends { needs.commits[log] = [(end + 1)...(end + 1)] }
+        phase = .truncating(ends)
+        return needs
+    }
+
+    /// Takes out commits that did not stand when their node was revoked: its key is in other hands.
+    private mutating func remove(
+        _ strays: Strays, of log: LogName, _ ends: inout [LogName: UInt64], in work: inout Workspace
+    ) {
+        if let evidence = strays.evidence {
+            work.change(.forgetEvidence(log))
+            if !evidence.isEmpty { work.change(.evidence(log, evidence)) }
+        }
+        // The log ends with something that stood.
+        if let end = strays.end { ends[log] = min(end.first - 1, ends[log] ?? .max) }
+        for header in strays.commits where header.last <= ends[log] ?? .max {
+            // Without its beginning nobody takes a log: all of it is fetched again.
+            if header.first == 1 { return ends[log] = 0 }
+            for sequence in header.range { work.remove(log, sequence) }
+            work.removeCommit(header)
+            removed.append((log, header.range))
+        }
+    }
+
+    /// The commits in which the logs are cut are known: a commit stands whole or not at all.
+    private mutating func truncate(_ ends: [LogName: UInt64], in work: inout Workspace) {
+        for (log, end) in ends.sorted(by: { $0.key < $1.key }) {
+            let straddling = work.commits(of: log, overlapping: (end + 1)...(end + 1)).first
+            let first = min(end + 1, straddling?.header.first ?? .max)
+            work.change(.removePast(log, from: first))
+            if first == 1 {
+                disowned.insert(FamilyName(scope: log.scope, node: log.author.node))
+            }
+            removed.append((log, first...Dot.sequenceMax))
+        }
+        truncatedLogs = Set(ends.keys)
+    }
+}
