@@ -25,7 +25,7 @@ extension MeshNode {
 
     /// Keeps house until the node ends; a restart goes on where the last process stopped to scrub.
     func keepHouse() async {
-        var cursor = store.scrubCursor
+        var cursor = store.scrubber.savedCursor
         var due = ContinuousClock.now
         var memory = Memory(written: store.writtenCount)
         while !Task.isCancelled {
@@ -34,7 +34,7 @@ extension MeshNode {
             if Task.isCancelled { return }
             if due <= .now {
                 let (next, isWhole) = scrub(from: cursor)
-                if next != cursor { store.keepScrubCursor(next) }
+                if next != cursor { store.scrubber.save(next) }
                 cursor = next
                 if isWhole { due = .now + Self.scrubPause }
             }
@@ -73,7 +73,7 @@ extension MeshNode {
         let began = ContinuousClock.now
         while bytes < 10 * Self.scrubRate, ContinuousClock.now - began < Self.scrubTime,
             !Task.isCancelled,
-            let step = try? store.scrub(after: cursor, limit: 16)
+            let step = try? store.scrubber.step(after: cursor, limit: 16)
         {
             cursor = step.next
             bytes += step.byteCount

@@ -81,7 +81,7 @@ extension Simulation {
             repeat {
                 // What was found is taken out before anything else is read.
                 store.settle()
-                let step = try store.scrub(after: place)
+                let step = try store.scrubber.step(after: place)
                 if step.found > 0 { say("\(node.name) finds \(step.found) rotten") }
                 place = step.next
             } while place != .beginning

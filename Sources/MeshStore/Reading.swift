@@ -4,7 +4,7 @@ package import MeshCore
 internal import MeshCrypto
 package import MeshReplication
 package import MeshRules
-package import MeshTrust
+internal import MeshTrust
 internal import Synchronization
 
 /// One change of the feed.
@@ -75,19 +75,19 @@ extension Store {
     /// What is asked for again and again, as a menu board does, is remembered until it changes.
     package func get(_ key: RecordKey, in scope: Scope) throws -> KeyState? {
         let name = KeyName(scope: scope, key: key)
-        let (known, generation) = keyCache.withLock { ($0[name], $0.generation) }
+        let (known, generation) = caches.keys.withLock { ($0[name], $0.generation) }
         if let known { return known }
         let state = try read { try $0.state(of: name) }
         // Every write asks for its namespace's schema, and most namespaces have none.
         if state != nil || scope.isOfMesh {
-            keyCache.withLock { $0.note(state, of: name, read: generation) }
+            caches.keys.withLock { $0.note(state, of: name, read: generation) }
         }
         return state
     }
 
     /// The state of a key, if it is known without a read of the disk.
     package func remembered(_ key: RecordKey, in scope: Scope) -> KeyState? {
-        keyCache.withLock { $0[KeyName(scope: scope, key: key)] } ?? nil
+        caches.keys.withLock { $0[KeyName(scope: scope, key: key)] } ?? nil
     }
 
     /// Keys that hold values, in key order, after `after`.
@@ -252,9 +252,11 @@ extension Store {
     package func knownCounts() throws -> [Scope: UInt64] {
         // A log can grow without news for the feed.
         let written = writtenCount
-        if let known = counted.withLock({ $0 }), known.written == written { return known.counts }
+        if let known = caches.counts.withLock({ $0 }), known.written == written {
+            return known.counts
+        }
         let counts = try read { try $0.knownCounts() }
-        counted.withLock { $0 = (written, counts) }
+        caches.counts.withLock { $0 = (written, counts) }
         return counts
     }
 
@@ -278,97 +280,6 @@ extension Store {
         }
     }
 
-    // MARK: Certificates
-
     /// Nodes for which commits that lost their place are kept.
     package func nodesWithLosers() throws -> [NodeID] { try read { try $0.nodesWithLosers() } }
-
-    /// The certificates of a node that were ever shown here, the newest first.
-    package func certificates(of node: NodeID) throws -> [Certificate] {
-        let kept = try keptCertificates(of: node)
-        let others = unkept.withLock { $0.filter { $0.node == node } }
-        return others.isEmpty ? kept : Certificate.newestFirst(kept + others)
-    }
-
-    private func keptCertificates(of node: NodeID) throws -> [Certificate] {
-        try read { try $0.facts(.certificates(of: node)) }.certificates[node] ?? []
-    }
-
-    /// The certificate by which a node is known now.
-    package func certificate(of node: NodeID) throws -> Certificate? {
-        try certificates(of: node).first
-    }
-
-    /// Keeps a certificate that was verified.
-    package func keep(_ certificate: Certificate) throws {
-        // Only a hint for the next start, by which it links with the same node as now.
-        try? noteUse(certificate)
-        if try keptCertificates(of: certificate.node).contains(certificate) { return }
-        try records.keep(certificate)
-        // See `compareCertificates`, which makes up for one that can't be kept now.
-        let bytes = certificate.encoded
-        try? notes.keep(.certificate, Blake2b.hash(bytes).array, value: bytes)
-        if certificate.node == identity.certificate.node { try readOwnCertificates() }
-    }
-
-    /// Keeps a certificate that was verified; on a full disk once there is room, and shows it until
-    /// then: who joins meanwhile may know nobody else.
-    package func keepSoon(_ certificate: Certificate) throws {
-        do { try keep(certificate) } catch {
-            guard StoreError(error) == .diskFull else { throw error }
-            unkept.withLock { list in
-                if list.contains(certificate) { return }
-                list = (list + [certificate]).suffix(StoreLimits.certificatesUnkept)
-            }
-        }
-    }
-
-    /// Keeps the certificates that there was no room for, as far as there is now.
-    package func keepLate() {
-        for certificate in unkept.withLock({ $0 }) {
-            guard (try? keep(certificate)) != nil else { return }
-            unkept.withLock { $0.removeAll { $0 == certificate } }
-        }
-    }
-
-    /// The certificate by which each node is known, by name.
-    package func certificates() throws -> [Certificate] {
-        let all = try allCertificates()
-        return roll.withLock { roll in
-            // They seldom change, and to put 10,000 in order takes longer than all that is said.
-            if roll.all != all { roll = (all, Self.sorted(all)) }
-            return roll.sorted
-        }
-    }
-
-    private static func sorted(_ certificates: [Certificate]) -> [Certificate] {
-        var newest: [NodeID: Certificate] = [:]
-        for one in certificates {
-            let known = newest[one.node]?.ticket.serial ?? []
-            if known.lexicographicallyPrecedes(one.ticket.serial) { newest[one.node] = one }
-        }
-        // They are large to move about, and may be thousands.
-        let all = Array(newest.values)
-        return all.indices.sorted { one, other in
-            (all[one].ticket.site, all[one].ticket.node, all[one].node)
-                < (all[other].ticket.site, all[other].ticket.node, all[other].node)
-        }.map { all[$0] }
-    }
-
-    /// Every certificate that was ever shown here.
-    package func allCertificates() throws -> [Certificate] { try read { try $0.certificates() } }
-
-    /// Those, and those of nodes that the root document has taken out: for commands that hold keys.
-    package func shownCertificates() throws -> [Certificate] {
-        try read { try $0.certificates() + $0.retiredCertificates() }
-    }
-}
-
-extension Certificate {
-    /// Removes duplicates and orders by descending ticket serial.
-    package static func newestFirst(_ list: [Certificate]) -> [Certificate] {
-        var seen: Set<[UInt8]> = []
-        return list.filter { seen.insert($0.encoded).inserted }
-            .sorted { $1.ticket.serial.lexicographicallyPrecedes($0.ticket.serial) }
-    }
 }

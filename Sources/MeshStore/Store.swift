@@ -45,25 +45,10 @@ package final class Store: Sendable {
     private let waiting = Mutex(Waiting())
     let machine: (any MachineMemory)?
     let present: Mutex<Present>
-    private let ownCertificates: Mutex<[Certificate]>
     let feedEnd: Mutex<FeedPosition>
-    let policyCache = Mutex(PolicyCache())
-    let keyCache = Mutex(KeyCache())
-    let bookmarks = Mutex(Bookmarks())
-    /// Lists of commits that a revocation may name, from when it was asked what would stand.
-    let planned = Mutex<[NodeID: [[UInt8]: [UInt8]]]>([:])
-    /// Certificates that there was no room for.
-    let unkept = Mutex<[Certificate]>([])
-    /// What was read of the site's tokens; nil before, and after a change.
-    let tokenCache = Mutex<AppTokens?>(nil)
-    /// Where apps reach the site's servers; nil before it is read, and after a change.
-    let addressCache = Mutex<[NodeID: AppAddresses]?>(nil)
-    /// Every certificate, and the newest of each node by name.
-    let roll = Mutex<(all: [Certificate], sorted: [Certificate])>(([], []))
-    /// How much is known of each scope, after so many transactions.
-    let counted = Mutex<(written: Int, counts: [Scope: UInt64])?>(nil)
-    /// Answers to lists.
-    package let lists = ListCache()
+    let caches: ReadCaches
+    let certificateCache: CertificateDirectory.Cache
+    let revocationPlans = Revocations.Plans()
     /// Counters for metrics.
     package let statistics = StoreStatistics()
 
@@ -110,7 +95,8 @@ package final class Store: Sendable {
                     lease.start, revoked: Set(revocations.map(\.node) + retired),
                     tickets: Set(revocations.flatMap(\.serials))))
             feedEnd = Mutex(lease.feed)
-            ownCertificates = Mutex([identity.certificate])
+            caches = ReadCaches(site: identity.certificate.ticket.site)
+            certificateCache = CertificateDirectory.Cache(own: identity.certificate)
         } catch {
             throw StoreError(error)
         }
@@ -120,7 +106,7 @@ package final class Store: Sendable {
         }
         do {
             try records.keep(identity.certificate)
-            try readOwnCertificates()
+            try directory.reloadOwn()
         } catch {
             // The certificate lies in its own file too; the copy is for peers.
             guard StoreError(error) == .diskFull else { throw StoreError(error) }
@@ -132,6 +118,12 @@ package final class Store: Sendable {
     package func observe(_ observers: Observers) { waiting.withLock { $0.observers = observers } }
 
     var observers: Observers { waiting.withLock { $0.observers } }
+
+    /// This server's site.
+    package var site: String { identity.certificate.ticket.site }
+
+    /// Cached responses to list requests.
+    package var lists: ListCache { caches.lists }
 
     /// The threads on which tasks read.
     package var readers: Readers { records.readers }
@@ -262,7 +254,7 @@ package final class Store: Sendable {
         let input = nextInput()
         let context = RuleContext(
             root: identity.root, key: identity.nodeKey,
-            certificates: ownCertificates.withLock { $0 }, lineageLives: lineageLives)
+            certificates: directory.own, lineageLives: lineageLives)
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         records.perform(transaction, under: lease) { result in
             switch result {
@@ -274,14 +266,6 @@ package final class Store: Sendable {
             }
             self.performNext()
         }
-    }
-
-    /// Reads this node's certificates anew: they add up.
-    func readOwnCertificates() throws {
-        let node = identity.certificate.node
-        let facts = try records.read { try $0.facts(.certificates(of: node)) }
-        let own = facts.certificates[node] ?? [identity.certificate]
-        ownCertificates.withLock { $0 = own }
     }
 
     static func number(_ bytes: [UInt8]) -> UInt64 {
@@ -305,8 +289,7 @@ package final class Store: Sendable {
         let news = advance(to: committed.feed, touching: conclusion.touched)
         // Before anybody is answered: no later process may go on without what is acknowledged.
         if committed.hasChanged { leaveMark() }
-        forget(conclusion.touched)
-        if conclusion.touchesPolicies { policyCache.withLock { $0.forget() } }
+        caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
         var answers = conclusion.answers[...]
         // Whoever is answered may ask at once who else holds what was written.
         if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }

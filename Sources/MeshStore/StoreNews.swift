@@ -29,9 +29,7 @@ extension Store {
 
     /// Another holder of the lease has committed. Anything may have changed.
     func hear(_ notice: CommitNews.Notice) {
-        forget(.unknown)
-        policyCache.withLock { $0.forget() }
-        counted.withLock { $0 = nil }
+        caches.invalidateAll()
         let all = (try? revocations()) ?? []
         let revoked = present.withLock { present in
             present.epoch = notice.epoch
@@ -50,18 +48,6 @@ extension Store {
             defer { end = max(end, position) }
             return FeedNews(
                 after: end, through: max(end, position), touchesMesh: touched.touchesMesh)
-        }
-    }
-
-    /// Forgets what is remembered of keys that have changed.
-    func forget(_ touched: TouchedKeys) {
-        keyCache.withLock { $0.forget(touched) }
-        lists.forget(touched)
-        if touched.areUnknown || touched.scopes.contains(tokenScope) {
-            tokenCache.withLock { $0 = nil }
-        }
-        if touched.areUnknown || touched.scopes.contains(statusScope) {
-            addressCache.withLock { $0 = nil }
         }
     }
 }

@@ -100,7 +100,7 @@ extension Store {
     /// Scrubs everything once.
     package func scrubAll() throws {
         var place = ScrubCursor.beginning
-        repeat { place = try scrub(after: place).next } while place != .beginning
+        repeat { place = try scrubber.step(after: place).next } while place != .beginning
         settle()
     }
 }

@@ -129,7 +129,7 @@ enum ReconcileBench {
             try rot(part, path)
             // The scrub finds them, and has them taken out.
             var place = ScrubCursor.beginning
-            repeat { place = try store.scrub(after: place).next } while place != .beginning
+            repeat { place = try store.scrubber.step(after: place).next } while place != .beginning
             store.settle()
             guard try store.damageCount() == part.count else { fatalError("damage was missed") }
         }

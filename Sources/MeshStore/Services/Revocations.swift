@@ -1,27 +1,35 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshContent
-package import MeshCore
+internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
-package import MeshTrust
+internal import MeshTrust
 internal import Synchronization
 
-extension Store {
+/// Plans, stores and reapplies revocations.
+struct Revocations {
+    let store: Store
+
+    /// The inventories that a revocation may name, retained from planning until it is signed.
+    final class Plans: Sendable {
+        fileprivate let lists = Mutex<[NodeID: [[UInt8]: [UInt8]]]>([:])
+    }
+
     /// Every revocation that is known here, in the order of their hashes.
-    package func revocations() throws -> [Revocation] { try read { try $0.revocations() } }
+    func revocations() throws -> [Revocation] { try store.read { try $0.revocations() } }
 
     /// Brings in a revocation that a peer, a person or a file gave; answers whether it was not
     /// known here.
     ///
     /// Then the lists that it names are written, where this server has made them: it did when it
     /// was asked what would stand (`logs(of:before:)`).
-    package func revoke(
+    func revoke(
         _ revocation: Revocation, done: @escaping @Sendable (Result<Bool, StoreError>) -> Void
     ) {
         let write = Write(
             .put, revocation.key, contentType: Revocation.contentType, body: revocation.encoded)
-        self.write(WriteRequest(scope: Revocation.scope, writes: [write])) { result in
+        store.write(WriteRequest(scope: Revocation.scope, writes: [write])) { result in
             switch result {
             case .success: self.writeLists(of: revocation) { done(.success(true)) }
             case .failure(.exists): self.writeLists(of: revocation) { done(.success(false)) }
@@ -32,7 +40,7 @@ extension Store {
 
     private func writeLists(of revocation: Revocation, then done: @escaping @Sendable () -> Void) {
         let names = Set(revocation.cuts.flatMap(\.lists))
-        let made = planned.withLock { planned in
+        let made = store.revocationPlans.lists.withLock { planned in
             let all = planned[revocation.node] ?? [:]
             // Another revocation may name the others.
             let left = all.filter { !names.contains($0.key) }
@@ -56,26 +64,26 @@ extension Store {
         _ lists: ArraySlice<WriteRequest>, then done: @escaping @Sendable () -> Void
     ) {
         guard let next = lists.first else { return done() }
-        write(next) { _ in self.write(lists.dropFirst(), then: done) }
+        store.write(next) { _ in self.write(lists.dropFirst(), then: done) }
     }
 
     /// Writes anew what is known of revocations and is no live record any more, so that it goes on
     /// to others.
-    package func bringBackRevocations() {
+    func bringBackRevocations() {
         for revocation in (try? revocations()) ?? [] {
-            let isLive = (try? get(revocation.key, in: Revocation.scope)) ?? nil
+            let isLive = (try? store.get(revocation.key, in: Revocation.scope)) ?? nil
             if isLive == nil { revoke(revocation) { _ in } }
         }
     }
 
     /// Whether a node is known to be revoked by its identity.
-    package func isRevoked(_ node: NodeID) -> Bool {
-        present.withLock { $0.revoked.contains(node) }
+    func isRevoked(_ node: NodeID) -> Bool {
+        store.present.withLock { $0.revoked.contains(node) }
     }
 
     /// Whether a node, or its ticket, is known to be revoked; cheap enough to ask for each link.
-    package func isRevoked(_ card: Certificate) -> Bool {
-        present.withLock {
+    func isRevoked(_ card: Certificate) -> Bool {
+        store.present.withLock {
             $0.revoked.contains(card.node) || $0.revokedTickets.contains(card.ticket.serial)
         }
     }
@@ -86,51 +94,51 @@ extension Store {
     /// What nodes wrote goes whose enrol keys were retired; what stands by its own signatures is
     /// brought anew. Revocations that are held and count, cut. This node's own records stay: where
     /// it is out itself it takes no more writes, and an operator may let it stand after all.
-    package func judgeAnew() {
-        guard identity.root.version > 1, identity.root.isWhole else { return }
-        let nodes = (try? read { try $0.retired() }) ?? []
-        let retired = Set(nodes).subtracting([identity.certificate.node])
+    func judgeAnew() {
+        guard store.identity.root.version > 1, store.identity.root.isWhole else { return }
+        let nodes = (try? store.read { try $0.retired() }) ?? []
+        let retired = Set(nodes).subtracting([store.identity.certificate.node])
         let revocations = replicatedRevocations()
-        let documents = ((try? scopes()) ?? []).filter {
+        let documents = ((try? store.scopes()) ?? []).filter {
             [ContentSpecification.namespace, Inventory.namespace].contains($0.namespace)
         }.flatMap { scope in
             self.documents(in: scope).filter { retired.contains($0.dot.author.node) }.map {
                 (scope, $0.record)
             }
         }
-        submit(.judgeAnew(retired: retired, revocations: revocations))
-        settle()
+        store.submit(.judgeAnew(retired: retired, revocations: revocations))
+        store.settle()
         bringBackRevocations()
         for (scope, record) in documents {
             let write = Write(
                 .put, record.key, contentType: record.contentType, body: record.body)
-            self.write(WriteRequest(scope: scope, writes: [write])) { _ in }
+            store.write(WriteRequest(scope: scope, writes: [write])) { _ in }
         }
     }
 
     /// Applies the revocations among the replicated records again, after a rebuild.
-    package func reapplyRevocations() {
-        submit(.judgeAnew(retired: [], revocations: replicatedRevocations()))
+    func reapplyRevocations() {
+        store.submit(.judgeAnew(retired: [], revocations: replicatedRevocations()))
     }
 
     /// The valid revocations among the replicated records.
     private func replicatedRevocations() -> [Revocation] {
         documents(in: Revocation.scope).compactMap { record in
-            try? Revocation(decoding: record.record.body, root: identity.root)
+            try? Revocation(decoding: record.record.body, root: store.identity.root)
         }.filter(\.stands)
     }
 
     private func documents(in scope: Scope) -> [StoredVersion] {
-        let states = (try? list(scope, prefix: [], after: nil, limit: 10_000)) ?? []
+        let states = (try? store.list(scope, prefix: [], after: nil, limit: 10_000)) ?? []
         return states.flatMap(\.versions)
     }
 
     /// What a revocation would let stand of a node's logs, and how far each goes. See `CutPlan`.
-    package func logs(
+    func logs(
         of node: NodeID, before since: UInt64?
     ) throws -> [(cut: Revocation.Cut, frontier: UInt64)] {
         var made: [[UInt8]: [UInt8]] = [:]
-        let logs = try read { snapshot in
+        let logs = try store.read { snapshot in
             var needs = Needs()
             needs.logsOf = [node]
             let logs = try snapshot.facts(needs).logsOf[node] ?? [:]
@@ -154,7 +162,7 @@ extension Store {
                 return (cut, frontier)
             }.sorted { $0.cut < $1.cut }
         }
-        planned.withLock {
+        store.revocationPlans.lists.withLock {
             if $0.count >= StoreLimits.plansKept { $0.removeAll() }
             $0[node] = made
         }

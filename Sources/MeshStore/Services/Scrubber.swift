@@ -5,7 +5,6 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
-internal import Synchronization
 
 /// What a part of a scrub has done.
 package struct ScrubStep: Sendable {
@@ -17,31 +16,23 @@ package struct ScrubStep: Sendable {
     package let found: Int
 }
 
-extension Store {
-    private var pages: (any PageMaintenance)? { records as? any PageMaintenance }
-
-    /// How many pages were met that are not what was written there.
-    package var rottenPageCount: Int { pages?.rottenPageCount ?? 0 }
-
-    /// How many transactions there were since the start.
-    package var writtenCount: Int { statistics.transactions.load(ordering: .relaxed) }
-
-    /// Forgets pages of the database that are remembered from a busy time; nobody waits for it.
-    package func forgetPages() { pages?.forgetPages() }
+/// Verifies every stored commit in small steps, and quarantines what is corrupt.
+package struct Scrubber: Sendable {
+    let store: Store
 
     /// Where the last process stopped to scrub.
-    package var scrubCursor: ScrubCursor {
-        guard let bytes = (try? notes.all(.scrub))?.first?.value else { return .beginning }
+    package var savedCursor: ScrubCursor {
+        guard let bytes = (try? store.notes.all(.scrub))?.first?.value else { return .beginning }
         var reader = WireReader(bytes)
         let numbers = (0..<3).compactMap { _ in try? reader.u64() }
         return numbers.count == 3 ? ScrubCursor(numbers: numbers) : .beginning
     }
 
     /// Keeps where a scrub has come to; where it can't be kept, the next one begins anew.
-    package func keepScrubCursor(_ cursor: ScrubCursor) {
+    package func save(_ cursor: ScrubCursor) {
         var writer = WireWriter()
         for number in cursor.numbers { writer.u64(number) }
-        try? notes.keep(.scrub, [], value: writer.bytes)
+        try? store.notes.keep(.scrub, [], value: writer.bytes)
     }
 
     /// Walks the next commits: what the store derives from them, the header's signature, the rows,
@@ -49,11 +40,12 @@ extension Store {
     ///
     /// A commit whose row has rotted is noted as it is read. What is found is taken out and fetched
     /// again; nothing else goes with it.
-    package func scrub(after cursor: ScrubCursor, limit: Int = 64) throws -> ScrubStep {
-        if cursor == .beginning { compareCertificates() }
-        let mesh = identity.root.meshID
-        var (damage, isMended) = try pages?.inspect(after: cursor, limit: limit) ?? ([], false)
-        let step = try records.read { snapshot in
+    package func step(after cursor: ScrubCursor, limit: Int = 64) throws -> ScrubStep {
+        if cursor == .beginning { store.compareCertificates() }
+        let mesh = store.identity.root.meshID
+        var (damage, isMended) =
+            try store.pages?.inspect(after: cursor, limit: limit) ?? ([], false)
+        let step = try store.records.read { snapshot in
             var bytes = 0
             let (commits, next) = try snapshot.commits(afterScrub: cursor, limit: limit)
             for held in commits {
@@ -71,28 +63,8 @@ extension Store {
                 next: next ?? .beginning, byteCount: bytes,
                 found: damage.count + (isMended ? 1 : 0))
         }
-        quarantine(damage)
+        store.quarantine(damage)
         return step
-    }
-
-    /// Certificates lie in two files: what has rotted in one is written anew from the other. Of a
-    /// server that is gone no other may have one, and nobody new takes its records without.
-    package func compareCertificates() {
-        func named(_ list: [[UInt8]]) -> [Digest: [UInt8]] {
-            Dictionary(list.map { (Blake2b.hash($0), $0) }, uniquingKeysWith: { one, _ in one })
-        }
-        guard let all = try? allCertificates(), let kept = try? notes.all(.certificate) else {
-            return
-        }
-        let (held, copies) = (named(all.map(\.encoded)), named(kept.map(\.value)))
-        for (hash, bytes) in copies where held[hash] == nil {
-            guard let one = try? Certificate(decoding: bytes, root: identity.root) else { continue }
-            try? records.keep(one)
-        }
-        let missing = held.filter { copies[$0.key] == nil }
-        if !missing.isEmpty {
-            try? notes.keep(.certificate, missing.map { ($0.key.array, $0.value) })
-        }
     }
 
     private static func faults(of held: HeldCommit, _ rows: [StoredRow]) -> Set<Damage> {

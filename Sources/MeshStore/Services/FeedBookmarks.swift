@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
+internal import MeshCore
 internal import MeshCrypto
 package import MeshReplication
 package import MeshRules
@@ -88,7 +88,10 @@ package struct FollowerStart: Sendable {
     }
 }
 
-extension Store {
+/// Creates and resumes change feed bookmarks, including those of other servers of the site.
+struct FeedBookmarks {
+    let store: Store
+
     /// Where a follower stands that has come to a position of the feed; nil where there is more to
     /// tell.
     ///
@@ -99,51 +102,50 @@ extension Store {
     ///   - name: the same for the same scopes.
     ///   - damage: `damageMet` from before the changes were read. What could not be read was not
     ///     told, so where more was met the bookmark counts at this server alone.
-    package func bookmark(
+    func bookmark(
         at position: FeedPosition, of name: String, since damage: Int, _ scopes: (Scope) -> Bool
     ) throws -> Bookmark? {
         let bookmark = try bookmark(at: position, of: name, scopes)
-        return damageMet == damage ? bookmark : bookmark?.ofThisServer
+        return store.damageMet == damage ? bookmark : bookmark?.ofThisServer
     }
-
-    /// How often something rotten was met.
-    package var damageMet: Int { statistics.damageMet.load(ordering: .relaxed) }
 
     private func bookmark(
         at position: FeedPosition, of name: String, _ scopes: (Scope) -> Bool
     ) throws -> Bookmark? {
-        if let known = bookmarks.withLock({ $0.find(name, at: position) }) { return known }
-        let bookmark = try read { snapshot -> Bookmark? in
+        if let known = store.caches.bookmarks.withLock({ $0.find(name, at: position) }) {
+            return known
+        }
+        let bookmark = try store.read { snapshot -> Bookmark? in
             guard try snapshot.feed(after: position, limit: 1).isEmpty else { return nil }
             return Bookmark(
                 position: position, checkpoint: try checkpoint(of: scopes, snapshot)?.encoded)
         }
-        if let bookmark { bookmarks.withLock { $0.note(bookmark, of: name) } }
+        if let bookmark { store.caches.bookmarks.withLock { $0.note(bookmark, of: name) } }
         return bookmark
     }
 
     /// A page of records, and from where to follow them.
-    package func listToFollow(
+    func listToFollow(
         _ scope: Scope, prefix: [UInt8], limit: Int
     ) throws -> (states: [KeyState], bookmark: Bookmark) {
         // Read before the records, so that nothing that comes meanwhile is left out.
-        let (position, damage) = (lastPosition, damageMet)
-        let (states, bookmark) = try read { snapshot in
+        let (position, damage) = (store.lastPosition, store.damageMet)
+        let (states, bookmark) = try store.read { snapshot in
             let checkpoint = try checkpoint(
                 of: { $0.namespace == scope.namespace }, snapshot)
             return (
-                try Self.list(scope, prefix: prefix, after: nil, limit: limit, snapshot),
+                try Store.list(scope, prefix: prefix, after: nil, limit: limit, snapshot),
                 Bookmark(position: position, checkpoint: checkpoint?.encoded)
             )
         }
-        return (states, damageMet == damage ? bookmark : bookmark.ofThisServer)
+        return (states, store.damageMet == damage ? bookmark : bookmark.ofThisServer)
     }
 
     /// How far each log of some scopes is known; nil where there are too many to be carried.
     private func checkpoint(
         of scopes: (Scope) -> Bool, _ snapshot: any RecordSnapshot
     ) throws -> Checkpoint? {
-        var checkpoint = Checkpoint(by: identity.certificate.node)
+        var checkpoint = Checkpoint(by: store.identity.certificate.node)
         let shown = try snapshot.scopes().filter(scopes)
         guard shown.count <= Checkpoint.scopesMax else { return nil }
         var ended: [LogName] = []
@@ -164,7 +166,7 @@ extension Store {
             }
         }
         if checkpoint.encoded != nil { return checkpoint }
-        return checkpoint.summing(ended, salt: Self.number(random(8)))
+        return checkpoint.summing(ended, salt: Store.number(store.random(8)))
     }
 
     /// Where a follower of some scopes goes on that has come to a bookmark; nil where it has to
@@ -174,14 +176,14 @@ extension Store {
     /// neighbour is of no use here, and the follower goes on from what it was told of each log. One
     /// of this server's own that is of no use any more is so for a reason: something was hidden, or
     /// is lost.
-    package func resume(
+    func resume(
         _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
     ) throws -> FollowerStart? {
-        if let position = try resume(bookmark.position, of: epoch) {
+        if let position = try store.resume(bookmark.position, of: epoch) {
             return FollowerStart(at: position)
         }
         guard let checkpoint = bookmark.checkpoint.flatMap({ try? Checkpoint(decoding: $0) }),
-            !checkpoint.isBy(identity.certificate.node)
+            !checkpoint.isBy(store.identity.certificate.node)
         else { return nil }
         return try resume(checkpoint, scopes)
     }
@@ -194,11 +196,11 @@ extension Store {
         _ checkpoint: Checkpoint, _ scopes: (Scope) -> Bool
     ) throws -> FollowerStart? {
         // Of what comes after this the follower is told, whether it knows it or not.
-        let end = lastPosition
+        let end = store.lastPosition
         // Two servers that hold the same places may show different values of a key until they were
         // compared: those that changed here lately are told in any case. Entries of logs stay.
         let settled = end.earlier(by: Self.lately)
-        return try read { snapshot in
+        return try store.read { snapshot in
             var logs: [Scope: [(log: LogName, head: LogHead)]] = [:]
             var ends: [LogName: Checkpoint.Told] = [:]
             for scope in try snapshot.scopes().filter(scopes) {
@@ -234,7 +236,8 @@ extension Store {
     ) throws -> UInt64? {
         try told.told(of: log, here: head) { place in
             if place == head.frontier { return head.id }
-            return try snapshot.commit(of: log, holding: place)?.header.id(in: identity.root.meshID)
+            return try snapshot.commit(of: log, holding: place)?.header.id(
+                in: store.identity.root.meshID)
         }
     }
 

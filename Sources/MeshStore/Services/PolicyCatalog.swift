@@ -49,14 +49,17 @@ package struct KnownPolicy: Sendable {
     package var policy: NamespacePolicy { document.policy }
 }
 
-extension Store {
+/// The namespace policies that this node knows.
+struct PolicyCatalog {
+    let store: Store
+
     /// The policy of a namespace for new writes, if one is known here.
-    package func policy(of namespace: String) throws -> NamespacePolicy? {
+    func policy(of namespace: String) throws -> NamespacePolicy? {
         try current(namespace)?.policy
     }
 
     /// How durable a write of a namespace is to be where its app does not say.
-    package func acknowledged(of namespace: String) throws -> AckLevel {
+    func acknowledged(of namespace: String) throws -> AckLevel {
         try current(namespace)?.acknowledged ?? .local
     }
 
@@ -64,26 +67,26 @@ extension Store {
         if let builtIn = BuiltIn.policy(of: namespace) {
             return CurrentPolicy(policy: builtIn, acknowledged: .local)
         }
-        let (known, generation) = policyCache.withLock { ($0[namespace], $0.generation) }
+        let (known, generation) = store.caches.policies.withLock { ($0[namespace], $0.generation) }
         if let known { return known }
         guard let document = try knownPolicies(of: namespace).first?.document else { return nil }
         let current = CurrentPolicy(
             policy: document.policy, acknowledged: document.acknowledged)
-        policyCache.withLock { $0.note(current, of: namespace, read: generation) }
+        store.caches.policies.withLock { $0.note(current, of: namespace, read: generation) }
         return current
     }
 
     /// Every policy that is known of a namespace, the current one first: two sides of a cut may
     /// have made one each, and what was written under either stands.
-    package func knownPolicies(of namespace: String) throws -> [KnownPolicy] {
+    func knownPolicies(of namespace: String) throws -> [KnownPolicy] {
         guard let name = BuiltIn.policyKey(of: namespace),
-            let state = try read({ try $0.state(of: name) })
+            let state = try store.read({ try $0.state(of: name) })
         else { return [] }
         let documents = PolicyDocument.ordered(
-            state.versions.map(\.record.body), root: identity.root)
+            state.versions.map(\.record.body), root: store.identity.root)
         var seen: Set<PolicyID> = []
         return documents.compactMap { document in
-            let id = document.policy.id(for: namespace, in: identity.root.meshID)
+            let id = document.policy.id(for: namespace, in: store.identity.root.meshID)
             let isFirst = seen.isEmpty
             guard seen.insert(id).inserted else { return nil }
             return KnownPolicy(
@@ -92,9 +95,9 @@ extension Store {
     }
 
     /// Every namespace known here with its policies, by name.
-    package func policies() throws -> [KnownPolicy] {
+    func policies() throws -> [KnownPolicy] {
         let prefix = Array("namespaces/".utf8)
-        return try list(NamespacePolicy.scope, prefix: prefix, after: nil, limit: 10_000)
+        return try store.list(NamespacePolicy.scope, prefix: prefix, after: nil, limit: 10_000)
             .flatMap { state in
                 try NamespacePolicy.namespace(of: state.key).map { try knownPolicies(of: $0) } ?? []
             }
