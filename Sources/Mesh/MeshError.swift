@@ -50,6 +50,7 @@ extension StoreError {
         case .floor: .floor
         case .limit: .limit
         case .objection: .schemaViolated
+        case .repairing: .damaged
         case .busy: .busy
         case .leaving: .leaving
         case .closed, .database, .newerSchema, .olderSchema, .otherNode, .leaseLost, .inUse,

@@ -133,7 +133,7 @@ public final class MeshNode: Sendable {
             content.changed(news)
         }
         observers.failed = { error in
-            if StorageMonitor(node: self).restartIfCorrupt() { return }
+            if StorageMonitor(node: self).recoversFromFailure() { return }
             self.failure.withLock { $0 = error }
             self.logger.log(.diskFailed, "The disk failed", metadata: ["error": "\(error)"])
             feed.finish()

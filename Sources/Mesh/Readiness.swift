@@ -13,9 +13,6 @@ extension MeshNode {
     /// that it lacks nothing.
     private static let patience = Duration.seconds(60)
 
-    /// How long a corrupt row counts as under repair. No peer may have it, so this must end.
-    private static let repairWindow = Duration.seconds(600)
-
     /// Why apps had better use another server now; nil if nothing speaks against this one.
     package func obstacle() async -> String? {
         if store.isRevoked(certificate) { return "this server was revoked: it refuses writes" }
@@ -44,9 +41,6 @@ extension MeshNode {
 
     /// Whether a key that is absent from `scope` may only be waiting for a peer to resend it.
     package func isRepairing(_ scope: Scope) throws -> Bool {
-        if storage.journal.awaitsRefill(of: scope) { return true }
-        guard let age = store.statistics.sinceDamage, age < Self.repairWindow else { return false }
-        // Damage that a read has just found is not yet counted in the database.
-        return try age < .seconds(1) || store.damageCount(in: scope) > 0
+        try store.isRepairing(scope)
     }
 }

@@ -21,10 +21,12 @@ struct StorageMonitor {
         switch event {
         case .rebuildStarted(let corruption):
             logger.log(.databaseCorrupt, "Rebuilding the database: \(corruption.cause)")
-        case .rebuildFinished(let salvaged):
+        case .rebuildFinished(let salvaged, let repairs):
             logger.log(
                 .databaseRebuilt, "The database was rebuilt",
-                metadata: ["records.salvaged": "\(salvaged)"])
+                metadata: [
+                    "records.salvaged": "\(salvaged)", "commits.resigned": "\(repairs.signedAgain)",
+                ])
         }
     }
 
@@ -60,8 +62,21 @@ struct StorageMonitor {
         logged = total
     }
 
+    /// Returns whether a failure of the store is corruption, which a rebuild will repair.
+    ///
+    /// Without space for that the node keeps serving reads, and `run` restarts it once there is.
+    func recoversFromFailure() -> Bool {
+        guard let corruption = node.storage.corruption else { return false }
+        if !restartIfCorrupt() {
+            node.logger.log(
+                .databaseCorrupt,
+                "Refusing writes until there is disk space for a rebuild: \(corruption.cause)")
+        }
+        return true
+    }
+
     /// Returns whether the node restarts to rebuild its database.
-    func restartIfCorrupt() -> Bool {
+    private func restartIfCorrupt() -> Bool {
         guard node.storage.needsRestart, let corruption = node.storage.corruption else {
             return false
         }

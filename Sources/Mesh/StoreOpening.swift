@@ -31,6 +31,8 @@ extension StorageBackend {
         let request = StorageRequest(
             directory: directory, identity: identity, lock: lock, seal: key?.seal, machine: machine,
             wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
-        return try open(request) { StorageMonitor.log($0, to: logger) }
+        let storage = try open(request) { StorageMonitor.log($0, to: logger) }
+        storage.store.guardRepairs(following: storage.journal)
+        return storage
     }
 }

@@ -4,6 +4,7 @@ internal import GRDBSQLite
 internal import Glibc
 internal import MeshCrypto
 package import MeshQuery
+internal import MeshStore
 internal import Synchronization
 
 /// What a statement gave.
@@ -313,6 +314,7 @@ extension FieldIndex {
         var views: [String: IndexTables] = [:]
         for name in namespaces where text.contains(name.lowercased()) {
             guard try definition(of: name) != nil else { continue }
+            try store.requireComplete(namespace: name, site: nil)
             views[name] = try index(name).0.tables
         }
         guard !views.isEmpty else {

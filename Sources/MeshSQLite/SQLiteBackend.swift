@@ -18,9 +18,14 @@ package struct SQLiteBackend: StorageBackend {
         _ request: StorageRequest, notify: (StorageEvent) -> Void
     ) throws -> any NodeStorage {
         try RecoveringStore.open(
-            path: request.directory.database, identity: request.identity, lock: request.lock,
-            seal: request.seal, machine: request.machine,
-            wallMilliseconds: request.wallMilliseconds, notify: notify)
+            path: request.directory.database, identity: request.identity, seal: request.seal,
+            host: SQLiteHost(wallMilliseconds: request.wallMilliseconds), notify: notify
+        ) { records, notes in
+            try Store(
+                records: records, notes: notes, identity: request.identity, lock: request.lock,
+                seal: request.seal, wallMilliseconds: request.wallMilliseconds,
+                machine: request.machine)
+        }
     }
 }
 

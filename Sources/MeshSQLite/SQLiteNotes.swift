@@ -11,15 +11,16 @@ package final class SQLiteNotes: NoteStore {
     /// Nil once the room is closed: GRDB reads through a null pointer then.
     private let queue: Mutex<DatabaseQueue?>
 
-    /// Opens or creates the room.
-    ///
-    /// - Parameter putAside: moves a file away that has rotted beyond use.
-    package init(
-        path: String, putAside: (String) throws -> Void = SQLiteNotes.putAside
-    ) throws(StoreError) {
+    /// Opens or creates the file on the host's disk.
+    package convenience init(path: String) throws(StoreError) {
+        try self.init(path: path, on: LocalDisk())
+    }
+
+    /// A corrupt file is renamed, so that it can still be inspected, and its readable rows copied.
+    init(path: String, on disk: any DatabaseDisk) throws(StoreError) {
         do {
             do { queue = Mutex(try Self.open(path)) } catch  where Self.isRot(error, of: path) {
-                queue = Mutex(try Self.renew(path, putAside))
+                queue = Mutex(try Self.renew(path, on: disk))
             }
         } catch {
             throw StoreError(translating: error)
@@ -35,7 +36,7 @@ package final class SQLiteNotes: NoteStore {
     }
 
     /// Makes the file anew with every row that can still be read: deposits are more than hints.
-    private static func renew(_ path: String, _ putAside: (String) throws -> Void) throws
+    private static func renew(_ path: String, on disk: any DatabaseDisk) throws
         -> DatabaseQueue
     {
         var rows: [[SQLValue]] = []
@@ -45,7 +46,7 @@ package final class SQLiteNotes: NoteStore {
                 return true
             }
         }
-        try putAside(path)
+        try disk.move(path, to: path + "-damaged")
         let queue = try open(path)
         try queue.write { db in
             for row in rows {
@@ -75,14 +76,6 @@ package final class SQLiteNotes: NoteStore {
             // What is there is read; what is not waits for room.
         }
         return queue
-    }
-
-    /// Renames a file, so that a person can still look at it.
-    package static func putAside(_ path: String) throws {
-        let moved = path.withCString { old in
-            (path + "-damaged").withCString { new in rename(old, new) }
-        }
-        guard moved == 0 else { throw StoreError.unusable("\(path) is corrupt and cannot be moved aside; check the directory's permissions") }
     }
 
     /// Keeps a note; nil takes it away.

@@ -4,6 +4,7 @@ internal import MeshCore
 internal import MeshOracle
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQLite
 internal import MeshStore
 internal import Synchronization
 
@@ -50,8 +51,7 @@ extension Simulation {
         if wasUp { start(node) }
     }
 
-    /// Only a process that dies leaves a write-ahead log. SQLite drops in silence what follows the
-    /// rotten frame.
+    /// Only a process that dies leaves a write-ahead log.
     private func rot(_ file: SideFile, of node: SimulatedNode) {
         let wasUp = node.isUp
         if file == .wal { crash(node, power: chance(0.5)) } else { stop(node) }
@@ -67,7 +67,6 @@ extension Simulation {
         say("a bit flips in \(node.name) at \(offset)")
         node.isRotten = true
         apps.hasRotten = true
-        node.isSuspect = false
         node.heldBeforeRot.formUnion(apps.oracle.held(on: node.index))
         // Whatever lies there is not held any more.
         lose(node, but: [])
@@ -94,7 +93,7 @@ extension Simulation {
     /// A process could not read its disk.
     func failed(_ node: SimulatedNode, _ error: any Error) {
         if node.disk.isDead { return }
-        if node.isRotten { return restartOrReplace(node) }
+        if node.isRotten { return restart(node) }
         if let error = error as? StoreError, isPassing(error) { return restart(node) }
         fail("\(node.name): \(error)")
     }
@@ -114,12 +113,9 @@ extension Simulation {
             crash(node, power: true)
             return true
         }
-        guard node.outbox.hasFailed.withLock({ $0 }) else { return false }
-        if node.isRotten {
-            restartOrReplace(node)
-        } else {
-            restart(node)
-        }
+        let hasFailed = node.outbox.hasFailed.withLock { $0 }
+        guard hasFailed || node.storage?.needsRestart == true else { return false }
+        restart(node)
         return true
     }
 
@@ -129,22 +125,21 @@ extension Simulation {
         schedule(after: .seconds(1)) { self.start(node) }
     }
 
-    /// A start mends what can be mended; where that does not help, the operator has to.
-    private func restartOrReplace(_ node: SimulatedNode) {
-        if node.isSuspect { return replaceDisk(node) }
-        node.isSuspect = true
-        restart(node)
+    /// Whether a start failed only because the disk is full. A rebuild needs space too.
+    func lacksSpace(_ node: SimulatedNode, _ error: StoreError) -> Bool {
+        guard node.disk.fault == .full else { return false }
+        if case .unusable = error { return true }
+        return error == .diskFull
     }
 
-    /// The database's own structure has rotted: the operator puts in an empty disk.
-    func replaceDisk(_ node: SimulatedNode) {
-        say("\(node.name) gets another disk")
-        mark(.diskReplaced)
-        crash(node, power: true)
-        node.disk.wipe()
-        node.isRotten = false
-        node.isSuspect = false
-        lose(node, but: [])
-        schedule(after: .seconds(1)) { self.start(node) }
+    /// Records the progress of a rebuild.
+    func note(_ event: StorageEvent, at node: SimulatedNode) {
+        switch event {
+        case .rebuildStarted(let corruption): say("\(node.name) rebuilds: \(corruption.cause)")
+        case .rebuildFinished(_, let repairs):
+            mark(.rebuilt)
+            if repairs.damaged > 0 { mark(.rotFound) }
+            if repairs.signedAgain > 0 { mark(.signedAgain) }
+        }
     }
 }

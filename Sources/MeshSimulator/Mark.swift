@@ -70,8 +70,8 @@ package enum Mark: String, CaseIterable, Sendable {
     case diskLied = "disk-lied"
     /// A rotten row was found, and taken out.
     case rotFound = "rot-found"
-    /// A database whose structure had rotted was replaced by an empty one.
-    case diskReplaced = "disk-replaced"
+    /// A corrupt database was rebuilt from its verifiable rows.
+    case rebuilt
     /// A server with a valid key signed what is not so.
     case lied
     /// Somebody signed with the key of a revoked server for a place before its end.

@@ -20,12 +20,12 @@ extension Simulation {
         node.life += 1
         node.isPaused = false
         node.inbox = []
-        do throws(StoreError) { try node.openStore(seed: random.next(), memory: node.memory) } catch
-        {
-            if node.isRotten { return replaceDisk(node) }
+        do throws(StoreError) {
+            try node.openStore(seed: random.next(), memory: node.memory) { note($0, at: node) }
+        } catch {
             // The library below makes a first entry in the log where it sees none, and it looks for
             // one on the host's own disks.
-            if isPassing(error) || (error == .diskFull && node.disk.fault == .full) {
+            if !node.disk.isDead, isPassing(error) || lacksSpace(node, error) {
                 mark(.diskFailed)
                 return schedule(after: .seconds(2)) { self.start(node) }
             }

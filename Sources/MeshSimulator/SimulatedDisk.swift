@@ -101,26 +101,34 @@ final class SimulatedDisk: Sendable {
     /// What is wrong with the disk.
     var fault: DiskFault? { state.withLock { $0.fault } }
 
-    /// Flips one bit somewhere in a file.
+    /// Damages a file somewhere: one bit, which a rebuild corrects, or two bits, or a whole sector.
     ///
     /// - Returns: where; nil where nothing is.
     func rot(_ name: String, _ random: inout SeededGenerator) -> Int? {
-        let (chance, bit) = (random.next(), UInt8(random.next() % 8))
+        let (chance, kind) = (random.next(), random.next())
         return state.withLock { state in
             guard let count = state.files[name]?.bytes.count, count > 0 else { return nil }
             let place = Int(chance % UInt64(count))
-            state.files[name]?.bytes[place] ^= 1 << bit
+            switch kind >> 8 & 3 {
+            case 0:
+                let start = place - place % Self.sectorByteCount
+                for offset in start..<min(count, start + Self.sectorByteCount) {
+                    state.files[name]?.bytes[offset] = 0
+                }
+            case 1: state.files[name]?.bytes[place] ^= 3 << (kind % 7)
+            default: state.files[name]?.bytes[place] ^= 1 << (kind % 8)
+            }
             return place
         }
     }
 
-    /// Flips the last bit of some bytes wherever they stand in a file.
+    /// Flips the last two bits of some bytes wherever they stand in a file.
     ///
     /// - Returns: the first such place; nil where there is none.
     func rot(_ name: String, in part: [UInt8]) -> Int? {
         state.withLock { state in
             let places = (state.files[name]?.bytes ?? []).ranges(of: part).map { $0.upperBound - 1 }
-            for place in places { state.files[name]?.bytes[place] ^= 1 }
+            for place in places { state.files[name]?.bytes[place] ^= 3 }
             return places.first
         }
     }
@@ -261,6 +269,15 @@ final class SimulatedDisk: Sendable {
 
     /// Takes a file away, at once and for good.
     func delete(_ name: String) { state.withLock { if !$0.isDead { $0.files[name] = nil } } }
+
+    /// Renames a file if it exists, at once and for good. Returns false if the disk fails.
+    func rename(_ name: String, to target: String) -> Bool {
+        state.withLock { state in
+            guard Self.takesWrite(&state) else { return false }
+            if let file = state.files.removeValue(forKey: name) { state.files[target] = file }
+            return true
+        }
+    }
 
     /// The length of a file, in bytes.
     func size(_ name: String) -> Int { state.withLock { $0.files[name]?.bytes.count ?? 0 } }

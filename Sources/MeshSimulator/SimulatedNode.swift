@@ -23,7 +23,8 @@ final class SimulatedNode {
     let outbox = Outbox()
 
     var engine: Engine?
-    var store: Store?
+    var store: Store? { didSet { if store == nil { storage = nil } } }
+    private(set) var storage: RecoveringStore?
     /// Counts processes: what was meant for an earlier one is dropped.
     var life = 0
     var isPaused = false
@@ -54,8 +55,6 @@ final class SimulatedNode {
     /// Whether it was when its images were made.
     var isImageRotten = false
     var isSnapshotRotten = false
-    /// Its process has ended since for what it could not read.
-    var isSuspect = false
     /// What its disk held when its image was made, as far as was seen.
     var imageHeld: Set<Oracle.WriteID> = []
     /// A virtual machine as it was saved, with its memory.
@@ -146,23 +145,37 @@ final class SimulatedNode {
     ///
     /// - Parameter memory: what it remembers, where no process starts but one goes on that was put
     ///   back with its machine.
-    func openStore(seed: UInt64, memory: Process? = nil) throws(StoreError) {
+    func openStore(
+        seed: UInt64, memory: Process? = nil, notify: (StorageEvent) -> Void
+    ) throws(StoreError) {
         let entropy = Mutex(SeededGenerator(seed: seed))
         let clock = clock
-        let path = disk.path + "mesh.sqlite"
-        let trust = TrustDirectory(root: identity.root, own: identity.certificate)
-        let store = try Store(
-            records: try SQLiteRecords(path: path, trust: trust, hasThread: false),
-            notes: try SQLiteNotes(path: path + "-notes") { _ in disk.delete("mesh.sqlite-notes") },
-            identity: identity, lock: nil,
-            random: { count in
-                entropy.withLock { entropy in
-                    (0..<count).map { _ in UInt8(truncatingIfNeeded: entropy.next()) }
-                }
-            },
-            wallMilliseconds: { clock.wall }, machine: machine, memory: memory?.start,
-            // Runs are short: with lineages of two or three lives most of them have seals.
-            lineageLives: 2 + index % 2)
+        var host = SQLiteHost { clock.wall }
+        host.disk = SimulatedFiles(disk: disk)
+        host.hasThread = false
+        host.random = { count in
+            entropy.withLock { entropy in
+                (0..<count).map { _ in UInt8(truncatingIfNeeded: entropy.next()) }
+            }
+        }
+        var memory = memory
+        let storage: RecoveringStore
+        do {
+            storage = try RecoveringStore.open(
+                path: disk.path + "mesh.sqlite", identity: identity, seal: nil, host: host
+            ) { event in
+                memory = nil  // Only a new process rebuilds.
+                notify(event)
+            } makeStore: { records, notes in
+                try Store(
+                    records: records, notes: notes, identity: identity, lock: nil,
+                    random: host.random, wallMilliseconds: { clock.wall }, machine: machine,
+                    memory: memory?.start,
+                    // Runs are short: with lineages of two or three lives most of them have seals.
+                    lineageLives: 2 + index % 2)
+            }
+        } catch { throw StoreError(error) }
+        let store = storage.store
         store.beat(at: memory?.wall ?? clock.wall)
         var observers = Store.Observers()
         let outbox = outbox
@@ -173,7 +186,7 @@ final class SimulatedNode {
         outbox.hasFailed.withLock { $0 = false }
         counted = RuleCounts()
         store.observe(observers)
-        self.store = store
+        (self.store, self.storage) = (store, storage)
     }
 }
 

@@ -63,6 +63,15 @@ extension Store {
         return result
     }
 
+    /// Like `read`, for a result that claims to cover a scope. Throws while it is being repaired.
+    func read<T>(allOf scope: Scope, _ body: (any RecordSnapshot) throws -> T) throws -> T {
+        try requireComplete(scope)
+        let result = try read(body)
+        // This read may have found the damage.
+        try requireComplete(scope)
+        return result
+    }
+
     /// Runs a comparison of digests on one snapshot.
     package func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
         try CacheOnly.willBlock()
@@ -94,7 +103,7 @@ extension Store {
     package func list(
         _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int
     ) throws -> [KeyState] {
-        try read {
+        try read(allOf: scope) {
             try Self.list(scope, prefix: prefix, after: after, limit: limit, $0)
         }
     }
@@ -144,7 +153,7 @@ extension Store {
     package func conflicts(
         in scope: Scope, after: RecordKey?, limit: Int
     ) throws -> (states: [KeyState], next: RecordKey?) {
-        try read { snapshot in
+        try read(allOf: scope) { snapshot in
             let look = try snapshot.contested(
                 in: scope, after: after?.utf8 ?? [], limit: StoreLimits.keysPerLook)
             var states: [KeyState] = []

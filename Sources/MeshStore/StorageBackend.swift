@@ -2,6 +2,7 @@
 
 package import MeshCore
 package import MeshCrypto
+package import MeshRules
 
 /// A kind of database that a node can run on. The program chooses one and passes it to the node.
 package protocol StorageBackend: Sendable {
@@ -39,7 +40,7 @@ package struct StorageRequest: Sendable {
 /// Progress of a rebuild while the storage opens.
 package enum StorageEvent {
     case rebuildStarted(Corruption)
-    case rebuildFinished(salvagedRecords: Int)
+    case rebuildFinished(salvagedRecords: Int, repairs: RuleCounts)
 }
 
 /// A reason to rebuild the database.

@@ -20,7 +20,8 @@ package final class Store: Sendable {
     private struct Waiting {
         var jobs: [Job] = []
         var isBusy = false
-        var (isClosed, isEnded, hasFailed) = (false, false, false)
+        var (isClosed, isEnded) = (false, false)
+        var failure: StoreError?
         /// Writes of apps are refused; what peers send is taken.
         var isLeaving = false
         var idle: [@Sendable () -> Void] = []
@@ -48,6 +49,7 @@ package final class Store: Sendable {
     let feedEnd: Mutex<FeedPosition>
     let caches: ReadCaches
     let certificateCache: CertificateDirectory.Cache
+    let recovery = Mutex<(any RecoveryStatus)?>(nil)
     let revocationPlans = Revocations.Plans()
     /// Counters for metrics.
     package let statistics = StoreStatistics()
@@ -156,8 +158,12 @@ package final class Store: Sendable {
     package func write(
         _ request: WriteRequest, done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
     ) {
-        submit(.write(request, done))
+        guard let repairs else { return submit(.write(request, done)) }
+        repairs.write(request, done: done)
     }
+
+    /// The disk error that stopped the store, if any.
+    package var failure: StoreError? { waiting.withLock { $0.failure } }
 
     /// Why every write would be refused now, if so.
     package var writeRefusal: StoreError? {
@@ -229,7 +235,7 @@ package final class Store: Sendable {
     private func performNext() {
         enum Next { case jobs([Job]), failed([Job]), idle([@Sendable () -> Void]) }
         let next: Next = waiting.withLock { waiting in
-            if waiting.hasFailed {
+            if waiting.failure != nil {
                 defer { waiting.jobs = [] }
                 // After an error of the disk what waited is refused, whatever the disk says now.
                 if !waiting.jobs.isEmpty { return .failed(waiting.jobs) }
@@ -315,7 +321,7 @@ package final class Store: Sendable {
         }
         return waiting.withLock {
             $0.isClosed = true
-            $0.hasFailed = true
+            $0.failure = $0.failure ?? failure
             return $0.observers
         }
     }

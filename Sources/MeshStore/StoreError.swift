@@ -50,6 +50,8 @@ package enum StoreError: Error, Hashable {
     case limit(String)
     /// The values are not as the namespace's schema has them.
     case objection(String)
+    /// The scope lacks records that peers have yet to resend, so the answer could be wrong.
+    case repairing(Scope)
     /// Too many jobs wait for the writer.
     case busy
     /// This server leaves the mesh: what it took now might be handed to nobody.
@@ -121,6 +123,8 @@ extension StoreError: CustomStringConvertible {
         case .floor(let shortage): "\(shortage)"
         case .unnamed(let key):
             "an increment of '\(key)' needs an Idempotency-Key, so that a retry counts only once"
+        case .repairing(let scope):
+            "\(scope) is being repaired and may lack records; use another server or retry later"
         case .busy: "too many writes are waiting; try again"
         case .leaving: "this server is leaving the mesh and accepts no writes; use another server"
         case .closed: "the store is closed"

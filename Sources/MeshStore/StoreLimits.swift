@@ -40,10 +40,6 @@ package enum StoreLimits {
     static let pageBytes = 1 << 20
     /// Changed leaves above which the digests are brought up to date in the background.
     package static let dirtyLeaves = 512
-    /// Pages that are known to have rotted; more are met anew each time that they are read.
-    package static let rottenPages = 4096
-    /// How often one thing is done anew because a rotten page was met.
-    package static let looksAtPages = 4
     /// Tokens of a site that count at a time.
     static let tokens = 4096
     /// Tokens that were ever made for a site, and are looked at.

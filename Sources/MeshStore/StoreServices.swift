@@ -4,6 +4,7 @@ package import MeshCore
 package import MeshReplication
 package import MeshRules
 package import MeshTrust
+internal import Synchronization
 
 /// Entry points of the types in `Services/`, which hold the logic and its documentation.
 extension Store {
@@ -11,6 +12,9 @@ extension Store {
     package var scrubber: Scrubber { Scrubber(store: self) }
 
     var directory: CertificateDirectory { CertificateDirectory(store: self) }
+    var repairs: RepairGate? {
+        recovery.withLock { $0 }.map { RepairGate(store: self, journal: $0) }
+    }
     private var bookmarks: FeedBookmarks { FeedBookmarks(store: self) }
     private var catalog: PolicyCatalog { PolicyCatalog(store: self) }
     private var peerNotes: PeerNotes { PeerNotes(store: self) }
@@ -18,6 +22,23 @@ extension Store {
     private var revoking: Revocations { Revocations(store: self) }
     private var siteAddresses: SiteAddresses { SiteAddresses(store: self) }
     private var siteTokens: SiteTokens { SiteTokens(store: self) }
+
+    // MARK: RepairGate
+
+    /// Turns the gate on. A serving node does; offline tools read whatever is there.
+    package func guardRepairs(following journal: any RecoveryStatus) {
+        recovery.withLock { $0 = journal }
+    }
+
+    package func isRepairing(_ scope: Scope) throws -> Bool {
+        try repairs?.isRepairing(scope) ?? false
+    }
+
+    package func requireComplete(_ scope: Scope) throws { try repairs?.requireComplete(scope) }
+
+    package func requireComplete(namespace: String, site: String?) throws {
+        try repairs?.requireComplete(namespace: namespace, site: site)
+    }
 
     // MARK: SiteTokens
 

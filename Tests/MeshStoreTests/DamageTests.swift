@@ -5,6 +5,7 @@ import MeshCore
 import MeshCrypto
 import MeshReplication
 import MeshRules
+import MeshSQLite
 import MeshStore
 import MeshTesting
 import MeshTrust
@@ -193,41 +194,29 @@ private let prices = Scope("prices@site/s1")!
             """)
     }
 
-    @Test func `of the index by places costs a commit nothing that nobody else has`()
+    @Test(arguments: [true, false])
+    func `of an index leads to a rebuild that keeps unreplicated records`(byScrub: Bool)
         async throws
     {
         let store = try await filled()
         for index in 1...3 { try await store.put(prices, "k\(index)", "only here \(index)") }
         store.close()
         try losePlace(of: "k2")
-        let opened = try mesh.store(identity)
-        for _ in 0..<3 {
-            _ = try await opened.reconcile(with: centre)
-            opened.settle()
+        let broken = try mesh.recovering(identity)
+        if byScrub {
+            #expect(throws: StoreError.self) { try broken.store.scrubAll() }
+        } else {
+            _ = try? await broken.store.reconcile(with: centre)
+            broken.store.settle()
         }
-        #expect(try opened.damageCount() == 0)
-        #expect(opened.statistics.counts.signedAgain == 0)
+        #expect(broken.needsRestart)
+        broken.store.close()
+        let rebuilt = try mesh.recovering(identity).store
+        #expect(try await rebuilt.reconcile(with: centre) != nil)
         for index in 1...3 {
-            #expect(try centre.text(prices, "k\(index)") == "only here \(index)")
+            #expect(try centre.values(prices, "k\(index)") == ["only here \(index)"])
+            #expect(try rebuilt.values(prices, "k\(index)") == ["only here \(index)"])
         }
-    }
-
-    @Test func `of the index by places shows nothing twice when a peer sends it again`()
-        async throws
-    {
-        for index in 1...3 { try await centre.put(menu, "k\(index)", "v\(index)") }
-        let store = try await filled()
-        store.close()
-        try losePlace(of: "k2")
-        // The digest is computed anew, without the record.
-        try mesh.rot(
-            identity, "DELETE FROM node; INSERT INTO dirty SELECT scope, author, 0 FROM log")
-        let opened = try mesh.store(identity)
-        for _ in 0..<2 { _ = try await opened.reconcile(with: centre) }
-        try await centre.put(menu, "k2", "new")
-        for _ in 0..<2 { _ = try await opened.reconcile(with: centre) }
-        #expect(try opened.states(menu, after: nil, limit: 9).map(\.versions.count) == [1, 1, 1])
-        #expect(try opened.text(menu, "k2") == "new")
     }
 
     @Test func `in the first commit of a log does not keep the rest from those who come later`()

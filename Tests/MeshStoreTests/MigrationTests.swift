@@ -91,24 +91,16 @@ import Testing
         #expect(repeated == [0, 1, 2, 3])
     }
 
-    @Test(arguments: ["deadline INTEGER", "tableexpiryexpiry", "record(scope, key, merge"])
-    func `schema repair restores the migrated definitions`(text: String) throws {
-        try open(Self.migrations).close()
-        var bytes = try read(path)
-        bytes[try #require(bytes.range(of: Data(text.utf8))).upperBound] ^= 64
-        try bytes.write(to: URL(filePath: path))
-        let store = try open(Self.migrations)
-        try expectRecords(in: store)
-        store.close()
-        try mesh.rot(identity, "SELECT deadline FROM expiry")
-    }
-
     @Test func `a step that reads a corrupt page does not commit`() throws {
         var bytes = try read(path)
-        bytes[try #require(bytes.range(of: Data("value 19".utf8))).lowerBound] ^= 1
+        let offset = try #require(bytes.range(of: Data("value 10".utf8))).lowerBound
+        bytes[offset] ^= 1
         try bytes.write(to: URL(filePath: path))
         let copy = SchemaMigration(sql: "CREATE TABLE copy AS SELECT * FROM record")
         #expect(throws: StoreError.self) { try open([copy]) }
+        bytes = try read(path)
+        bytes[offset] ^= 1
+        try bytes.write(to: URL(filePath: path))
         try open([]).close()
     }
 
@@ -129,7 +121,8 @@ import Testing
     @Test func `schema 4 is refused with the command that converts it`() throws {
         let old = mesh.identity("old")
         try Data().write(to: URL(filePath: mesh.path(old)))
-        try mesh.rot(old, "PRAGMA journal_mode = WAL; CREATE TABLE t(a); PRAGMA user_version = 4")
+        try mesh.execute(
+            "PRAGMA journal_mode = WAL; CREATE TABLE t(a); PRAGMA user_version = 4", in: old)
         let before = try read(mesh.path(old))
         let error = #expect(throws: StoreError.self) { try mesh.store(old) }
         #expect(error?.description.contains("meshctl migrate --data DIR --keys KEYS") == true)

@@ -46,9 +46,7 @@ import Testing
         try database.write(to: URL(filePath: path))
         try log.write(to: URL(filePath: path + "-wal"))
         var isRebuilt = false
-        let storage = try RecoveringStore.open(
-            path: path, identity: identity, lock: nil, seal: nil, machine: nil,
-            wallMilliseconds: { 1_800_000_000_000 }, notify: { _ in isRebuilt = true })
+        let storage = try mesh.recovering(identity, at: path) { _ in isRebuilt = true }
         return (storage, isRebuilt)
     }
 
@@ -97,11 +95,80 @@ import Testing
 
     @Test func `a torn last transaction is not corruption`() throws {
         var log = crashed.log
-        log[log.count - Self.frameSize - 100] ^= 0xff
+        let end = log.count - Self.frameSize
+        for offset in end - 512..<end { log[offset] ^= 0xff }
         let (storage, isRebuilt) = try open(crashed.database, log: log)
         defer { storage.store.close() }
         #expect(!isRebuilt)
         #expect(try currentCount(in: storage.store) == Self.keys.count - 1)
+    }
+
+    @Test func `a flipped bit in the last transaction is corruption`() throws {
+        for distance in [1, 100, 2050, 4096, Self.frameSize + 7] {
+            var log = crashed.log
+            log[log.count - distance] ^= 1 << (distance % 8)
+            let (storage, isRebuilt) = try open(crashed.database, log: log)
+            defer { storage.store.close() }
+            let isComplete = try currentCount(in: storage.store) == Self.keys.count
+            #expect(isRebuilt && (isComplete || storage.journal.awaitsRefill), "\(distance)")
+        }
+    }
+
+    @Test(arguments: [true, false], [true, false])
+    func `a vanished log is reported unless it was checkpointed`(
+        isCheckpointed: Bool, isEmptied: Bool
+    ) async throws {
+        let running = try mesh.recovering(identity)
+        defer { running.store.close() }
+        try await running.store.put(menu, "last", "order")
+        running.store.settle()
+        running.maintain(isIdle: isCheckpointed)
+        // The files after a power cut, without the log and its index.
+        let (source, copy) = (mesh.path(identity), mesh.directory + "/copy.sqlite")
+        for suffix in ["", "-uncheckpointed"]
+        where FileManager.default.fileExists(atPath: source + suffix) {
+            try FileManager.default.copyItem(atPath: source + suffix, toPath: copy + suffix)
+        }
+        if isEmptied { try Data().write(to: URL(filePath: copy + "-wal")) }
+        let storage = try mesh.recovering(identity, at: copy)
+        defer { storage.store.close() }
+        #expect(try storage.store.text(menu, "last") == (isCheckpointed ? "order" : nil))
+        #expect(try storage.journal.finishRefill(of: storage.store).isEmpty == isCheckpointed)
+    }
+
+    @Test(arguments: ["arrival INTEGER PRIMARY", "WHERE gone IS", "tableloglog", "tablemetameta"])
+    func `a corrupt table definition or root page number loses nothing`(text: String) throws {
+        var bytes = stopped
+        bytes[try #require(bytes.range(of: Data(text.utf8))).upperBound] ^= 3
+        let (storage, isRebuilt) = try open(bytes)
+        defer { storage.store.close() }
+        #expect(isRebuilt && storage.journal.warnings.isEmpty)
+        #expect(try storage.store.root(of: menu) == peer.root(of: menu))
+    }
+
+    /// What a server with no other source receives from `store`.
+    private func replica(of store: Store) async throws -> Store {
+        let replica = try mesh.store(mesh.identity("replica"))
+        _ = try await replica.reconcile(with: store)
+        return replica
+    }
+
+    @Test func `lost commits of unreplicated records are signed again`() async throws {
+        try mesh.execute("DELETE FROM batch WHERE first BETWEEN 30 AND 40", in: identity)
+        let store = try mesh.recovering(identity).store
+        let replica = try await replica(of: store)
+        #expect(try currentCount(in: replica) == Self.keys.count)
+    }
+
+    @Test func `parity keeps the rest of an unreplicated batch provable`() async throws {
+        let author = try mesh.store(identity)
+        let writes = try (10..<50).map { Write(.put, try RecordKey("b\($0)"), body: [7]) }
+        _ = try await author.write(WriteRequest(scope: menu, writes: writes))
+        author.close()
+        try mesh.execute("DELETE FROM record WHERE key BETWEEN 'b20' AND 'b29'", in: identity)
+        let store = try mesh.recovering(identity).store
+        let replica = try await replica(of: store)
+        #expect(try replica.liveCount(in: menu) == Self.keys.count + 30)
     }
 
     @Test func `heavy damage never yields a wrong value`() throws {

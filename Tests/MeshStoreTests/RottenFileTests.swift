@@ -5,6 +5,7 @@ import MeshCore
 import MeshCrypto
 import MeshReplication
 import MeshRules
+import MeshSQLite
 import MeshStore
 import MeshTesting
 import MeshTrust
@@ -38,29 +39,21 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
         whole = try Data(contentsOf: URL(fileURLWithPath: mesh.path(identity)))
     }
 
-    /// Flips a bit, lets a process find it, and fetches what is lacking.
-    ///
-    /// - Returns: whether the file could be used at all, after a second start at most.
-    private func heals(_ offset: Int, bit: UInt8) async throws -> Bool {
+    /// Flips bits, lets a process find it, and fetches what is lacking.
+    private func expectHealing(_ offset: Int, bit: UInt8) async throws {
         var rotten = whole
         rotten[offset] ^= bit
         for suffix in ["-wal", "-shm"] { unlink(path + suffix) }
         try rotten.write(to: URL(fileURLWithPath: path))
-        for _ in 0..<2 {
-            do {
-                let store = try mesh.store(identity)
-                defer { store.close() }
-                try store.scrubAll()
-                for _ in 0..<3 { _ = try await store.reconcile(with: centre) }
-                #expect(try store.root(of: menu) == centre.root(of: menu), "bit at \(offset)")
-                for key in ["needle", "k3", "k20"] {
-                    #expect(try store.text(menu, key) == centre.text(menu, key), "bit at \(offset)")
-                }
-                #expect(try store.liveCount(in: menu) == 41, "bit at \(offset)")
-                return true
-            } catch is StoreError {}
+        let store = try mesh.recovering(identity).store
+        defer { store.close() }
+        try store.scrubAll()
+        for _ in 0..<3 { _ = try await store.reconcile(with: centre) }
+        #expect(try store.root(of: menu) == centre.root(of: menu), "bit at \(offset)")
+        for key in ["needle", "k3", "k20"] {
+            #expect(try store.text(menu, key) == centre.text(menu, key), "bit at \(offset)")
         }
-        return false
+        #expect(try store.liveCount(in: menu) == 41, "bit at \(offset)")
     }
 
     @Test func `shows a record whatever copy of its key rots`() async throws {
@@ -72,17 +65,15 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
         }
         // In the record, in the column beside it, in the index.
         #expect(offsets.count >= 3)
-        for offset in offsets { #expect(try await heals(offset, bit: 1)) }
+        for offset in offsets { try await expectHealing(offset, bit: 3) }
     }
 
-    @Test func `is used on after a bit flips anywhere, or not at all`() async throws {
+    @Test func `heals after two bits flip anywhere`() async throws {
         var random = SeededGenerator(seed: 7)
-        var lost = 0
-        for _ in 0..<80 {
+        for _ in 0..<30 {
             let offset = Int(random.next() % UInt64(whole.count))
-            if try await !heals(offset, bit: 1 << UInt8(random.next() % 8)) { lost += 1 }
+            try await expectHealing(offset, bit: 3 << UInt8(random.next() % 7))
         }
-        #expect(lost <= 8, "what SQLite itself cannot read any more is for the operator")
     }
 
     @Test func `of which a part is read after it was closed gives an error`() async throws {

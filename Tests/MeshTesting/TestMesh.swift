@@ -6,7 +6,7 @@ package import MeshCore
 package import MeshCrypto
 package import MeshReplication
 package import MeshRules
-internal import MeshSQLite
+package import MeshSQLite
 package import MeshStore
 package import MeshTrust
 
@@ -113,8 +113,28 @@ package final class TestMesh {
             wallMilliseconds: clock, machine: machine, memory: memory)
     }
 
-    /// Rots what is on disk, under the store's nose: SQL on the closed database.
+    /// Opens a store as a server does, rebuilding a corrupt database.
+    package func recovering(
+        _ identity: DataDirectory.Identity, at path: String? = nil,
+        notify: (StorageEvent) -> Void = { _ in }
+    ) throws -> RecoveringStore {
+        let clock: @Sendable () -> UInt64 = { 1_800_000_000_000 }
+        return try RecoveringStore.open(
+            path: path ?? self.path(identity), identity: identity, seal: nil,
+            host: SQLiteHost(wallMilliseconds: clock), notify: notify
+        ) {
+            try Store(
+                records: $0, notes: $1, identity: identity, lock: nil, wallMilliseconds: clock)
+        }
+    }
+
+    /// Corrupts rows with SQL but keeps page checksums valid, as faulty memory would.
     package func rot(_ identity: DataDirectory.Identity, _ sql: String) throws {
+        try PageLayer.withChecksums(path(identity)) { try execute(sql, in: identity) }
+    }
+
+    /// Runs SQL as the sqlite3 shell would.
+    package func execute(_ sql: String, in identity: DataDirectory.Identity) throws {
         var handle: OpaquePointer?
         defer { sqlite3_close_v2(handle) }
         guard sqlite3_open_v2(path(identity), &handle, SQLITE_OPEN_READWRITE, nil) == SQLITE_OK,

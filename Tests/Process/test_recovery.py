@@ -98,6 +98,73 @@ class Storage(unittest.TestCase):
         (self.server.data / "mesh.sqlite-recovery.json").unlink()
         eventually(lambda: "lost" not in warnings(self.server), "the warning to go")
 
+    def test_a_scope_under_repair_is_not_presented_as_complete(self) -> None:
+        till = self.mesh.join("till", "s1")
+        till.start("--mesh-seeds", self.server.address)
+        self.mesh.namespace(self.server, "menu", "register")
+        for key in ("tea", "soup"):
+            put(self.server, f"menu/{key}", f"price of {key};")
+        self.server.ctl("index", "create", "menu", "price:number")
+        eventually(lambda: till.http("GET", "/v1/records/menu?price=eq.1").status == 200, "the index")
+        expected = eventually(lambda: contents(till) == contents(self.server) and contents(till), "replication")
+        for server in (till, self.server):
+            server.stop()
+        database = till.data / "mesh.sqlite"
+        database.write_bytes(database.read_bytes().replace(b"price of tea;", b"#############"))
+        till.start("--mesh-seeds", self.server.address)
+
+        refused = {
+            "key": till.http("GET", "/v1/records/menu/tea"),
+            "list": till.http("GET", "/v1/records/menu"),
+            "next page": till.http("GET", "/v1/records/menu?after=soup"),
+            "stream": till.http("GET", "/v1/records/menu", headers={"Accept": "application/x-ndjson"}),
+            "query": till.http("GET", "/v1/records/menu?price=eq.1"),
+            "create": till.http("PUT", "/v1/records/menu/tea", b"1", {"If-None-Match": "*"}),
+            "replace": till.http("PUT", "/v1/records/menu/tea", b"1", {"If-Match": "*"}),
+        }
+        for name, response in refused.items():
+            with self.subTest(name):
+                self.assertEqual((response.status, response.json()["code"]), (503, "damaged"))
+        self.assertEqual(contents(till), ORDERS)
+        self.assertEqual(till.http("PUT", "/v1/records/menu/soup", b"price of soup;", {"If-Match": "*"}).status, 200)
+        self.server.start("--mesh-seeds", till.address)
+        eventually(lambda: till.http("GET", "/v1/records/menu").status == 200, "the refill")
+        self.assertEqual(till.http("GET", "/v1/records/menu/tea").body.decode(), expected["menu/tea"])
+
+    def test_a_wal_removed_while_down_is_reported(self) -> None:
+        def kill_before_a_checkpoint() -> bool:
+            put(self.server, f"orders/{time.monotonic_ns()}", "paid")
+            self.server.stop(signal.SIGKILL)
+            if Path(f"{self.database}-wal").stat().st_size:
+                return True
+            self.server.start()
+            return False
+
+        eventually(kill_before_a_checkpoint, "a write that is only in the WAL")
+        for suffix in ("-wal", "-shm"):
+            os.unlink(f"{self.database}{suffix}")
+        self.server.start()
+        self.server.wait_for_log("writes_lost")
+
+    def test_without_space_a_corrupt_database_serves_reads_until_it_can_be_rebuilt(self) -> None:
+        filler = self.mount_small_disk("small") / "filler"
+        small = self.mesh.join("small", "s1")
+        small.start("--store-volatile", "--mesh-seeds", self.server.address)
+        eventually(lambda: contents(small) == ORDERS, "replication")
+        put(small, "orders/large", "a" * 20_000 + "needle" + "a" * 20_000)
+        small.stop()
+        database = small.data / "mesh.sqlite"
+        overwrite(database, database.read_bytes().index(b"needle"), b"o")
+        filler.write_bytes(bytes(12 << 20))
+        small.start("--store-volatile")
+        self.assertEqual(small.http("GET", "/v1/records/orders/large").status, 503)
+        self.assertEqual(small.http("GET", "/v1/records/orders/3").body.decode(), ORDERS["orders/3"])
+        wait_for_readiness(small, 503)
+        filler.unlink()
+        small.wait_for_log("database_rebuilt")
+        wait_for_readiness(small, 200)
+        self.assertIn(b"needle", small.http("GET", "/v1/records/orders/large").body)
+
     def test_a_corrupt_overflow_page_is_detected_on_read(self) -> None:
         value = "a" * 20_000 + "needle" + "a" * 20_000
         put(self.server, "orders/large", value)

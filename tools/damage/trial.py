@@ -124,6 +124,8 @@ class Trial:
 
         for path in random.sample(sorted(self.replicated), 60):
             check(path)
+        stock = eventually(lambda: self.shop.http("GET", STOCK), "an answer")
+        assert stock.status == 503 or stock.json()["value"] == 30, f"a partial counter is served: {stock.body!r}"
 
     def _check_healed(self, unsent: dict[str, str]) -> int:
         def converged() -> dict[str, str] | None:

@@ -37,6 +37,10 @@ package struct RecordReader: Sendable {
         try access.requireReading(namespace, key.utf8)
         let scope = try ScopeResolver(node: node).scope(of: namespace, site: site)
         if let state = try store.get(key, in: scope) {
+            // These values combine several records, of which some may be missing.
+            if state.versions.contains(where: { $0.merge == .counter || $0.merge == .fields }) {
+                try store.requireComplete(scope)
+            }
             let epoch = store.epoch
             return Versions(
                 scope: scope, tag: state.etag,

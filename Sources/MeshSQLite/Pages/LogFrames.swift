@@ -5,8 +5,7 @@ internal import GRDBSQLite
 /// The sums that SQLite puts into its write-ahead log, as one opening of the log sees them.
 ///
 /// SQLite looks at them when it recovers, and then trusts the log. A page that has rotted there
-/// would get a sum of its own as it is copied into the file; one that was met is marked, and gets
-/// a wrong one.
+/// would get a valid checksum as it is copied into the file, so every read verifies it first.
 ///
 /// Source: sqlite.org, "Database File Format", §4.1–4.3 (frames, checksums).
 final class LogFrames {
@@ -39,27 +38,25 @@ final class LogFrames {
         }
     }
 
-    /// Looks whether a page of the log is what was written there.
-    func check(_ page: UnsafeRawBufferPointer, at offset: Int64, in file: PageFile) {
+    /// Whether a page of the log is what was written there.
+    func isIntact(_ page: UnsafeRawBufferPointer, at offset: Int64, in file: PageFile) -> Bool {
         let header = offset - Int64(Self.frameHeaderByteCount)
         let place = header - Int64(Self.headerByteCount)
         guard place >= 0, place % Int64(Self.frameByteCount) == 0, !isWithoutSum.contains(header)
-        else { return }
+        else { return true }
         // The sum goes on from that of the frame before, or of the log's own header.
         let before = place == 0 ? 24 : header - Int64(Self.frameByteCount) + 16
         guard let start = bytes(8, at: before, file), let frame = bytes(24, at: header, file),
             let kind = bytes(4, at: 0, file).map({ Self.word($0, 0) })
-        else { return }
+        else { return true }
         // SQLite leaves salt and sum empty where an earlier frame is without a sum.
         let number = Self.word(frame, 0)
-        if number != 0, frame[8...].allSatisfy({ $0 == 0 }) { return }
+        if number != 0, frame[8...].allSatisfy({ $0 == 0 }) { return true }
         var sum = (Self.word(start, 0), Self.word(start, 4))
         let isBig = kind == Self.magic + 1
         frame.prefix(8).withUnsafeBytes { Self.add($0, to: &sum, isBig: isBig) }
         Self.add(page, to: &sum, isBig: isBig)
-        guard number == 0 || sum != (Self.word(frame, 16), Self.word(frame, 20)) else { return }
-        watch.meet(.logged(offset), sum: UInt64(sum.0) << 32 | UInt64(sum.1))
-        watch.mark(page: Int64(number))
+        return number != 0 && sum == (Self.word(frame, 16), Self.word(frame, 20))
     }
 
     private func bytes(_ count: Int, at offset: Int64, _ file: PageFile) -> [UInt8]? {

@@ -47,12 +47,14 @@ final class PageFile {
         }
         let code = rawRead(target, offset)
         guard code == SQLITE_OK, target.count == PageSum.pageByteCount else { return code }
+        let page = UnsafeRawBufferPointer(target)
         switch kind {
-        case .pages(let watch): check(UnsafeRawBufferPointer(target), offset, watch: watch)
-        case .log(let frames): frames.check(UnsafeRawBufferPointer(target), at: offset, in: self)
-        case .other: break
+        case .pages(let watch) where !Self.isIntact(page, at: offset): watch.noteFailure()
+        case .log(let frames) where !frames.isIntact(page, at: offset, in: self):
+            frames.watch.noteFailure()
+        default: return code
         }
-        return code
+        return SQLITE_CORRUPT
     }
 
     private func readPart(_ target: UnsafeMutableRawBufferPointer, _ offset: Int64) -> Int32 {
@@ -68,12 +70,11 @@ final class PageFile {
         switch kind {
         case .pages(let watch) where watch.isFenced: return SQLITE_IOERR
         case .log(let frames) where frames.watch.isFenced: return SQLITE_IOERR
-        case .pages(let watch) where source.count == PageSum.pageByteCount:
+        case .pages where source.count == PageSum.pageByteCount:
             var page = [UInt8](source)
             return page.withUnsafeMutableBytes { page in
                 let number = Self.number(offset)
-                var sum = PageSum.of(UnsafeRawBufferPointer(page), number: number)
-                if watch.isMarked(number) { sum = ~sum }
+                let sum = PageSum.of(UnsafeRawBufferPointer(page), number: number)
                 page.storeBytes(
                     of: sum.littleEndian, toByteOffset: PageSum.offset, as: UInt64.self)
                 return rawWrite(UnsafeRawBufferPointer(page), offset)
@@ -98,30 +99,9 @@ final class PageFile {
         offset / Int64(PageSum.pageByteCount) + 1
     }
 
-    private func check(_ page: UnsafeRawBufferPointer, _ offset: Int64, watch: PageWatch) {
-        let number = Self.number(offset)
-        let sum = PageSum.of(page, number: number)
-        guard PageSum.carried(by: page) != sum else { return }
+    private static func isIntact(_ page: UnsafeRawBufferPointer, at offset: Int64) -> Bool {
         // A page that SQLite has passed over while the file grew was never written.
-        if page.allSatisfy({ $0 == 0 }) { return }
-        watch.meet(.page(number), sum: sum)
-    }
-
-    /// Has pages that were looked at carry the sum of what stands there. What cannot be written is
-    /// met again by the next process.
-    func sumSettledPages() {
-        guard case .pages(let watch) = kind else { return }
-        for case (.page(let number), let settled) in watch.settled {
-            let offset = (number - 1) * Int64(PageSum.pageByteCount)
-            var page = [UInt8](repeating: 0, count: PageSum.pageByteCount)
-            page.withUnsafeMutableBytes { page in
-                guard rawRead(page, offset) == SQLITE_OK,
-                    PageSum.of(UnsafeRawBufferPointer(page), number: number) == settled
-                else { return }
-                withUnsafeBytes(of: settled.littleEndian) {
-                    _ = rawWrite($0, offset + Int64(PageSum.offset))
-                }
-            }
-        }
+        PageSum.carried(by: page) == PageSum.of(page, number: number(offset))
+            || page.allSatisfy { $0 == 0 }
     }
 }

@@ -6,7 +6,7 @@ internal import MeshStore
 internal import Synchronization
 
 /// A layer between SQLite and its files that puts a sum into each page and looks at it at each
-/// read, so that SQLite believes no rotten index.
+/// read, failing the read on a mismatch.
 ///
 /// A row shows its own rot, but by an index SQLite searches: one bit in one entry can hide whole
 /// neighbours of it, and a server that does not see its own record writes another in its place.
@@ -27,6 +27,11 @@ package enum PageLayer {
             throw .unusable("SQLite cannot open \(path) with page checksums")
         }
         return PageWatch.watching(full)
+    }
+
+    /// Runs `body` with checksums written and verified for every connection to `path`.
+    package static func withChecksums<T>(_ path: String, _ body: () throws -> T) throws -> T {
+        try withExtendedLifetime(watch(path), body)
     }
 
     /// Whether a store in this process uses the file.
@@ -62,14 +67,6 @@ package enum PageLayer {
         sqlite3_file_control(connection, "main", SQLITE_FCNTL_RESERVE_BYTES, &count)
         return count == Int32(PageSum.byteCount)
     }
-
-    /// Has pages that were looked at carry their sums again; only the writer may ask for it.
-    static func sumSettledPages(_ connection: OpaquePointer?) {
-        sqlite3_file_control(connection, "main", sumSettledPagesCode, nil)
-    }
-
-    /// A number of ours: SQLite leaves those above 100 to layers.
-    fileprivate static let sumSettledPagesCode: Int32 = 0x4d50
 
     private static let isRegistered: Bool = {
         let layer = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
@@ -193,11 +190,7 @@ private func setFileMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
         handle(file)?.below { $0.xFileSize?($1, size) } ?? SQLITE_IOERR
     }
     methods.pointee.xFileControl = { file, code, argument in
-        if code == PageLayer.sumSettledPagesCode {
-            handle(file)?.sumSettledPages()
-            return SQLITE_OK
-        }
-        return handle(file)?.below { $0.xFileControl?($1, code, argument) } ?? SQLITE_NOTFOUND
+        handle(file)?.below { $0.xFileControl?($1, code, argument) } ?? SQLITE_NOTFOUND
     }
     methods.pointee.xSectorSize = { file in
         handle(file)?.below { $0.xSectorSize?($1) } ?? Int32(PageSum.pageByteCount)

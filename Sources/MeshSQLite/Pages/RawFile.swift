@@ -1,13 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Glibc
-internal import MeshStore
+package import MeshStore
 
-/// A read-only descriptor for inspecting database files without SQLite.
+/// A file opened for inspection without SQLite.
+package protocol RawFile: Sendable {
+    var path: String { get }
+    var size: Int { get }
+
+    /// Whether `path` still names this file.
+    var isAtPath: Bool { get }
+
+    /// Reads `count` bytes. Bytes past the end of the file or in a bad sector read as zeros.
+    func read(_ count: Int, at offset: Int) throws(StoreError) -> [UInt8]
+}
+
+/// A read-only descriptor.
 ///
 /// Closing any descriptor of a file drops the process's POSIX locks on it, so an instance must not
 /// be released while SQLite has the same file open in this process.
-final class RawFile: Sendable {
+final class LocalFile: RawFile {
     let path: String
     private let descriptor: Int32
 
@@ -26,14 +38,12 @@ final class RawFile: Sendable {
 
     var size: Int { max(0, lseek(descriptor, 0, SEEK_END)) }
 
-    /// Whether `path` still names this file.
     var isAtPath: Bool {
         var (opened, named) = (stat(), stat())
         guard fstat(descriptor, &opened) == 0, stat(path, &named) == 0 else { return false }
         return (opened.st_dev, opened.st_ino) == (named.st_dev, named.st_ino)
     }
 
-    /// Reads `count` bytes. Bytes past the end of the file or in a bad sector read as zeros.
     func read(_ count: Int, at offset: Int) throws(StoreError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
         guard pread(descriptor, &bytes, count, offset) >= 0 || errno == EIO else {

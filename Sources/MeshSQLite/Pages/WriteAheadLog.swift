@@ -19,7 +19,7 @@ struct WriteAheadLog {
     private static let frameHeaderSize = 24
     private static let frameSize = frameHeaderSize + PageSum.pageByteCount
 
-    private let file: RawFile
+    private let file: any RawFile
     private let isBigEndian: Bool
     let isHeaderIntact: Bool
     /// Distinguishes current frames from those written before the log was last reset.
@@ -28,8 +28,8 @@ struct WriteAheadLog {
     private(set) var frames: [Frame] = []
 
     /// Returns nil if the database has no log.
-    init?(ofDatabase path: String) throws(StoreError) {
-        guard let file = try RawFile(path + "-wal") else { return nil }
+    init?(ofDatabase path: String, on disk: any DatabaseDisk) throws(StoreError) {
+        guard let file = try disk.open(path + "-wal") else { return nil }
         self.file = file
         let header = try file.read(Self.headerSize, at: 0)
         var sum: (UInt32, UInt32) = (0, 0)
@@ -59,13 +59,37 @@ struct WriteAheadLog {
     }
 
     func isIntact(_ frame: Frame) throws(StoreError) -> Bool {
+        try checksumError(of: frame) == (0, 0)
+    }
+
+    /// Whether one flipped bit explains a frame's wrong checksum. An interrupted write almost
+    /// never looks like that, because it loses whole sectors.
+    ///
+    /// The checksum is linear, so its steps can be undone on the error alone. At the faulty pair
+    /// of words, the error is a power of two in one of them.
+    func hasSingleBitError(_ frame: Frame) throws(StoreError) -> Bool {
+        func isOneBit(_ value: UInt32) -> Bool {
+            value.nonzeroBitCount == 1 || (0 &- value).nonzeroBitCount == 1
+        }
+        var (first, second) = try checksumError(of: frame)
+        for _ in 0...PageSum.pageByteCount / 8 {
+            second &-= first
+            if second == 0 && isOneBit(first) || first == 0 && isOneBit(second) { return true }
+            first &-= second
+        }
+        return false
+    }
+
+    /// The computed checksum minus the stored one.
+    private func checksumError(of frame: Frame) throws(StoreError) -> (UInt32, UInt32) {
         let previous = frame.index == 0 ? 24 : Self.offset(of: frame.index - 1) + 16
         var sum = Self.checksum(in: try file.read(8, at: previous), at: 0)
         let bytes = try file.read(Self.frameSize, at: Self.offset(of: frame.index))
         for part in [bytes[..<8], bytes[Self.frameHeaderSize...]] {
             part.withUnsafeBytes { LogFrames.add($0, to: &sum, isBig: isBigEndian) }
         }
-        return sum == Self.checksum(in: bytes, at: 16)
+        let stored = Self.checksum(in: bytes, at: 16)
+        return (sum.0 &- stored.0, sum.1 &- stored.1)
     }
 
     private static func offset(of index: Int) -> Int { headerSize + index * frameSize }

@@ -52,9 +52,6 @@ struct SQLRow {
         return Value(UnsafeRawBufferPointer(start: base, count: 32))
     }
 
-    /// How many columns there are.
-    var count: Int32 { sqlite3_column_count(statement) }
-
     /// What stands in a column, whatever it is.
     func value(_ column: Int32) -> SQLValue {
         switch sqlite3_column_type(statement, column) {

@@ -13,10 +13,6 @@ internal import MeshStore
 /// Rot in one of these changes no row, so no sum shows it. A rotten entry of an index hides a
 /// record; a rotten place of a subtree makes two equal servers differ for ever.
 struct SQLiteInspection {
-    /// Entries of an index are missing, or lead elsewhere.
-    private(set) var areIndexesWrong = false
-    /// The table of commits is out of order, so that some are not found.
-    private(set) var areCommitsWrong = false
     /// A digest tree is not the one of its records.
     private(set) var areDigestsWrong = false
     /// Beginnings and ends of logs whose commits are lost.
@@ -53,13 +49,12 @@ struct SQLiteInspection {
             try lookAtEnds(snapshot)
         }
         let commits = try snapshot.commits(afterScrub: place, limit: limit).commits
-        if !snapshot.damage.isEmpty {
-            areCommitsWrong = try !SQLiteMending.isInOrder("batch", db)
-        }
+        if !snapshot.damage.isEmpty { try StructureCheck.check(table: "batch", db) }
+        var isIndexSuspect = false
         for commit in commits {
             guard let key = try snapshot.caches.key(db, commit.header.log) else { continue }
             let part = Part(key: key, commit: commit)
-            if try !Self.isIndexed(part, db) { areIndexesWrong = true }
+            if try !Self.isIndexed(part, db) { isIndexSuspect = true }
             try findStrays(around: part, db)
             if try !Self.isDigested(part, db) { areDigestsWrong = true }
             let hasEnd = try db.first(
@@ -67,6 +62,7 @@ struct SQLiteInspection {
             ) { _ in true }
             if hasEnd == nil { damage.insert(.head(commit.header.log)) }
         }
+        if isIndexSuspect { try StructureCheck.check(table: "record", db) }
     }
 
     // MARK: Indexes

@@ -2,7 +2,6 @@
 
 internal import Dispatch
 internal import GRDB
-internal import GRDBSQLite
 internal import MeshCore
 package import MeshCrypto
 package import MeshReplication
@@ -21,7 +20,6 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     private let watch: PageWatch
     private let trust: TrustDirectory
     private let seal: RowSeal
-    private let history: SchemaHistory
     /// Where transactions run; nil for the caller's thread.
     private let queue: DispatchQueue?
     private let writer: Mutex<Writer>
@@ -33,8 +31,6 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         var changes: SQLiteChanges?
         /// The start that is still to be written, because the disk was full when it was made.
         var unsaved: WriterLease?
-        /// What was made anew since the last transaction of the rules.
-        var mended: Set<Damage> = []
     }
 
     /// Opens or creates the database.
@@ -48,18 +44,15 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         history: SchemaHistory = .released
     ) throws(StoreError) {
         self.seal = RowSeal(seal)
-        self.history = history
         queue = hasThread ? DispatchQueue(label: "mesh.store.writer") : nil
         do {
             try SchemaProbe.check(path, history: history)
             ballast = Ballast(path: path + "-ballast")
             watch = try PageLayer.watch(path)
             pool = try ballast.opening {
-                try SchemaText.opening(path, history) {
-                    try DatabasePool(path: path, configuration: Schema.configuration(history))
-                }
+                try DatabasePool(path: path, configuration: Schema.configuration())
             }
-            try Schema.prepare(pool, history, watch: watch)
+            try Schema.prepare(pool, history)
             try self.seal.match(pool, path)
             ballast.keep()
             self.trust = trust
@@ -83,10 +76,11 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         _ start: @escaping @Sendable (StoredStart?) -> StartDecision
     ) throws -> WriterLease {
         try writer.withLock { writer in
+            try pool.look(StructureCheck.atStart)
             let lease: WriterLease
             do {
                 lease = try pool.change { db in
-                    try SQLiteMending.start(db, seal)
+                    if try !Tally.isKept(db) { try Tally.recount(db) }
                     let lease = try SQLiteStart.judge(db, start)
                     try SQLiteStart.save(lease, db)
                     return lease
@@ -118,7 +112,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         let work = { @Sendable in
             let result: Result<Committed, StoreError>
             do {
-                result = .success(try self.guardedChange { try self.perform(transaction, lease) })
+                result = .success(try self.guarded { try self.perform(transaction, lease) })
             } catch {
                 result = .failure(StoreError(translating: error))
             }
@@ -133,18 +127,17 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     ) throws -> Committed {
         try writer.withLock { writer in
             guard let changes = writer.changes else { throw StoreError.closed }
+            if watch.isFenced, let found = corruptionGuard.load()?.corruption { throw found.error }
             let before = changes.counters
             do {
                 let committed = try pool.change { db in
                     if let unsaved = writer.unsaved { try SQLiteStart.save(unsaved, db) }
                     guard try SQLiteStart.holds(lease, db) else { throw StoreError.leaseLost }
-                    let committed = try run(transaction, changes, db: db, mended: writer.mended)
-                    guard watch.isSettled else { throw PageFault() }
-                    return committed
+                    return try run(transaction, changes, db: db)
                 }
                 try corruptionGuard.load()?.checkPaths()
+                corruptionGuard.load()?.markLog()
                 writer.unsaved = nil
-                writer.mended = []
                 changes.trim()
                 return committed
             } catch {
@@ -155,23 +148,17 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     private func run(
-        _ transaction: RecordTransaction, _ changes: SQLiteChanges, db: Database,
-        mended: Set<Damage>
+        _ transaction: RecordTransaction, _ changes: SQLiteChanges, db: Database
     ) throws -> Committed {
         var transaction = transaction
         var needs = transaction.begin()
-        var damage = mended
+        var damage: Set<Damage> = []
         let before = changes.counters.arrival
         changes.begin(wall: transaction.input.wall)
         while true {
-            var snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, seal: seal)
+            let snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, seal: seal)
             var facts = try snapshot.facts(needs)
-            if let missed = snapshot.missed, try SQLiteMending.mendPlaces(missed, db) {
-                changes.forget(changes.counters)
-                snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, seal: seal)
-                facts = try snapshot.facts(needs)
-                damage.insert(.places)
-            }
+            if let missed = snapshot.missed { try StructureCheck.checkAbsent(missed, db) }
             facts.undoUsage = changes.counters.undo
             damage.formUnion(facts.damage)
             switch transaction.resume(facts) {
@@ -204,25 +191,13 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
         return try guarded {
             var found = try look()
-            var damage: Set<Damage> = []
-            if found.areIndexesWrong {
-                try mend { try SQLiteMending.rebuild("record", seal, db: $0) }
-                damage.insert(.index)
-            }
-            if found.areCommitsWrong {
-                try mend { try SQLiteMending.rebuild("batch", seal, db: $0) }
-            }
-            let isRebuilt = found.areIndexesWrong || found.areCommitsWrong
-            // What could not be found may be there.
-            if isRebuilt { found = try look() }
             let lost = found.lostCommits
             if !lost.isEmpty {
                 try mend { db in for one in lost { try SQLiteMending.restore(one, db) } }
+                found = try look()
             }
-            let isMended = isRebuilt || !lost.isEmpty
-            if !lost.isEmpty { found = try look() }
             if found.areDigestsWrong { try mend(SQLiteMending.forgetDigests) }
-            return (damage.union(found.damage), isMended || found.areDigestsWrong)
+            return (found.damage, !lost.isEmpty || found.areDigestsWrong)
         }
     }
 
@@ -230,76 +205,14 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     package func forgetPages() { pool.releaseMemoryEventually() }
 
     /// How many pages were met that are not what was written there.
-    package var rottenPageCount: Int { watch.metCount }
+    package var rottenPageCount: Int { watch.failureCount }
 
-    /// A page of the file is not what was written there.
-    private struct PageFault: Error {}
-
-    /// Answers with what no rotten page has a part in: does again what met one.
+    /// Translates errors, and reports corruption to the guard so that the database is rebuilt.
     private func guarded<T>(_ body: () throws -> T) throws -> T {
-        try noting {
-            for _ in 0..<StoreLimits.looksAtPages {
-                // Of two readers on one connection the second sees pages that the first has met.
-                if !watch.isSettled { try lookAtPages() }
-                let settled = watch.settledCount
-                let result = Result { try body() }
-                if watch.metCount == settled { return try result.get() }
-            }
-            throw Self.changing
-        }
-    }
-
-    /// Does what changes something: again if it gave up where it had met a rotten page, and never
-    /// once it is durable.
-    private func guardedChange<T>(_ body: () throws -> T) throws -> T {
-        try noting {
-            for _ in 0..<StoreLimits.looksAtPages {
-                if !watch.isSettled { try lookAtPages() }
-                do { return try body() } catch {
-                    if watch.isSettled, !(error is PageFault) { throw error }
-                }
-            }
-            throw Self.changing
-        }
-    }
-
-    private static let changing = StoreError.database(
-        code: SQLITE_CORRUPT, message: "the disk returns different data from what was written")
-
-    /// Has the next start look at everything where SQLite finds the file broken.
-    private func noting<T>(_ body: () throws -> T) throws -> T {
         do { return try body() } catch let refusal as SyncRefusal { throw refusal } catch {
             let failure = StoreError(translating: error)
             corruptionGuard.load()?.note(failure)
-            if case .database(let code, _) = failure, code & 0xff == SQLITE_CORRUPT {
-                try? pool.change { db in try Meta.set(db, "suspect", value: [1]) }
-            }
             throw failure
-        }
-    }
-
-    /// Makes anew what rotten pages have broken, but for rows: they show their rot themselves.
-    private func lookAtPages() throws {
-        if watch.isFenced, let found = corruptionGuard.load()?.corruption { throw found.error }
-        try writer.withLock { writer in
-            if watch.isSettled { return }
-            let isMended = try pool.writeWithoutTransaction { db in
-                // What the writer has in memory may be better than what readers find on the disk.
-                db.releaseMemory()
-                try SQLiteMending.lookAtFile(db, history)
-                var isMended = false
-                try db.inTransaction {
-                    isMended = try SQLiteMending.lookAtAll(db, seal)
-                    return .commit
-                }
-                return isMended
-            }
-            // A reader may keep what the disk has answered only once.
-            pool.invalidateReadOnlyConnections()
-            if isMended { writer.mended.insert(.index) }
-            if let counters = writer.changes?.counters { writer.changes?.forget(counters) }
-            watch.settle()
-            pool.writeWithoutTransaction { PageLayer.sumSettledPages($0.sqliteConnection) }
         }
     }
 
@@ -311,15 +224,17 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     package func keep(_ certificate: Certificate) throws {
-        do {
-            try writer.withLock { _ in
-                try pool.change { db in try trust.keep(certificate, db) }
-            }
-        } catch { throw StoreError(translating: error) }
+        try guarded {
+            try writer.withLock { _ in try pool.change { db in try trust.keep(certificate, db) } }
+        }
     }
 
     func checkpoint() throws {
-        try noting { try pool.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) } }
+        try writer.withLock { _ in
+            corruptionGuard.load()?.unmarkLog()
+            defer { corruptionGuard.load()?.markLog() }
+            try guarded { try pool.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) } }
+        }
     }
 
     package func close() {
@@ -327,6 +242,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         queue?.sync {}
         try? corruptionGuard.load()?.checkPaths()
         try? checkpoint()
+        corruptionGuard.load()?.unmarkLog()
         try? pool.close()
         corruptionGuard.load()?.detach()
         // The log and its index are gone, and the next start needs their room.

@@ -66,7 +66,7 @@ enum Schema {
         """
 
     /// What every connection is set to before it is used.
-    static func configuration(_ history: SchemaHistory) -> Configuration {
+    static func configuration() -> Configuration {
         var configuration = Configuration()
         // Four for tasks, four for long reads of the API, four for lanes and event loops.
         configuration.maximumReaderCount = 12
@@ -82,14 +82,13 @@ enum Schema {
                 if try Int.fetchOne(db, sql: "PRAGMA auto_vacuum") != 2 {
                     try db.execute(sql: "PRAGMA auto_vacuum = incremental")
                 }
-                try SchemaText.right(db, history)
             }
         }
         return configuration
     }
 
     /// Makes commits durable and brings the schema up to date.
-    static func prepare(_ pool: DatabasePool, _ history: SchemaHistory, watch: PageWatch) throws {
+    static func prepare(_ pool: DatabasePool, _ history: SchemaHistory) throws {
         let found = try pool.read { try Int.fetchOne($0, sql: "PRAGMA user_version") ?? 0 }
         try history.check(found)
         // GRDB sets NORMAL after its preparation hook, so FULL is set here and read back.
@@ -104,7 +103,7 @@ enum Schema {
                 throw StoreError.unusable("the first page of the database is corrupt")
             }
         }
-        try history.migrate(pool, from: found, watch: watch)
+        try history.migrate(pool, from: found)
     }
 }
 

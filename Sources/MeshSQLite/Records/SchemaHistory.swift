@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import GRDB
-internal import GRDBSQLite
 internal import MeshStore
 
 /// One step from a schema version to the next.
@@ -20,7 +19,7 @@ package struct SchemaMigration: Sendable {
     /// Describes a step.
     ///
     /// - Parameters:
-    ///   - sql: Every change to tables and indexes. Schema repair replays it on an empty database.
+    ///   - sql: Every change to tables and indexes. A rebuild replays it on an empty database.
     ///   - convertRows: Runs after `sql`, for work such as recomputing row checksums.
     package init(
         sql: String, convertRows: @escaping @Sendable (Transaction) throws -> Void = { _ in }
@@ -60,7 +59,7 @@ package struct SchemaHistory: Sendable {
 
     /// Applies the pending steps. Each commits together with its version number, so an
     /// interrupted upgrade resumes at the first step that did not commit.
-    func migrate(_ pool: DatabasePool, from found: Int, watch: PageWatch) throws {
+    func migrate(_ pool: DatabasePool, from found: Int) throws {
         if found == 0 { try pool.write { try create(version: Schema.baseline, in: $0) } }
         for (version, step) in zip(supported.dropFirst(), migrations) where version > found {
             try pool.write { db in
@@ -69,12 +68,6 @@ package struct SchemaHistory: Sendable {
                 try db.execute(sql: "PRAGMA user_version = \(version)")
                 // A second copy identifies the schema if the file header is destroyed.
                 try Meta.set(db, "schema", value: Array(String(version).utf8))
-                // Committing would give corrupt data fresh, valid checksums.
-                guard watch.isSettled else {
-                    throw StoreError.database(
-                        code: SQLITE_CORRUPT,
-                        message: "the migration to schema \(version) read a corrupt page")
-                }
             }
         }
     }

@@ -11,8 +11,10 @@ enum SchemaProbe {
     private static let plausibleVersions = 0..<10_000
 
     /// Returns nil if there is no database or its header is corrupt.
-    static func version(at path: String, history: SchemaHistory) throws(StoreError) -> Int? {
-        if let log = try WriteAheadLog(ofDatabase: path) {
+    static func version(at path: String, history: SchemaHistory, on disk: any DatabaseDisk)
+        throws(StoreError) -> Int?
+    {
+        if let log = try WriteAheadLog(ofDatabase: path, on: disk) {
             for frame in log.committed.reversed() where frame.page == 1 {
                 let page = try log.content(of: frame)
                 if try log.isIntact(frame), page.starts(with: magic) {
@@ -20,7 +22,7 @@ enum SchemaProbe {
                 }
             }
         }
-        guard let page = try RawFile(path)?.read(PageSum.pageByteCount, at: 0) else { return nil }
+        guard let page = try disk.open(path)?.read(PageSum.pageByteCount, at: 0) else { return nil }
         let found = page.bigEndian(at: versionOffset)
         if PageSum.matches(page, number: 1) { return found }
         if let corrected = PageSum.corrected(page, number: 1) {
@@ -43,8 +45,12 @@ enum SchemaProbe {
     }
 
     /// Throws if the database has a version that `history` cannot open.
-    static func check(_ path: String, history: SchemaHistory = .released) throws(StoreError) {
-        if let found = try version(at: path, history: history) { try history.check(found) }
+    static func check(
+        _ path: String, history: SchemaHistory = .released, on disk: any DatabaseDisk = LocalDisk()
+    ) throws(StoreError) {
+        if let found = try version(at: path, history: history, on: disk) {
+            try history.check(found)
+        }
     }
 }
 

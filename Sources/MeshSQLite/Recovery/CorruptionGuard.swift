@@ -9,27 +9,45 @@ final class CorruptionGuard: Sendable {
     private let watch: PageWatch
     private let reported = Mutex<Corruption?>(nil)
     /// The database and its log. The descriptors keep the data readable after an unlink.
-    private let openFiles = Mutex<[RawFile]>([])
+    private let openFiles = Mutex<[any RawFile]>([])
+    private let isLogMarked = Mutex(false)
 
     init(_ files: DatabaseFiles) throws {
         self.files = files
         watch = try PageLayer.watch(files.database)
         watch.reset()
         updatePolicy()
+        unmarkLog()
     }
 
     var corruption: Corruption? {
         reported.withLock { $0 }
-            ?? (watch.isFenced ? Corruption(cause: "a page fails its checksum") : nil)
+            ?? (watch.failureCount > 0 ? Corruption(cause: "a page fails its checksum") : nil)
     }
 
-    /// Without space for a second copy, corrupt pages are left to the repairs in place.
+    /// Without space for a second copy, writes that touch no corrupt page continue.
     func updatePolicy() { watch.fenceOnCorruption(files.hasSpaceForRebuild) }
 
     /// Call once SQLite has opened the database and its log.
     func attach() throws {
-        let opened = try ["", "-wal"].compactMap { try RawFile(files.database + $0) }
+        let opened = try ["", "-wal"].compactMap { try files.disk.open(files.database + $0) }
         openFiles.withLock { $0 = opened }
+        markLog()
+    }
+
+    /// Notes on disk that the log is not empty. Cheap enough to call after every commit.
+    func markLog() {
+        isLogMarked.withLock {
+            if !$0, files.logSize > 0 { $0 = files.disk.touch(files.logMarker) }
+        }
+    }
+
+    /// Call before SQLite may empty or remove the log, and `markLog` afterwards.
+    func unmarkLog() {
+        isLogMarked.withLock {
+            files.disk.remove(files.logMarker)
+            $0 = false
+        }
     }
 
     /// Throws if a restart would not find the files that SQLite writes to.
@@ -54,6 +72,7 @@ final class CorruptionGuard: Sendable {
     /// Call once SQLite has closed the database.
     func detach() {
         let opened = openFiles.withLock { exchange(&$0, with: []) }
+        defer { markLog() }
         guard var corruption else { return }
         for file in opened {
             do { try files.restoreIfRemoved(file) } catch { corruption.hidesLoss = true }

@@ -18,14 +18,14 @@ struct DatabaseImage {
     private static let lockPage = (1 << 30) / pageSize + 1
 
     let audit: LogAudit
-    private let file: RawFile?
+    private let file: (any RawFile)?
     private let log: WriteAheadLog?
     private let logged: [Int: [WriteAheadLog.Frame]]
 
-    init(path: String) throws {
-        file = try RawFile(path)
-        log = try WriteAheadLog(ofDatabase: path)
-        audit = try LogAudit(log, ofDatabase: path)
+    init(_ files: DatabaseFiles) throws {
+        file = try files.disk.open(files.database)
+        log = try WriteAheadLog(ofDatabase: files.database, on: files.disk)
+        audit = try LogAudit(log, of: files)
         logged = Dictionary(grouping: audit.frames, by: \.page)
     }
 
@@ -34,6 +34,9 @@ struct DatabaseImage {
         let stored = ((file?.size ?? 0) + Self.pageSize - 1) / Self.pageSize
         return (0..<stored).map { $0 + 1 } + logged.keys.filter { $0 > stored }.sorted()
     }
+
+    /// Whether SQLite can open the files without discarding commits or misreading the header.
+    func isSafeToOpen() throws -> Bool { try !audit.isCorrupt && file != nil && page(1).isIntact }
 
     /// Describes the first corruption found in a database that is known to have been created.
     func findCorruption() throws -> String? {

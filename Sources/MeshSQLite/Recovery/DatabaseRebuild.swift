@@ -7,6 +7,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
+internal import Synchronization
 
 /// Builds a consistent database from whatever can be verified in a corrupt one.
 struct DatabaseRebuild {
@@ -23,14 +24,17 @@ struct DatabaseRebuild {
     let target: String
     let identity: DataDirectory.Identity
     let seal: StorageSeal?
+    let host: SQLiteHost
     /// Milliseconds since 1970.
     let now: UInt64
 
-    func run(from image: DatabaseImage, after corruption: Corruption) throws -> RecoveryReport {
+    func run(from image: DatabaseImage, after corruption: Corruption) throws -> (
+        report: RecoveryReport, repairs: RuleCounts
+    ) {
         let watch = try PageLayer.watch(target)
         defer { withExtendedLifetime(watch) {} }
         let (expected, damage) = try write { try salvage(image, into: $0) }
-        try repair(damage)
+        let repairs = try repair(damage)
         return try write { db in
             let tables = try tables(db)
             try tables.dropUnprovenHistory()
@@ -38,7 +42,7 @@ struct DatabaseRebuild {
             var report = RecoveryReport(time: now, cause: corruption.cause)
             report.isExtentUnknown = corruption.hidesLoss || image.audit.isTruncated
             try measure(db, against: expected, into: &report)
-            return report
+            return (report, repairs)
         }
     }
 
@@ -66,11 +70,12 @@ struct DatabaseRebuild {
 
     /// Lets the rules restore proofs, re-sign this server's lost commits and reapply revocations.
     /// Opening the store also refuses a database of another node or under another storage key.
-    private func repair(_ damage: [Damage]) throws {
-        let records = try SQLiteRecords(path: target, trust: makeTrust(), seal: seal)
+    private func repair(_ damage: [Damage]) throws -> RuleCounts {
+        let records = try SQLiteRecords(
+            path: target, trust: makeTrust(), seal: seal, hasThread: host.hasThread)
         let store = try Store(
             records: records, notes: SQLiteNotes(path: ":memory:"), identity: identity, lock: nil,
-            seal: seal, wallMilliseconds: { [now] in now })
+            seal: seal, random: host.random, wallMilliseconds: { [now] in now })
         defer { store.close() }
         // Restores the first and last commit of each log from their second copies.
         _ = try records.inspect(after: .beginning, limit: 0)
@@ -80,6 +85,10 @@ struct DatabaseRebuild {
         }
         _ = try records.inspect(after: .beginning, limit: 0)
         store.reapplyRevocations()
+        store.settle()
+        if let error = store.failure { throw error }
+        if store.statistics.isDiskFull.load(ordering: .relaxed) { throw StoreError.diskFull }
+        return store.statistics.counts
     }
 
     private func measure(
@@ -121,10 +130,12 @@ struct DatabaseRebuild {
 
     /// One transaction that ends with everything in the main file, which alone is renamed later.
     private func write<T>(_ body: (Database) throws -> T) throws -> T {
-        let queue = try DatabaseQueue(path: target, configuration: Schema.configuration(.released))
-        defer { try? queue.close() }
-        let result = try queue.write(body)
-        try queue.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) }
-        return result
+        do {
+            let queue = try DatabaseQueue(path: target, configuration: Schema.configuration())
+            defer { try? queue.close() }
+            let result = try queue.write(body)
+            try queue.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) }
+            return result
+        } catch { throw StoreError(translating: error) }
     }
 }

@@ -1,10 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCrypto
+internal import MeshRules
 package import MeshStore
 internal import Synchronization
 
-/// A server's store on a real disk, rebuilt on opening if its database is corrupt.
+/// What a database uses of its machine. The simulator replaces each part.
+package struct SQLiteHost: Sendable {
+    package var disk: any DatabaseDisk = LocalDisk()
+    /// See `SQLiteRecords.init`.
+    package var hasThread = true
+    package var random: @Sendable (Int) -> [UInt8] = Sodium.random
+    /// Milliseconds since 1970.
+    let wallMilliseconds: @Sendable () -> UInt64
+
+    /// The real machine, with the given clock.
+    package init(wallMilliseconds: @escaping @Sendable () -> UInt64) {
+        self.wallMilliseconds = wallMilliseconds
+    }
+}
+
+/// A server's store, rebuilt on opening if its database is corrupt.
 package struct RecoveringStore: NodeStorage {
     /// The disk counts as full below the first amount, until the second can be allocated.
     private static let (lowSpace, sufficientSpace) = (64 << 10, 1 << 20)
@@ -17,29 +33,31 @@ package struct RecoveringStore: NodeStorage {
     private let records: SQLiteRecords
     private let corruptionGuard: CorruptionGuard
 
-    /// Opens or creates the store; the parameters are those of `Store`.
+    /// Opens or creates the database, and rebuilds it first if it is corrupt.
+    ///
+    /// - Parameter makeStore: Creates the store on the opened files. Called again after a rebuild
+    ///   if it throws because of corruption.
     package static func open(
-        path: String, identity: DataDirectory.Identity, lock: DataDirectory.Lock?,
-        seal: StorageSeal?, machine: (any MachineMemory)?,
-        wallMilliseconds: @escaping @Sendable () -> UInt64, notify: (StorageEvent) -> Void
+        path: String, identity: DataDirectory.Identity, seal: StorageSeal?, host: SQLiteHost,
+        notify: (StorageEvent) -> Void, makeStore: (any RecordStore, any NoteStore) throws -> Store
     ) throws -> RecoveringStore {
-        let files = DatabaseFiles(database: path)
+        let files = DatabaseFiles(database: path, disk: host.disk)
         files.discardDraft()
         try files.installCommittedDraft()
-        try SchemaProbe.check(path)
-        let journal = RecoveryJournal(ofDatabase: path)
+        try SchemaProbe.check(path, on: host.disk)
+        let journal = RecoveryJournal(of: files)
+
         func openStore(_ corruptionGuard: CorruptionGuard) throws -> RecoveringStore {
             let records = try SQLiteRecords(
                 path: path, trust: TrustDirectory(root: identity.root, own: identity.certificate),
-                seal: seal)
+                seal: seal, hasThread: host.hasThread)
             try records.attach(corruptionGuard)
-            let store = try Store(
-                records: records, notes: SQLiteNotes(path: path + "-notes"), identity: identity,
-                lock: lock, seal: seal, wallMilliseconds: wallMilliseconds, machine: machine)
+            let notes = try SQLiteNotes(path: path + "-notes", on: host.disk)
             return RecoveringStore(
-                store: store, journal: journal, files: files, records: records,
-                corruptionGuard: corruptionGuard)
+                store: try makeStore(records, notes), journal: journal, files: files,
+                records: records, corruptionGuard: corruptionGuard)
         }
+
         func rebuildAndOpen(after corruption: Corruption) throws -> RecoveringStore {
             guard files.hasSpaceForRebuild else {
                 throw StoreError.unusable(
@@ -48,17 +66,19 @@ package struct RecoveringStore: NodeStorage {
             }
             notify(.rebuildStarted(corruption))
             defer { files.discardDraft() }
-            let report = try DatabaseRebuild(
-                target: files.draft, identity: identity, seal: seal, now: wallMilliseconds()
-            ).run(from: DatabaseImage(path: path), after: corruption)
+            let (report, repairs) = try DatabaseRebuild(
+                target: files.draft, identity: identity, seal: seal, host: host,
+                now: host.wallMilliseconds()
+            ).run(from: DatabaseImage(files), after: corruption)
             try journal.append(report)
             try files.commitDraft()
             try files.installCommittedDraft()
-            notify(.rebuildFinished(salvagedRecords: report.salvagedRecords))
+            notify(.rebuildFinished(salvagedRecords: report.salvagedRecords, repairs: repairs))
             let opened = try openStore(CorruptionGuard(files))
             opened.store.compareCertificates()
             return opened
         }
+
         if let found = try corruptionToRebuild(in: files) {
             return try rebuildAndOpen(after: found)
         }
@@ -73,10 +93,9 @@ package struct RecoveringStore: NodeStorage {
 
     private static func corruptionToRebuild(in files: DatabaseFiles) throws -> Corruption? {
         guard files.wasCreated else { return nil }
-        let image = try DatabaseImage(path: files.database)
-        // Without space the server runs on what it can read, unless SQLite would discard the log.
-        guard files.hasSpaceForRebuild || image.audit.isCorrupt || !files.exists(files.database)
-        else { return nil }
+        let image = try DatabaseImage(files)
+        // Without space the server runs on the pages that it can read.
+        if try !files.hasSpaceForRebuild && image.isSafeToOpen() { return nil }
         return try files.requestedRebuild ?? image.findCorruption().map { Corruption(cause: $0) }
     }
 
@@ -99,7 +118,8 @@ package struct RecoveringStore: NodeStorage {
         let statistics = store.statistics
         let isSuspect =
             statistics.isDiskFull.load(ordering: .relaxed) || files.freeSpace < Self.lowSpace
-        let isFull = isSuspect && !files.canAllocate(Self.sufficientSpace)
+        let isFull =
+            isSuspect && !files.disk.canAllocate(Self.sufficientSpace, beside: files.database)
         statistics.isOutOfSpace.store(isFull, ordering: .relaxed)
         statistics.isDiskFull.store(isFull, ordering: .relaxed)
     }

@@ -11,12 +11,14 @@ final class RecoveryJournal: RecoveryStatus {
     private static let maxReports = 16
 
     private let path: String
+    private let disk: any DatabaseDisk
     private let reports: Mutex<[RecoveryReport]>
     private let isUnreadable: Bool
 
-    init(ofDatabase database: String) {
-        path = database + "-recovery.json"
-        let data = FileManager.default.contents(atPath: path)
+    init(of files: DatabaseFiles) {
+        disk = files.disk
+        path = files.database + "-recovery.json"
+        let data = disk.contents(of: path)
         let stored = data.flatMap { try? JSONDecoder().decode([RecoveryReport].self, from: $0) }
         isUnreadable = data != nil && stored == nil
         reports = Mutex(stored ?? [])
@@ -42,14 +44,14 @@ final class RecoveryJournal: RecoveryStatus {
                 ? "\(report.summary) and waits for peers to resend missing records (run: meshctl peers)"
                 : report.loss.map { "\(report.summary): \($0) \(dismiss)" }
         }
-        guard isUnreadable, FileManager.default.fileExists(atPath: path) else { return lines }
+        guard isUnreadable, disk.exists(path) else { return lines }
         return lines + ["the report of an earlier database rebuild is unreadable \(dismiss)"]
     }
 
     /// Forgets the reports if the operator has removed the journal.
     func dismissIfRemoved() {
         reports.withLock {
-            if !$0.isEmpty, !FileManager.default.fileExists(atPath: path) { $0 = [] }
+            if !$0.isEmpty, !disk.exists(path) { $0 = [] }
         }
     }
 
@@ -79,7 +81,7 @@ final class RecoveryJournal: RecoveryStatus {
     private func save(_ updated: [RecoveryReport]) throws {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        try DataDirectory.write(Array(encoder.encode(updated)), to: path, mode: 0o600)
+        try disk.write(Array(encoder.encode(updated)), to: path)
         reports.withLock { $0 = updated }
     }
 }

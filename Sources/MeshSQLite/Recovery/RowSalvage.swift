@@ -50,6 +50,12 @@ struct RowSalvage {
             try insert(row.values, into: "certificate")
         case "bb" where Blake2b.hash(row.bytes(1)).array == row.bytes(0):
             try insert(row.values, into: "revocation")
+        case "rti" where Sums.name(row.int(0), row.bytes(1)) == row.bits(2):
+            try insert(row.values, into: "scope")
+        case "rbii":
+            let author = NodeID(row.bytes(1)).map { Author(node: $0, life: Life(row.bits(2))) }
+            guard author.map({ SQLiteCaches.sum(row.int(0), $0) }) == row.bits(3) else { return }
+            try insert(row.values, into: "author")
         case "tb": try insert(row.values, into: "meta")  // `Meta` verifies each value as it reads.
         default:
             guard row.isIntact, let table = Self.tablesVerifiedByPage[row.shape] else { return }
@@ -58,7 +64,7 @@ struct RowSalvage {
     }
 
     private static let tablesVerifiedByPage = [
-        "rti": "scope", "rbii": "author", "iibb": "beginning", "riiibb": "evidence",
+        "iibb": "beginning", "riiibb": "evidence",
         "rbbb": "loser", "rbbn": "loser", "rtbb": "idempotency",
     ]
 

@@ -130,7 +130,7 @@ struct FeedBookmarks {
     ) throws -> (states: [KeyState], bookmark: Bookmark) {
         // Read before the records, so that nothing that comes meanwhile is left out.
         let (position, damage) = (store.lastPosition, store.damageMet)
-        let (states, bookmark) = try store.read { snapshot in
+        let (states, bookmark) = try store.read(allOf: scope) { snapshot in
             let checkpoint = try checkpoint(
                 of: { $0.namespace == scope.namespace }, snapshot)
             return (

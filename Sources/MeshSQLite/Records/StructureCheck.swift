@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshReplication
+internal import MeshStore
+
+/// Finds structural damage that page checksums miss, such as a page that the disk never updated.
+///
+/// Each check throws `SQLITE_CORRUPT`, which leads to a rebuild.
+enum StructureCheck {
+    /// Everything but records, commits and digest nodes.
+    private static let smallTables = [
+        "meta", "epoch", "scope", "author", "log", "beginning", "root", "notice", "dirty", "damage",
+        "evidence", "loser", "certificate", "revocation", "idempotency",
+    ]
+
+    /// Checks what is small enough to check at every start.
+    static func atStart(_ db: Database) throws {
+        for table in smallTables { try check(table: table, db) }
+        // Earlier releases leave this flag where SQLite has reported corruption.
+        try require(Meta.get(db, "suspect") == nil, "the previous process found corruption")
+        try db.each("SELECT id, node, life, sum FROM author") { row in
+            let author = row.fixed(1).map { Author(node: $0, life: Life(row.bits(2))) }
+            let sum = author.map { SQLiteCaches.sum(row.int(0), $0) }
+            try require(sum == row.bits(3), "an author fails its checksum")
+            return true
+        }
+        try db.each("SELECT id, name, sum FROM scope") { row in
+            let sum = Sums.name(row.int(0), row.bytes(1))
+            try require(row.isText(1) && sum == row.bits(2), "a scope fails its checksum")
+            return true
+        }
+    }
+
+    /// Checks that a table and its indexes are ordered and agree.
+    static func check(table: String, _ db: Database) throws {
+        let result = try db.first("PRAGMA integrity_check('\(table)')") { $0.text(0) }
+        try require(result == "ok", "the table '\(table)' fails its integrity check")
+    }
+
+    /// Checks that a record which its index does not list is absent from the table too. Treating
+    /// it as lost would drop its commit or store it twice.
+    static func checkAbsent(_ record: (log: LogKey, sequence: UInt64), _ db: Database) throws {
+        let row = try db.first(
+            "SELECT 1 FROM record NOT INDEXED WHERE scope = ? AND author = ? AND sequence = ?",
+            .int(record.log.scope), .int(record.log.author), .sequence(record.sequence)
+        ) { _ in true }
+        try require(row == nil, "a record is missing from its index")
+    }
+
+    private static func require(_ condition: Bool, _ cause: @autoclosure () -> String) throws {
+        if !condition { throw Corruption(cause: cause()).error }
+    }
+}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Glibc
+package import MeshStore
+
+/// The file operations that recovery needs besides SQLite's own. The simulator supplies its disks.
+package protocol DatabaseDisk: Sendable {
+    /// Returns nil if the file does not exist.
+    func open(_ path: String) throws(StoreError) -> (any RawFile)?
+
+    /// Returns nil if the file does not exist.
+    func size(of path: String) -> Int?
+
+    /// Replaces a file atomically and durably.
+    func write(_ bytes: [UInt8], to path: String) throws
+
+    /// Creates an empty file without waiting for the disk. Returns whether it exists now.
+    func touch(_ path: String) -> Bool
+
+    /// Removes a file durably, if it exists.
+    func remove(_ path: String)
+
+    /// Renames a file durably, if it exists.
+    func move(_ source: String, to target: String) throws
+
+    /// Writes an unlinked file back to its path.
+    func restore(_ file: any RawFile) throws
+
+    /// Bytes available beside a file; `Int.max` if unknown.
+    func freeSpace(beside path: String) -> Int
+
+    /// Whether `count` bytes can be allocated, which unlike `freeSpace` respects quotas.
+    func canAllocate(_ count: Int, beside path: String) -> Bool
+}
+
+extension DatabaseDisk {
+    func exists(_ path: String) -> Bool { size(of: path) != nil }
+
+    /// The content of a small file; nil if it is absent or unreadable.
+    func contents(of path: String) -> Data? {
+        guard let file = try? open(path) else { return nil }
+        return (try? file.read(file.size, at: 0)).map { Data($0) }
+    }
+}
+
+/// The host's file system.
+struct LocalDisk: DatabaseDisk {
+    func open(_ path: String) throws(StoreError) -> (any RawFile)? { try LocalFile(path) }
+
+    func size(of path: String) -> Int? {
+        var status = stat()
+        return stat(path, &status) == 0 ? status.st_size : nil
+    }
+
+    func write(_ bytes: [UInt8], to path: String) throws {
+        try DataDirectory.write(bytes, to: path, mode: 0o600)
+    }
+
+    func touch(_ path: String) -> Bool {
+        let descriptor = Self.create(path)
+        return descriptor >= 0 && close(descriptor) == 0
+    }
+
+    func remove(_ path: String) {
+        if unlink(path) == 0 { try? syncFolder(of: path) }
+    }
+
+    func move(_ source: String, to target: String) throws {
+        guard rename(source, target) == 0 || errno == ENOENT else {
+            throw StoreError.system("rename", source)
+        }
+        try syncFolder(of: target)
+    }
+
+    func restore(_ file: any RawFile) throws {
+        try write([], to: file.path)
+        let copy = try FileHandle(forWritingTo: URL(filePath: file.path))
+        defer { try? copy.close() }
+        let (size, chunk) = (file.size, 1 << 20)
+        for offset in stride(from: 0, to: size, by: chunk) {
+            try copy.write(contentsOf: file.read(min(chunk, size - offset), at: offset))
+        }
+        try copy.synchronize()
+    }
+
+    func freeSpace(beside path: String) -> Int {
+        var disk = statvfs()
+        guard statvfs(DataDirectory.folder(of: path), &disk) == 0, disk.f_blocks > 0 else {
+            return .max
+        }
+        return Int(clamping: (geteuid() == 0 ? disk.f_bfree : disk.f_bavail) &* disk.f_frsize)
+    }
+
+    func canAllocate(_ count: Int, beside path: String) -> Bool {
+        let descriptor = Self.create(path + "-probe")
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        unlink(path + "-probe")
+        return posix_fallocate(descriptor, 0, count) == 0
+    }
+
+    private static func create(_ path: String) -> CInt {
+        Glibc.open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
+    }
+
+    private func syncFolder(of path: String) throws {
+        let folder = DataDirectory.folder(of: path)
+        let descriptor = Glibc.open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw StoreError.system("open", folder) }
+        defer { close(descriptor) }
+        guard fsync(descriptor) == 0 else { throw StoreError.system("sync", folder) }
+    }
+}

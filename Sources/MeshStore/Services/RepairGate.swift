@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import Synchronization
+
+/// Refuses operations that would take missing records for absent ones while a scope is repaired.
+///
+/// The mesh's own namespaces are exempt: a server needs what it has of them to repair itself.
+struct RepairGate {
+    /// How long a corrupt row counts as under repair. No peer may have it, so this must end.
+    private static let repairWindow = Duration.seconds(600)
+
+    let store: Store
+    let journal: any RecoveryStatus
+
+    private var recentDamageAge: Duration? {
+        store.statistics.sinceDamage.flatMap { $0 < Self.repairWindow ? $0 : nil }
+    }
+
+    func isRepairing(_ scope: Scope) throws -> Bool {
+        if journal.awaitsRefill(of: scope) { return true }
+        guard let age = recentDamageAge else { return false }
+        // Damage that a read has just found is not yet counted in the database.
+        return try age < .seconds(1) || store.damageCount(in: scope) > 0
+    }
+
+    func requireComplete(_ scope: Scope) throws {
+        if try !scope.isOfMesh && isRepairing(scope) { throw StoreError.repairing(scope) }
+    }
+
+    /// - Parameter site: Whose scope to check; nil for every scope of the namespace.
+    func requireComplete(namespace: String, site: String?) throws {
+        guard journal.awaitsRefill || recentDamageAge != nil else { return }
+        var scopes = try site == nil ? store.scopes().filter { $0.namespace == namespace } : []
+        if let policy = try store.policy(of: namespace) {
+            scopes.append(policy.scope(of: namespace, site: site ?? store.site))
+        }
+        for scope in scopes { try requireComplete(scope) }
+    }
+
+    /// Writes unless a condition would be decided by a key's absence. Reads no disk.
+    func write(
+        _ request: WriteRequest, done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
+    ) {
+        guard journal.awaitsRefill else { return store.submit(.write(request, done)) }
+        let parts = ([request.first] + request.others).filter { part in
+            part.writes.contains { $0.condition != .none } && !part.scope.isOfMesh
+                && journal.awaitsRefill(of: part.scope)
+        }
+        guard let scope = parts.first?.scope else { return store.submit(.write(request, done)) }
+        if parts.contains(where: { $0.writes.contains(where: \.condition.acceptsAbsentKey) }) {
+            return done(.failure(.repairing(scope)))
+        }
+        store.submit(
+            .write(request) { result in
+                done(
+                    result.mapError {
+                        $0 == .preconditionFailed(current: nil) ? .repairing(scope) : $0
+                    })
+            })
+    }
+}
+
+extension Write.Condition {
+    /// Whether this is a condition, and one that a key without any record fulfils.
+    fileprivate var acceptsAbsentKey: Bool {
+        switch self {
+        case .none, .matches, .holdsValue: false
+        case .holdsNone, .differs: true
+        case .both(let one, let other):
+            self != .both(.none, .none)
+                && [one, other].allSatisfy { $0 == .none || $0.acceptsAbsentKey }
+        }
+    }
+}
