@@ -94,11 +94,6 @@ extension Store {
         return state
     }
 
-    /// The state of a key, if it is known without a read of the disk.
-    package func remembered(_ key: RecordKey, in scope: Scope) -> KeyState? {
-        caches.keys.withLock { $0[KeyName(scope: scope, key: key)] } ?? nil
-    }
-
     /// Keys that hold values, in key order, after `after`.
     package func list(
         _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int

@@ -15,6 +15,8 @@ final class ReadCaches: Sendable {
     /// The known records of each scope, as of a number of transactions.
     let counts = Mutex<(written: Int, counts: [Scope: UInt64])?>(nil)
     let tokens: ScopeCache<AppTokens>
+    /// Token authors whose certificate covers this server's grants. Certificates only accumulate.
+    let tokenAuthors = Mutex<Set<NodeID>>([])
     let addresses: ScopeCache<[NodeID: AppAddresses]>
 
     init(site: String) {
@@ -41,21 +43,22 @@ final class ReadCaches: Sendable {
 /// One value derived from the records of one scope.
 final class ScopeCache<Value: Sendable>: Sendable {
     private let scope: Scope
-    private let cached = Mutex<Value?>(nil)
+    private let cached = Mutex<(value: Value?, generation: UInt64)>((nil, 0))
 
     init(_ scope: Scope) { self.scope = scope }
 
-    /// Loads under the lock, so that a value read before a change is never cached after it.
+    /// Loads outside the lock, which event loops take. A value that was read before a change is
+    /// not cached after it.
     func value(orLoad load: () throws -> Value) throws -> Value {
-        try cached.withLock { cached in
-            if let cached { return cached }
-            let value = try load()
-            cached = value
-            return value
-        }
+        let known = cached.withLock { $0 }
+        if let value = known.value { return value }
+        let value = try load()
+        cached.withLock { if $0.generation == known.generation { $0.value = value } }
+        return value
     }
 
     func invalidate(_ touched: TouchedKeys) {
-        if touched.areUnknown || touched.scopes.contains(scope) { cached.withLock { $0 = nil } }
+        guard touched.areUnknown || touched.scopes.contains(scope) else { return }
+        cached.withLock { $0 = (nil, $0.generation + 1) }
     }
 }

@@ -5,6 +5,7 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
+internal import Synchronization
 
 /// The API tokens of a site's apps, which its servers share as records.
 struct SiteTokens {
@@ -66,7 +67,11 @@ struct SiteTokens {
     private func isHonoured(_ author: NodeID) throws -> Bool {
         let own = store.identity.certificate
         if author == own.node { return true }
-        return try store.certificates(of: author).contains { $0.ticket.hasGrants(of: own.ticket) }
+        if store.caches.tokenAuthors.withLock({ $0.contains(author) }) { return true }
+        let certificates = try store.certificates(of: author)
+        let isCovered = certificates.contains { $0.ticket.hasGrants(of: own.ticket) }
+        if isCovered { store.caches.tokenAuthors.withLock { _ = $0.insert(author) } }
+        return isCovered
     }
 
     /// Whether a token that was found still stands.
