@@ -63,6 +63,7 @@ let package = Package(
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshLink",
                 "MeshDiscovery", "MeshMembership",
             ]),
+        target("MeshHealth", ["MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine"]),
         target("MeshQuery", ["MeshCore"]),
         // Judges what servers show from what apps did alone; shares nothing with what it judges.
         target("MeshOracle"),
@@ -98,7 +99,7 @@ let package = Package(
                 "MeshIdentity", "MeshProcess", "MeshSQLite", "MeshContentStore",
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication", "MeshLink",
                 "MeshDiscovery", "MeshMembership", "MeshContent", "MeshEngine", "MeshStore",
-                "MeshTransport",
+                "MeshTransport", "MeshHealth",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -274,12 +275,12 @@ let package = Package(
             dependencies: [
                 "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
                 "MeshRules", "MeshLink",
-                "MeshMembership", "MeshStore", "MeshEngine",
+                "MeshMembership", "MeshStore", "MeshEngine", "MeshDiscovery", "MeshHealth",
             ], swiftSettings: settings),
         .testTarget(
             name: "MeshHTTPTests",
             dependencies: [
-                "Mesh", "MeshAPI", "MeshHTTP", "MeshHTTPServer",
+                "Mesh", "MeshAPI", "MeshHTTP", "MeshHTTPServer", "MeshHealth",
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ],
             swiftSettings: settings),

@@ -20,6 +20,7 @@ PURE = {
     "MeshRules": {"MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshContent"},
     "MeshQuery": {"MeshCore"},
     "MeshOracle": set(),
+    "MeshHealth": {"MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine"},
     "MeshLink": {"CZstd", "MeshCore", "MeshCrypto", "MeshTrust"},
     "MeshDiscovery": {"MeshCore", "MeshCrypto"},
     "MeshMembership": {"MeshCore", "MeshCrypto"},

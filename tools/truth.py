@@ -138,7 +138,8 @@ class Watch:
             return False
         wrong = self.world.wrong.get(other, set())
         # Who is not reached says nothing, and his line may keep his seed silent.
-        shown = set(line["trouble"]) - {"seed_silent"}
+        # Lag follows from the other faults and is judged by is_behind_false.
+        shown = set(line["trouble"]) - {"seed_silent", "unsent", "behind"}
         return bool(shown - wrong) or bool(wrong and not shown and self.world.reaches(node, other))
 
     def is_behind_false(self, line, lacks):

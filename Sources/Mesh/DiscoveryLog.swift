@@ -57,8 +57,8 @@ package struct DiscoveryLog: Sendable {
     package var interfaces: [Interface] = []
     /// Since when beacons have been sent.
     package var began: Instant?
-    /// Settings that come to nothing on this host, in words.
-    package var complaints: [String] = []
+    /// Configured interfaces that are not up on this host.
+    package var missingInterfaces: [String] = []
 
     mutating func hear(on interface: String, isOwn: Bool, at now: Instant) {
         var entry = heard[interface, default: Interface(name: interface)]

@@ -53,6 +53,7 @@ public final class MeshNode: Sendable {
     let schemaCache = SchemaCache()
     let queryEngine: QueryEngine
     let discoveryLog = Mutex(DiscoveryLog())
+    let inquiryState = InquiryState()
     let hasLeft = Mutex(false)
     let leaving = Mutex(LeavePhase.stays)
     let renewal = Mutex(Renewal.none)
@@ -157,6 +158,9 @@ public final class MeshNode: Sendable {
             tasks.addTask(executorPreference: store.readers) { await self.keepHouse() }
             tasks.addTask(executorPreference: store.readers) {
                 await StorageMonitor(node: self).run()
+            }
+            tasks.addTask(executorPreference: store.readers) {
+                await self.fleet.inquiries.respond()
             }
             if configuration.discovery { tasks.addTask { await self.refresh(beacons) } }
             if var shared = configuration.siteAddress.flatMap({ SharedAddress($0, of: self) }) {
@@ -310,9 +314,13 @@ public final class MeshNode: Sendable {
                         successor: engine.successor(of: identity.certificate),
                         doubles: engine.doubles, waiting: engine.waitingBoxes(now),
                         locked: engine.lockedServers(now), keepers: engine.keepers,
-                        counters: counters, discovery: discovery(beacons)))
+                        counters: counters, discovery: discovery(beacons),
+                        centre: engine.centreReach(now: now), unsent: engine.unsent(now: now),
+                        missing: engine.missing))
             }
         }
+        let unsaved = engine.takeUnsaved(now: now, isStopping: true)
+        _ = unsaved.flatMap { StoreWork($0) }?.perform(on: store)
     }
 
     /// What is said to one peer in a row goes out in one piece.

@@ -171,9 +171,9 @@ extension MeshNode {
             let names = Set(beacons.traffic.map { "\($0.name) \($0.address)" })
             discoveryLog.withLock { log in
                 log.began = log.began ?? now
-                log.complaints = (configuration.interfaces ?? []).filter { name in
+                log.missingInterfaces = (configuration.interfaces ?? []).filter { name in
                     !beacons.traffic.contains { $0.name == name }
-                }.map { "discovery.interfaces names '\($0)', which is not up on this host" }
+                }
             }
             post(.mayDial(configuration.networks + BeaconPort.attachedNetworks()))
             if !names.subtracting(last).isEmpty { post(.networkChanged) }

@@ -49,6 +49,12 @@ package struct NodeSnapshot: Sendable {
     package var counters: [String: UInt64] = [:]
     /// What discovery sent and heard.
     package var discovery = DiscoveryLog()
+    /// Whether the centre is reachable.
+    package var centre = CentreReach.unknown
+    /// This site's records that the centre has not confirmed; nil if they cannot be known.
+    package var unsent: [Scope: PendingRecords]?
+    /// Records that other servers report and this one lacks.
+    package var missing: [Scope: PendingRecords] = [:]
 }
 
 /// The other servers of a site.

@@ -12,6 +12,12 @@ extension MeshNode {
     /// Finds records by their content.
     public var queries: QueryService { QueryService(node: self) }
 
+    /// Reports the health of this node and of the servers that it knows.
+    public var fleet: FleetService { FleetService(node: self) }
+
+    /// Lists, defines and exports namespaces.
+    package var namespaces: Namespaces { Namespaces(store: store) }
+
     /// Tokens, enrolment, revocation and the root document.
     package var trust: TrustService { TrustService(node: self) }
 

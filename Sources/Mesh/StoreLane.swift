@@ -25,7 +25,7 @@ package enum StoreWork: Sendable {
     case measure(LinkID?, LogName, UInt64)
     case look
     case rewriteUnproven(exceptOf: Set<String>)
-    case keepReports([(node: NodeID, report: [UInt8], age: Duration)])
+    case keepReports([(node: NodeID, report: [UInt8], age: Duration)], [LogName: UInt64])
 
     /// The work that an effect asks for; nil for an effect that is not the store's.
     package init?(_ effect: Effect) {
@@ -44,7 +44,7 @@ package enum StoreWork: Sendable {
         case .measure(let id, let log, let place): self = .measure(id, log, place)
         case .look: self = .look
         case .rewriteUnproven(let sites): self = .rewriteUnproven(exceptOf: sites)
-        case .keepReports(let reports): self = .keepReports(reports)
+        case .keepReports(let reports, let delivered): self = .keepReports(reports, delivered)
         case .send, .close, .dial, .datagram, .beacon, .correctClock, .note, .adopt, .enrol,
             .handedOver, .keeper, .acknowledged, .rightsSought, .transfer:
             return nil
@@ -123,9 +123,10 @@ package enum StoreWork: Sendable {
         case .rewriteUnproven(let sites):
             store.rewriteUnproven(exceptOf: sites)
             return nil
-        case .keepReports(let reports):
+        case .keepReports(let reports, let delivered):
             // Hints for the next start, as addresses are.
-            try? store.keep(reports: reports)
+            if !reports.isEmpty { try? store.keep(reports: reports) }
+            if !delivered.isEmpty { try? store.keep(delivered: delivered) }
             return nil
         case .show(let id, let node):
             // The newest comes first: by that one the node is known.

@@ -48,6 +48,8 @@ public struct WhyView: Codable, Sendable {
     public var next: String?
     /// The addresses that were tried.
     public var addresses: [AddressView] = []
+    /// The cause as structured data; nil from a server that predates it.
+    public var issue: IssueView?
 
     /// Whether nothing is in the way.
     public var isFine: Bool { code == .inStep || code == .relayed }
@@ -105,6 +107,8 @@ public struct DiscoveryView: Codable, Sendable {
     public var strangers: [StrangerView]
     /// What is wrong, each with its cause.
     public var causes: [String]
+    /// The same as structured data; nil from a server that predates it.
+    public var issues: [IssueView]?
 
     /// One interface.
     public struct InterfaceView: Codable, Sendable {

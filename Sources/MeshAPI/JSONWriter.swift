@@ -40,6 +40,25 @@ public struct JSONWriter: Sendable {
         isFirst = false
     }
 
+    mutating func nested(_ name: StaticString, value: (inout JSONWriter) -> Void) {
+        begin(name)
+        value(&self)
+    }
+
+    mutating func dictionary<T>(
+        _ name: StaticString, _ items: [String: T], item: (inout JSONWriter, T) -> Void
+    ) {
+        begin(name)
+        object { writer in
+            for (key, value) in items.sorted(by: { $0.key < $1.key }) {
+                writer.separate()
+                writer.string(key)
+                writer.bytes.append(UInt8(ascii: ":"))
+                item(&writer, value)
+            }
+        }
+    }
+
     mutating func member(_ name: StaticString, _ value: String?) {
         guard let value else { return }
         begin(name)
@@ -128,6 +147,7 @@ extension PeersView {
     /// Writes it as `MeshJSON.encode` does.
     public func write(to writer: inout JSONWriter) {
         writer.object { writer in
+            if let issues { writer.array("issues", issues) { $1.write(to: &$0) } }
             writer.member("node", node)
             writer.array("peers", peers) { $1.write(to: &$0) }
             writer.array("trouble", trouble) { $0.string($1) }
@@ -156,6 +176,8 @@ extension PeerView {
             writer.member("state", state.rawValue)
             writer.member("state_seconds", stateSeconds)
             if let trouble { writer.array("trouble", trouble) { $0.string($1) } }
+            writer.member("unsent", unsent)
+            writer.member("unsent_seconds", unsentSeconds)
             writer.member("version", version)
         }
     }
@@ -186,9 +208,12 @@ extension SiteView {
                 writer.object { writer in
                     writer.member("code", one.code)
                     writer.member("detail", one.detail)
+                    if let issue = one.issue { writer.nested("issue") { issue.write(to: &$0) } }
                     writer.member("node", one.node)
                 }
             }
+            writer.member("unsent", unsent)
+            writer.member("unsent_seconds", unsentSeconds)
             writer.array("versions", versions) { $0.string($1) }
         }
     }

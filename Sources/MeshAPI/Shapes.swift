@@ -74,6 +74,10 @@ public struct PeerView: Codable, Sendable {
     public var behind: UInt64?
     /// How many seconds ago that was so.
     public var behindSeconds: Double?
+    /// Records of its site that, by its last report, the centre has not confirmed.
+    public var unsent: UInt64?
+    /// Seconds that the oldest of them has waited; nil if there is none.
+    public var unsentSeconds: Double?
     /// Seconds since it said how it is; nil if it never did.
     public var reportSeconds: Double?
     /// What it says is wrong, as stable words: those of the article `ServerReports`.
@@ -111,6 +115,8 @@ public struct PeersView: Codable, Sendable {
     public var peers: [PeerView]
     /// What is wrong, each with what to do.
     public var trouble: [String]
+    /// The same as structured data; nil from a server that predates it.
+    public var issues: [IssueView]?
 
     /// Fills in the list.
     public init(node: String, peers: [PeerView], trouble: [String]) {
@@ -196,6 +202,12 @@ public struct StatusView: Codable, Sendable {
     public var gateway: String?
     /// How far the peers' clocks are before this host's, in seconds, at the median.
     public var clockOffsetSeconds: Double?
+    /// Whether a central server is reachable; always true on a central server.
+    public var centreReachable: Bool?
+    /// Records written at this site that the centre has not confirmed; nil if not known.
+    public var unsent: UInt64?
+    /// Seconds that the oldest of them has waited; nil if there is none.
+    public var unsentSeconds: Double?
     /// Scopes with their live records.
     public var scopes: [ScopeView]
     /// Bytes of the database.
@@ -210,6 +222,8 @@ public struct StatusView: Codable, Sendable {
     public var addresses: [AddressView]
     /// What is wrong, each with what to do.
     public var trouble: [String]
+    /// The same as structured data; nil from a server that predates it.
+    public var issues: [IssueView]?
 
     /// A scope and how much is in it.
     public struct ScopeView: Codable, Sendable {

@@ -32,13 +32,18 @@ public struct SiteView: Codable, Sendable {
     public var behind: UInt64?
     /// How many seconds ago that was so.
     public var behindSeconds: Double?
+    /// Its records that, by its last reports, the centre has not confirmed; nil if not known.
+    public var unsent: UInt64?
+    /// Seconds that the oldest of them has waited; nil if there is none.
+    public var unsentSeconds: Double?
     /// The programs' versions, each once.
     public var versions: [String]
     /// What is wrong, server by server; that all of a dark site are silent is said of the first.
     public var trouble: [Trouble]
 
     enum CodingKeys: String, CodingKey {
-        case site, state, servers, alive, behind, versions, trouble
+        case site, state, servers, alive, behind, versions, trouble, unsent
+        case unsentSeconds = "unsent_seconds"
         case stateSeconds = "state_seconds"
         case behindSeconds = "behind_seconds"
     }
@@ -52,6 +57,8 @@ public struct SiteView: Codable, Sendable {
         public var code: String
         /// What that is here.
         public var detail: String
+        /// The same as structured data; nil from a server that predates it.
+        public var issue: IssueView?
 
         /// Fills in a line.
         public init(node: String, code: String, detail: String) {

@@ -110,6 +110,7 @@ package struct Engine: ~Copyable {
                 for commit in message.commits { acknowledgements.wrote(commit.header) }
                 push(message, from: nil, nil)
                 advanced(message.log, to: message.through)
+                track(message.log, to: message.through, from: nil, now)
                 if message.scope == NamespacePolicy.scope { policiesCame() }
             }
         case .ingested(let id, let ticket, let outcome):
@@ -152,6 +153,8 @@ package struct Engine: ~Copyable {
         case .heardTwin: reporting.twinHeard = now
         case .host(let state): reporting.host = state
         case .looked(let holdings): looked(holdings, now)
+        case .recalledDelivery(let logs):
+            for log in logs { reporting.ledger.restore(log, now: now) }
         case .syncNow: for id in links.keys.sorted() { wantSync(id) }
         case .tick(let wall):
             look(atClock: wall, now)
@@ -191,6 +194,7 @@ package struct Engine: ~Copyable {
         }
         membership.tick(now)
         if reporting.book.isLookDue(now: now) { emit(.look) }
+        pollDelivery(now)
         guard links.count <= tuning.linksAtOnce || nextLook <= now else { return }
         nextLook = now.advanced(by: tuning.lookInterval)
         if let correction = clock.judge(links.values.compactMap(\.liveness.clockOffset)) {
@@ -238,7 +242,8 @@ extension Engine {
             if let address = origin.dialled {
                 let reason =
                     own.isApproved
-                    ? "the server at this address was rejected" : "this server is waiting for approval"
+                    ? "the server at this address was rejected"
+                    : "this server is waiting for approval"
                 let failure = DialFailure(.certificateRefused, reason)
                 dials.met(peer.certificate.node, at: address)
                 dials.failed(address, failure, now: now)
@@ -377,24 +382,9 @@ extension Engine {
         case .meteredReport(let age, let bytes):
             receive(id, report: bytes, age: age, isMetered: true, now)
         case .metered: links[id]?.meter()
+        case .delivered(let positions): receive(id, delivered: positions)
         // The root document is settled before a link is one.
         case .root, .key, .noKey, .unknown: counters.add(.messageUnknown)
         }
-    }
-
-    private mutating func show(_ id: LinkID, _ node: NodeID) {
-        guard links[id]?.introductions.asked(limit: limits.certificatesWanted) == true else {
-            return counters.add(.certificateOverLimit)
-        }
-        emit(.show(id, node))
-    }
-
-    private mutating func shown(_ id: LinkID, _ certificates: [[UInt8]]) {
-        guard links[id] != nil else {
-            if calls[id] != nil { answer(call: id, certificates) }
-            return
-        }
-        links[id]?.introductions.shown()
-        for certificate in certificates { send(id, .certificate(certificate)) }
     }
 }

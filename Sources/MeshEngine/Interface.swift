@@ -73,6 +73,8 @@ package enum Input: Sendable {
     case host(HostState)
     /// How much is known here, and what is wrong with it.
     case looked(Holdings)
+    /// How much of this site's logs the centre had confirmed before this process started.
+    case recalledDelivery([StoredDelivery])
     /// An operator asks for a comparison with everyone.
     case syncNow
     /// An interface or an address of this host has come.
@@ -222,8 +224,8 @@ package enum Effect: Sendable {
     /// Write anew what has lost its proof, since no linked server has it; but nothing of which
     /// servers of these sites may know more, which are away.
     case rewriteUnproven(exceptOf: Set<String>)
-    /// Keep for the next start what nodes said last, and how long ago.
-    case keepReports([(node: NodeID, report: [UInt8], age: Duration)])
+    /// Keep for the next start what nodes said last, and how far the centre holds logs.
+    case keepReports([(node: NodeID, report: [UInt8], age: Duration)], delivered: [LogName: UInt64])
     /// A peer keeps this node's key: where it was met, for a start that needs it.
     case keeper(Address?)
     /// Verify this node's own certificate with an operator's word for it, and begin anew by it.
@@ -276,7 +278,8 @@ package enum Notice: Sendable, CustomStringConvertible {
         switch self {
         case .linkEnded(let peer, let reason):
             "The link to \(peer.ticket.site)/\(peer.ticket.node) closed: \(reason)"
-        case .fork: "Detected a fork: a server signed two commits with the same sequence number, so a copy of it is or was running"
+        case .fork:
+            "Detected a fork: a server signed two commits with the same sequence number, so a copy of it is or was running"
         case .member(let node, let name, let state):
             "\(name ?? "\(node.description.prefix(8))") is \(state.rawValue)"
         case .revoked(let reason): "This server was revoked: \(reason)"

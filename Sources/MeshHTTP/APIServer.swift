@@ -92,7 +92,6 @@ public struct APIServer: Sendable {
     private let logger: Logger
     private let limits: APILimits
     private let meter = RequestMeter()
-    private let turns = AskingTurns()
 
     /// Makes a server for a node.
     public init(node: MeshNode, configuration: APIConfiguration, logger: Logger) {
@@ -102,6 +101,7 @@ public struct APIServer: Sendable {
         if configuration.isAnnounced { configuration.hosts.append(ServiceOffer.host(of: node)) }
         self.configuration = configuration
         self.logger = logger
+        node.fleet.inquiries.serveLogs(from: configuration.logTail)
         limits = APILimits { node.count($0) }
     }
 
@@ -188,8 +188,7 @@ public struct APIServer: Sendable {
         ready: @escaping @Sendable () async -> Void
     ) async throws {
         let resources = Routes(
-            node: node, turns: turns,
-            feeds: limits.feeds, meter: meter, logTail: configuration.logTail,
+            node: node, feeds: limits.feeds, meter: meter,
             isLegacy: configuration.isLegacy)
         let handler = APIHandler(
             node: node,
@@ -202,11 +201,6 @@ public struct APIServer: Sendable {
         let server = HTTPServer(
             name: "meshd", handler: handler, executor: node.readers,
             connections: face == .operators ? nil : limits.connections, encryption: encryption)
-        let answering =
-            face == .operators
-            ? Task(executorPreference: node.readers) { await resources.answerInquiries() }
-            : nil
-        defer { answering?.cancel() }
         do {
             try await server.run(on: endpoint, ready: ready)
         } catch let error as IOError {

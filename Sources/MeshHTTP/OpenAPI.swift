@@ -10,8 +10,8 @@ internal import NIOHTTP1
 
 /// The description of the API that programs read (OpenAPI 3.1), made from the table of routes.
 ///
-/// What is asked of records is described to the last member. The answers to operators are objects
-/// of which `meshctl` is the reader.
+/// Records, queries and health are described member by member. Trust and content responses are
+/// described only as objects.
 enum OpenAPI {
     typealias Object = [String: Any]
 

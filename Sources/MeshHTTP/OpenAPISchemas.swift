@@ -13,7 +13,7 @@ extension OpenAPI {
             "Acknowledgement": acknowledgement,
             "Batch": batch, "Increment": increment, "Token": token,
             "Servers": servers,
-        ].merging(ofQueries) { $1 }
+        ].merging(ofQueries) { $1 }.merging(OperatorSchemas.all) { $1 }
     }
 
     static func text(_ description: String) -> Object {

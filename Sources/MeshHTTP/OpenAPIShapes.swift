@@ -232,9 +232,9 @@ extension OpenAPI {
                 ]),
             "GET /v1/conflicts": json(
                 "Keys whose values contradict each other.", reference("Conflicts")),
-            "GET /v1/digest": json("What is held of every scope."),
-            "GET /v1/digest/{scope}": json("What is held of a scope."),
-            "GET /v1/namespaces": json("The namespaces."),
+            "GET /v1/digest": json("The digest of every scope.", reference("Digests")),
+            "GET /v1/digest/{scope}": json("The digest of one scope.", reference("Digests")),
+            "GET /v1/namespaces": json("The namespaces.", reference("Namespaces")),
             "PUT /v1/namespaces/{namespace}": brought(
                 "Brings the signed policy of a namespace in."),
             "GET /v1/export/{namespace}": Description(
@@ -257,15 +257,18 @@ extension OpenAPI {
                         status: 200, text: "The figures.",
                         content: ["text/plain": ["type": "string"]])
                 ]),
-            "GET /v1/peers": json("The servers of the mesh."),
-            "GET /v1/sites": json("The sites of the mesh, those with trouble first."),
-            "GET /v1/status": json("This server."),
-            "POST /v1/ask/{server*}": json("What another server says of itself."),
-            "GET /v1/discovery": json("How servers are found."),
-            "GET /v1/why/{subject*}": json("What keeps something from being in step."),
+            "GET /v1/peers": json("The servers of the mesh.", reference("Peers")),
+            "GET /v1/sites": json("The sites of the mesh, the worst first.", reference("Sites")),
+            "GET /v1/status": json("The state and health of this server.", reference("Status")),
+            "POST /v1/ask/{server*}": json(
+                "The diagnostics of another server.",
+                ["anyOf": ["Status", "Why", "Discovery", "LogLines"].map(reference)]),
+            "GET /v1/discovery": json("The state of peer discovery.", reference("Discovery")),
+            "GET /v1/why/{subject*}": json(
+                "Why a server, scope or address is not in sync.", reference("Why")),
             "POST /v1/leave": Description(
                 summary: "Leaves the mesh, once another server holds all.",
-                answers: [json(200, "This server may go.", schema: anything)]),
+                answers: [json(200, "The server has left.", schema: reference("Left"))]),
             "POST /v1/sync": Description(
                 summary: "Compares with every peer now.",
                 answers: [Success(status: 202, text: "It begins.")]),

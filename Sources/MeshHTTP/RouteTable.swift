@@ -111,17 +111,19 @@ enum RouteTable {
         .later(.GET, "/v1/conflicts", query: ["namespace", "site", "after", "limit"]) {
             try $0.records.conflicts($1)
         },
-        Route(.GET, "/v1/digest") { routes, call in .read { try routes.digest(call) } },
-        Route(.GET, "/v1/digest/{scope}") { routes, call in .read { try routes.digest(call) } },
+        Route(.GET, "/v1/digest") { routes, call in .read { try routes.fleet.digests(call) } },
+        Route(.GET, "/v1/digest/{scope}") { routes, call in
+            .read { try routes.fleet.digests(call) }
+        },
         Route(.GET, "/v1/namespaces") { routes, call in
-            .read { try Routes.json(try routes.namespaces(call.access)) }
+            .read { try routes.namespaces.list(call) }
         },
         .later(
             .PUT, "/v1/namespaces/{namespace}", for: .writes(NamespacePolicy.meshNamespace)
-        ) { try await $0.createNamespace($1) },
+        ) { try await $0.namespaces.define($1) },
         Route(.GET, "/v1/openapi.json") { _, _ in .now(Routes.json(bytes: OpenAPI.document)) },
         Route(.GET, "/v1/export/{namespace}", for: .operators) { routes, call in
-            .read { try routes.export(namespace: call.name) }
+            .read { try routes.namespaces.export(call) }
         },
     ]
 
@@ -130,39 +132,23 @@ enum RouteTable {
     private static let mesh = Route.Need.reads(NamespacePolicy.meshNamespace)
 
     private static let ofServers: [Route] = [
-        .later(.GET, "/metrics", for: mesh) { routes, _ in
-            Routes.plain(try await routes.metrics(), type: "text/plain; version=0.0.4")
+        .later(.GET, "/metrics", for: mesh) { routes, _ in try await routes.metrics.scrape() },
+        .later(.GET, "/v1/peers", query: ["site"], for: mesh) { try await $0.fleet.peers($1) },
+        .later(.POST, "/v1/ask/{server*}", query: ["question", "subject"], for: .operators) {
+            try await $0.fleet.ask($1)
         },
-        .later(.GET, "/v1/peers", query: ["site"], for: mesh) { routes, call in
-            let site = try Routes.site(call.request.parameter("site"))
-            let view = try await routes.peers(of: site)
-            return Routes.json { view.write(to: &$0) }
-        },
-        .later(
-            .POST, "/v1/ask/{server*}", query: ["question", "subject"], for: .operators
-        ) { try await $0.ask($1) },
-        .later(.GET, "/v1/sites", for: mesh) { routes, _ in
-            let view = try await routes.sites()
-            return Routes.json { view.write(to: &$0) }
-        },
-        .later(.GET, "/v1/status", for: mesh) { routes, _ in
-            try Routes.json(try await routes.status())
-        },
+        .later(.GET, "/v1/sites", for: mesh) { routes, _ in try await routes.fleet.sites() },
+        .later(.GET, "/v1/status", for: mesh) { routes, _ in try await routes.fleet.status() },
         .later(.GET, "/v1/discovery", for: .operators) { routes, _ in
-            try Routes.json(try await routes.discovery())
+            try await routes.fleet.discovery()
         },
-        .later(.GET, "/v1/why/{subject*}", for: .operators) { routes, call in
-            try Routes.json(try await routes.why(try Routes.subject(call.last)))
+        .later(.GET, "/v1/why/{subject*}", for: .operators) { try await $0.fleet.why($1) },
+        .later(.POST, "/v1/leave", query: ["force"], for: .operators) {
+            try await $0.fleet.leave($1)
         },
-        .later(.POST, "/v1/leave", query: ["force"], for: .operators) { routes, call in
-            try await routes.leave(isForced: call.request.parameter("force") == "true")
-        },
-        Route(.POST, "/v1/sync", for: .operators) { routes, _ in
-            routes.node.syncNow()
-            return .now(Response(status: .accepted))
-        },
+        Route(.POST, "/v1/sync", for: .operators) { routes, _ in .now(routes.fleet.sync()) },
         .later(.POST, "/v1/unlock/{server*}", query: ["from"], for: .operators) { routes, call in
-            try await routes.enrolments.unlock(try await routes.server(named: call.last), call)
+            try await routes.enrolments.unlock(try await routes.fleet.server(call), call)
         },
     ]
 
@@ -194,7 +180,7 @@ enum RouteTable {
             try api.enrolments.allCertificates()
         },
         .later(.GET, "/v1/certificates/{server*}", for: revocation) {
-            try $0.enrolments.certificates(try await $0.server(named: $1.last))
+            try $0.enrolments.certificates(try await $0.fleet.server($1))
         },
         .later(.GET, "/v1/enrolments", for: enrolment) { api, _ in try await api.enrolments.list()
         },
@@ -207,7 +193,7 @@ enum RouteTable {
         },
         .later(.GET, "/v1/revocations/{server*}", query: ["since"], for: revocation) {
             try $0.revocations.plan(
-                try await $0.server(named: $1.last), $1, peers: try await $0.peers().peers)
+                try await $0.fleet.server($1), $1, peers: try await $0.node.fleet.peers().peers)
         },
         .later(.POST, "/v1/revocations", for: revocation) { try await $0.revocations.post($1) },
     ]

@@ -16,14 +16,14 @@ internal import NIOHTTP1
 /// calls its resource: `{ try $0.tokens.list($1) }`.
 struct Routes: Sendable {
     let node: MeshNode
-    let turns: AskingTurns
     let feeds: Allowance
     let meter: RequestMeter
-    /// The last lines of the log.
-    let logTail: @Sendable () -> [String]
     /// Whether `http.legacy` is set.
     let isLegacy: Bool
     var store: Store { node.store }
+    var fleet: FleetResource { FleetResource(node: node) }
+    var namespaces: NamespaceResource { NamespaceResource(service: node.namespaces) }
+    var metrics: MetricsResource { MetricsResource(fleet: node.fleet, meter: meter) }
 
     var records: RecordResource { RecordResource(records: node.records, changes: node.changes) }
     var writes: WriteResource {

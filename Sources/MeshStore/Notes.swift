@@ -16,6 +16,8 @@ package enum NoteKind: String, Sendable {
     case certificate
     /// The key of another server's sealed records, by that server and the key's name.
     case deposit
+    /// How far the centre has confirmed a log of this site.
+    case delivered
 }
 
 /// Local key-value data beside the records, such as peer addresses. It is never replicated.

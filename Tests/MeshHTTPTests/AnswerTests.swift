@@ -49,14 +49,21 @@ struct AnswerTests {
             (peer.behind, peer.trouble, peer.diskFreeBytes) = (7, ["disk_full"], 1 << 40)
             (peer.content, peer.version) = ("ok", "0.1.0")
         }
-        let peers = PeersView(node: "a", peers: [peer, peer], trouble: ["one"])
+        (peer.unsent, peer.unsentSeconds) = (seconds.map { _ in 3 }, seconds)
+        let issue = IssueView(
+            code: "away", subject: "s/a",
+            parameters: ["seconds": .number(-3), "reason": .text("7")],
+            message: "m", advice: seconds.map { _ in "a" })
+        var peers = PeersView(node: "a", peers: [peer, peer], trouble: ["one"])
+        peers.issues = seconds.map { _ in [issue, issue] }
         var writer = JSONWriter()
         peers.write(to: &writer)
         #expect(writer.bytes == Array(try MeshJSON.encode(peers)))
-        let site = SiteView(
+        var site = SiteView(
             site: "s", state: .dark, stateSeconds: seconds, servers: 2, alive: 0,
             behind: seconds.map { _ in 1 }, behindSeconds: seconds, versions: ["0.1.0"],
             trouble: [.init(node: "a", code: "away", detail: "it \"left\"")])
+        (site.unsent, site.unsentSeconds, site.trouble[0].issue) = (3, seconds, issue)
         let sites = SitesView(node: "a", sites: [site, site])
         writer = JSONWriter()
         sites.write(to: &writer)

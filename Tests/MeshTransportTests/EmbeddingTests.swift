@@ -50,6 +50,8 @@ import Testing
         await #expect(throws: MeshError.self) { try await node.put([4], for: "a", in: "_mesh") }
         try await node.delete("soup", in: "menu")
         #expect(try node.value(for: "soup", in: "menu") == nil)
+        let status = try await node.fleet.status()
+        #expect(status.node == "n" && status.isCentreReachable && status.issues.isEmpty)
         running.cancel()
         try await running.value
     }

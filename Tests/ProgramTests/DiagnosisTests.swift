@@ -35,11 +35,12 @@ private func namespace(_ name: String, at node: Node) throws {
         try old.start()
         #expect(
             try eventually {
-                try Programs.ctl(old, "peers").output.contains("has this server's name and place")
+                try Programs.ctl(old, "peers").output.contains("stop it; its data is in")
             })
         #expect(
             try eventually {
-                try Programs.ctl(centre, "peers").output.contains("was replaced but still runs")
+                try Programs.ctl(centre, "peers").output.contains(
+                    "was replaced but is still running")
             })
         #expect(try state(of: "till", at: centre).sorted() == ["alive", "left"])
         // It was a mistake: once the new box is taken out, the old one has its name back.
@@ -53,7 +54,7 @@ private func namespace(_ name: String, at node: Node) throws {
             try eventually { try state(of: "till", at: centre).sorted() == ["alive", "revoked"] })
         #expect(
             try eventually {
-                try !Programs.ctl(old, "peers").output.contains("has this server's name")
+                try !Programs.ctl(old, "peers").output.contains("was replaced")
             })
     }
 
@@ -138,7 +139,7 @@ private func namespace(_ name: String, at node: Node) throws {
         #expect(try code(till, "nothing@all") == "policy_unknown")
         let unknown = try Programs.ctl(till, "why", "nobody")
         #expect(unknown.code == 4)
-        #expect(unknown.errors.contains("'nobody' is no node, scope, namespace or dialled address"))
+        #expect(unknown.errors.contains("'nobody' is not a known server"))
         #expect(try Programs.ctl(till, "why", "s1").errors.contains("run: meshctl sites s1"))
         #expect(try Programs.ctl(till, "why", "a@b@c").errors.contains("is not a scope"))
         till.kill()
@@ -170,11 +171,11 @@ private func namespace(_ name: String, at node: Node) throws {
             ])
         try centre.start()
         #expect(try code(centre, "menu@all") == "damaged")
-        #expect(try Programs.ctl(centre, "peers").output.contains("! 2 damaged records"))
+        #expect(try Programs.ctl(centre, "peers").output.contains("has 2 corrupt records"))
         // No other server has them, so they stop counting as under repair.
         let till = try Node("till", site: "s1", joining: centre)
         #expect(try eventually { try code(centre, "till") == "in_step" })
-        #expect(try !Programs.ctl(centre, "peers").output.contains("damaged"))
+        #expect(try !Programs.ctl(centre, "peers").output.contains("corrupt"))
         till.kill()
     }
 }

@@ -228,7 +228,7 @@ import Testing
         }
         #expect(found)
         let peers = try Programs.ctl(node, "peers")
-        #expect(peers.output.contains("! another server runs with this node's key"), "\(peers)")
+        #expect(peers.output.contains("! another server is running with the key of"), "\(peers)")
         _ = copy.stop()
     }
 }

@@ -9,7 +9,8 @@ import Testing
     {
         let centre = try Node.withMenu()
         let shop = try Node("till", site: "s1", joining: centre)
-        #expect(try eventually { try Programs.ctl(centre, "sites").output == "2 sites are well\n" })
+        #expect(
+            try eventually { try Programs.ctl(centre, "sites").output == "2 sites are healthy\n" })
         #expect(try Programs.ctl(centre, "check", "--fleet").code == 0)
         // What it said is kept once it is gone.
         shop.kill()
@@ -29,7 +30,7 @@ import Testing
         }
         #expect(isTold, "\(site)")
         let sites = try Programs.ctl(centre, "sites")
-        #expect(sites.code == 2 && sites.output.hasSuffix("\n1 site is well\n"))
+        #expect(sites.code == 2 && sites.output.hasSuffix("\n1 site is healthy\n"))
         #expect(try Programs.ctl(centre, "sites", "s9").code == 4)
         try shop.start()
         #expect(try eventually { try Programs.ctl(centre, "sites").code == 0 })
@@ -46,10 +47,10 @@ import Testing
         #expect(
             try Programs.ctl(centre, "ask", "till", "logs", "-o", "json").output.contains("lines"))
         let refused = try Programs.ctl(shop, "ask", "centre", "status")
-        #expect(refused.code == 1 && refused.errors.contains("only servers of the centre"))
+        #expect(refused.code == 1 && refused.errors.contains("only a central server"))
         shop.kill()
         let silent = try Programs.ctl(centre, "ask", "till")
-        #expect(silent.code == 1 && silent.errors.contains("has not answered"))
+        #expect(silent.code == 1 && silent.errors.contains("did not respond"))
     }
 
     @Test func `is told in time that a server hangs, and may name it once for all commands`() throws
@@ -97,7 +98,7 @@ import Testing
         #expect(try close("s1", "--confirm", "s2").errors.contains("nothing was done"))
         let closed = try close("s1", "--confirm", "s1")
         #expect(closed.code == 0 && closed.errors.contains("s1 is closed"), "\(closed)")
-        #expect(try Programs.ctl(centre, "sites").output == "1 site is well\n")
+        #expect(try Programs.ctl(centre, "sites").output == "1 site is healthy\n")
         let name = try Programs.run("meshctl", ["site", "rename", "s1", "s2"])
         #expect(name.code == 1 && name.errors.contains("a site cannot be renamed"))
     }

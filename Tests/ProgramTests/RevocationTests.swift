@@ -49,7 +49,7 @@ private func revoke(
         #expect(try eventually { try state(of: "one", at: two) == ["revoked"] })
         let why = try Programs.ctl(two, "why", "one")
         #expect(why.code == 3)
-        #expect(why.output.hasPrefix("revoked: it was taken out of the mesh by its keys: stolen"))
+        #expect(why.output.contains("was revoked and can no longer write or link: stolen"))
 
         try one.start()
         let late = try one.curl("/v1/records/menu/late", "-X", "PUT", "-d", "fraud").status
@@ -57,7 +57,7 @@ private func revoke(
         let refused = try one.curl("/v1/records/menu/later", "-X", "PUT", "-d", "fraud")
         #expect(refused.status == 403 && refused.body.contains("\"revoked\""))
         #expect(try one.curl("/v1/records/menu/\(one.port)").body == "a")
-        #expect(try Programs.ctl(one, "peers").output.contains("this server was revoked"))
+        #expect(try Programs.ctl(one, "peers").output.contains("was revoked and can no longer"))
         #expect(late == 201 || late == 403)
         for node in [centre, two] {
             // What stands of its log is listed, so that its key writes in no place before the cut.

@@ -110,7 +110,7 @@ def mint_with_a_stolen_key(bed):
     expect(until(lambda: till.http("GET", "/v1/records/notes/price")[2] == b"0"), "the till does not get it")
     bed.keys = honest
     done = centre.ctl("keys", "rotate", "enrol", "--keys", honest, "--confirm", "enemy")
-    expect(done.returncode == 0 and "s1/thief" in done.stdout.partition("! servers that do not")[2], done.stdout + done.stderr)
+    expect(done.returncode == 0 and "s1/thief" in done.stdout.partition("! servers that become invalid")[2], done.stdout + done.stderr)
     for server in (centre, till):
         # Where the thief was its site's gateway, the till takes over first.
         expect(until(lambda: server.http("GET", "/v1/records/notes/price")[2] == b"4", seconds=90),
@@ -131,7 +131,7 @@ def forge_a_ticket_of_a_known_serial(bed):
     bed.ticket("spare", "s2")
     serial = next(line.split()[0] for line in (bed.keys / "tickets").read_text().splitlines() if line.split()[3] == "spare")
     done = centre.ctl("keys", "rotate", "enrol", "--keys", bed.keys, "--dry-run")
-    expect("s2/spare" in done.stdout.partition("nobody has used")[2], done.stdout + done.stderr)
+    expect("s2/spare" in done.stdout.partition("! unused tickets")[2], done.stdout + done.stderr)
     # The ticket that the thief makes takes the place of the note's other: what it is called is not what it says.
     stolen = bed.scratch / "stolen"
     shutil.copytree(bed.keys, stolen)
@@ -144,7 +144,7 @@ def forge_a_ticket_of_a_known_serial(bed):
     # Under one serial the note has the honest ticket's hash, and the thief's certificate another.
     (honest / "tickets").write_text("".join(f"{line}\n" for line in lines).replace(serial, minted[0]))
     done = centre.ctl("keys", "rotate", "enrol", "--keys", honest, "--dry-run")
-    expect("s2/thief" in done.stdout.partition("! servers that do not")[2], done.stdout + done.stderr)
+    expect("s2/thief" in done.stdout.partition("! servers that become invalid")[2], done.stdout + done.stderr)
     expect(done.returncode == 0 and thief.name, done.stderr)
 
 
@@ -173,7 +173,7 @@ def hide_a_server_from_a_rotation(bed):
     till = next(peer["id"] for peer in centre.peers() if peer["node"] == "till")
     liar.edits("/v1/certificates", lambda view: view.update(certificates=[one for one in view["certificates"] if till not in one]))
     done = meshctl("keys", "rotate", "enrol", "--keys", bed.keys, "--url", liar.url)
-    unused = done.stdout.partition("nobody has used")[2]
+    unused = done.stdout.partition("! unused tickets")[2]
     expect("s1/till" in unused, f"it is not said that the till would be out: {done.stdout}")
     expect(done.returncode == 1 and not (bed.keys / "enrol-2.key").exists(), "something was made without being confirmed")
     liar.close()

@@ -194,8 +194,8 @@ def join_twice_with_one_ticket(bed):
     till = box(0, ticket)
     expect(until(lambda: centre.state("till") == ["alive"]), "the till has no link")
     thief = box(1, copies[0])
-    expect(until(lambda: "joined with the ticket of till" in centre.ctl("peers").stdout), "the centre does not say so")
-    expect(until(lambda: "joined with the ticket of this one" in thief.ctl("peers").stdout), "the second does not say so")
+    expect(until(lambda: "joined with the ticket of s1/till" in centre.ctl("peers").stdout), "the centre does not say so")
+    expect(until(lambda: "joined with the ticket of s1/till" in thief.ctl("peers").stdout), "the second does not say so")
     # The copy can be revoked by its identity, and the till stays.
     ids = {peer["id"] for peer in thief.peers() if peer["state"] == "self"}
     done = centre.ctl("revoke", ids.pop(), "--keys", bed.keys, "--erase", "--keep-ticket", "--confirm", "till")

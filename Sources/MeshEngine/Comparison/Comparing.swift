@@ -11,6 +11,7 @@ extension Engine {
     mutating func beginSync(_ id: LinkID, _ now: Instant) {
         guard let link = links[id], let asking = link.asking, asking.isResting, mayCompare(id)
         else { return }
+        noteSyncStart(id)
         links[id]?.asking?.begin(now: now)
         links[id]?.pushed = PushedRuns()
         links[id]?.isProofTooOld = false
@@ -88,6 +89,7 @@ extension Engine {
         guard let link = links[id] else { return }
         switch arrival {
         case .begins(let turn):
+            noteSyncStart(id)
             links[id]?.pushed = PushedRuns()
             links[id]?.isProofTooOld = false
             emit(.compare(id, session(with: link, .responder, round: 0, now), turn))

@@ -11,7 +11,7 @@ struct ReportThrottle {
 
     mutating func admits(_ report: ServerReport, now: Instant) -> Bool {
         if let last = sent[report.node], last.content.troubles == report.content.troubles {
-            let isQuiet = last.content.known == report.content.known
+            let isQuiet = last.content.hasSameCounts(as: report.content)
             let interval =
                 isQuiet ? ReportTuning.meteredQuietInterval : ReportTuning.meteredBusyInterval
             guard now.since(last.at) >= interval else { return false }

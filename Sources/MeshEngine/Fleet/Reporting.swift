@@ -38,6 +38,9 @@ struct Reporting {
     var host = HostState()
     /// When a beacon was heard that another process sent under this node's key.
     var twinHeard: Instant?
+    var ledger = DeliveryLedger()
+    var polling = DeliveryPolling()
+    var lag = LagWatch()
 }
 
 /// What servers say of themselves: spoken, heard and passed on. The article `ServerReports`.
@@ -54,19 +57,21 @@ extension Engine {
     mutating func looked(_ holdings: Holdings, _ now: Instant) {
         if holdings.isDiskFull { fitness.failed(now: now) }
         reporting.book.look(holdings.known, now: now)
-        let kept = reporting.book.takeUnkept(now: now).map { entry in
-            (entry.report.node, entry.report.encoded, now.since(entry.said))
-        }
-        if !kept.isEmpty { emit(.keepReports(kept)) }
+        if let effect = takeUnsaved(now: now) { emit(effect) }
+        let reported = reportedCounts(now)
+        reporting.lag.observe(own: holdings.known, reported: reported, now: now)
         var content = ServerReport.Content()
+        content.unsent = unsent(now: now).map { PendingRecords(sum: $0.values) }
         content.program = reporting.host.program
         content.disk = reporting.host.disk
         content.troubles = troubles(holdings, isDamaged: mendDamage(holdings, now), now)
+        if content.unsent?.isStalled == true { content.troubles.append(.unsent) }
+        if missing.values.contains(where: \.isStalled) { content.troubles.append(.behind) }
         // Of very many scopes those of other sites go first: each site knows its own.
         let home = Audience.site(own.ticket.site)
         let named = holdings.known.keys.sorted().filter { scope in
             if case .site = scope.audience { scope.audience == home } else { true }
-        }.prefix(ServerReport.scopesMax)
+        }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes)
         content.known = holdings.known.filter { named.contains($0.key) }
         content.isWhole = content.known.count == holdings.known.count
         let incarnation = membership.presence.version.incarnation
@@ -93,13 +98,37 @@ extension Engine {
         let isSilent = dials.known.contains {
             $0.rung == .seed && $0.failures >= Self.seedFailuresMax
         }
-        // An outdated seed does no harm while another address leads to the centre.
-        let reachesCentre = links.values.contains {
-            $0.site != own.ticket.site && $0.peer.certificate.ticket.isCentral
-        }
         // Who leaves the site's lines to another does not learn that a seed answers again.
-        if isSilent, !reachesCentre, membership.gateway == own.node { troubles.append(.seedSilent) }
+        if isSilent, membership.gateway == own.node, !centreReach(now: now).hasPath {
+            troubles.append(.seedSilent)
+        }
         return troubles
+    }
+
+    /// The effect that stores new reports and confirmations for the next start, if any are due.
+    package mutating func takeUnsaved(now: Instant, isStopping: Bool = false) -> Effect? {
+        let reports = reporting.book.takeUnkept(now: now, isStopping: isStopping).map { entry in
+            (entry.report.node, entry.report.encoded, now.since(entry.said))
+        }
+        let delivered = reporting.ledger.takeUnsaved()
+        if reports.isEmpty, delivered.isEmpty { return nil }
+        return .keepReports(reports, delivered: delivered)
+    }
+
+    /// User records that neighbours or the centre report and this server lacks, by scope.
+    package var missing: [Scope: PendingRecords] { reporting.lag.missing }
+
+    /// The highest counts in current reports that no later anti-entropy round has settled.
+    private func reportedCounts(_ now: Instant) -> [Scope: UInt64] {
+        var counts: [Scope: UInt64] = [:]
+        for (node, entry) in reporting.book.all where entry.isFresh(now: now) {
+            guard let member = membership.member(node), member.state == .alive,
+                member.isCentral || member.site == own.ticket.site,
+                exchanges[node]?.inStep.map({ $0 < entry.said }) ?? true
+            else { continue }
+            counts.merge(entry.report.content.known) { max($0, $1) }
+        }
+        return counts.filter { !$0.key.isOfMesh && own.allows(.read, $0.key) }
     }
 
     /// How far peers agree that their clocks are before this host's; nil where it is well.

@@ -25,7 +25,7 @@ package struct ServerStanding: Sendable {
     /// Its site.
     package let site: String
     /// Whether it is there.
-    package let state: Member.State
+    package var state: Member.State
     /// Since when it is in that state; for one that was gone before this process began, since it
     /// was heard last.
     package let inStateFor: Duration?
@@ -64,7 +64,11 @@ package struct ServerStanding: Sendable {
         let wasHeard = member?.presence != nil || peer != nil
         inStateFor =
             state == .away && !wasHeard ? reportAge : since.map { max(.zero, now.since($0)) }
-        if let peer {
+        let isStuck = troubles.contains(.behind) || troubles.contains(.diskFull)
+        if peer != nil, isStuck, let reported = entry.flatMap({ Self.lack($0, now) }) {
+            // It may have refused what the link counts as sent.
+            lack = reported
+        } else if let peer {
             // Its link says what goes to it now.
             lack = exchange?.behind.map {
                 let (sum, overflow) = $0.addingReportingOverflow(peer.recordsInFlight)
@@ -83,24 +87,36 @@ package struct ServerStanding: Sendable {
         }
     }
 
+    /// Its site's records that have not reached the centre; nil if that is not known.
+    ///
+    /// A silent server may have accepted writes since its last report, so its zero means nothing.
+    package var unsent: PendingRecords? {
+        guard var unsent = report?.unsent, let reportAge else { return nil }
+        if state == .away, unsent.count == 0 { return nil }
+        if state == .away || unsent.isStalled { unsent.age += reportAge }
+        return unsent
+    }
+
     /// Names what is known, for tests.
     init(
         name: String, site: String, state: Member.State, inStateFor: Duration?, lack: Lack?,
-        troubles: [ServerReport.Trouble]
+        troubles: [ServerReport.Trouble], report: ServerReport.Content? = nil
     ) {
         (self.name, self.site, self.state) = (name, site, state)
         (self.inStateFor, self.lack, self.troubles) = (inStateFor, lack, troubles)
-        (report, reportAge) = (nil, nil)
+        (self.report, reportAge) = (report, report.map { _ in .zero })
     }
 
     /// How the server is that looks: it is there, and lacks nothing of what it has.
-    package init(own name: String, site: String, _ reports: ReportBook) {
+    package init(own name: String, site: String, _ reports: ReportBook, unsent: PendingRecords?) {
         self.name = name
         self.site = site
         state = .alive
         inStateFor = nil
         lack = Lack(count: 0, age: .zero)
-        report = reports.own?.report.content
+        var content = reports.own?.report.content
+        content?.unsent = unsent
+        report = content
         troubles = report?.troubles ?? []
         reportAge = .zero
     }
@@ -122,7 +138,7 @@ package struct SiteStanding: Sendable {
         case troubled
         /// A server has lacked records for longer than comparisons take.
         case behind
-        /// A server is there and has not said how it is.
+        /// A server has sent no current report, or has just stopped responding.
         case unknown
         /// None of that.
         case well
@@ -171,13 +187,13 @@ package struct SiteStanding: Sendable {
         } else {
             inVerdictFor = nil
             verdict =
-                if servers.contains(where: { !$0.troubles.isEmpty }) {
+                if servers.contains(where: { !$0.troubles.allSatisfy(\.isAboutProgress) }) {
                     .troubled
                 } else if servers.contains(where: {
-                    ($0.lack?.count ?? 0) > Self.lackUsual
+                    !$0.troubles.isEmpty || ($0.lack?.count ?? 0) > Self.lackUsual
                 }) {
                     .behind
-                } else if servers.contains(where: { $0.lack == nil }) {
+                } else if servers.contains(where: { $0.lack == nil || $0.state == .suspect }) {
                     .unknown
                 } else {
                     .well
@@ -190,6 +206,13 @@ package struct SiteStanding: Sendable {
         let all = servers.map(\.lack)
         guard !all.contains(nil) else { return nil }
         return all.compactMap(\.self).max { $0.count < $1.count }
+    }
+
+    /// The largest count and the greatest age of unsent records that its servers report.
+    package var unsent: PendingRecords? {
+        let all = servers.compactMap(\.unsent)
+        guard let count = all.map(\.count).max(), let age = all.map(\.age).max() else { return nil }
+        return PendingRecords(count: count, age: age)
     }
 
     /// All sites, those with trouble first.

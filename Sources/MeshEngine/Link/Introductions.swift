@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshLink
 
 /// Certificates on one link: which this end asked for, and how many it looks up for the peer.
 ///
@@ -64,5 +65,23 @@ struct Introductions {
     mutating func shown() {
         precondition(showing > 0, "what is shown was asked for")
         showing -= 1
+    }
+}
+
+extension Engine {
+    mutating func show(_ id: LinkID, _ node: NodeID) {
+        guard links[id]?.introductions.asked(limit: limits.certificatesWanted) == true else {
+            return counters.add(.certificateOverLimit)
+        }
+        emit(.show(id, node))
+    }
+
+    mutating func shown(_ id: LinkID, _ certificates: [[UInt8]]) {
+        guard links[id] != nil else {
+            if calls[id] != nil { answer(call: id, certificates) }
+            return
+        }
+        links[id]?.introductions.shown()
+        for certificate in certificates { send(id, .certificate(certificate)) }
     }
 }

@@ -41,6 +41,8 @@ struct LinkState {
     /// Whether the comparison that goes on began before the last write was taken, so that it is no
     /// proof for a node that leaves.
     var isProofTooOld = false
+    /// The ends of the unconfirmed logs when the current rounds with a central server began.
+    var unsentAtSync: [LogName: UInt64]?
 
     var outbox: Outbox
     var pushed = PushedRuns()

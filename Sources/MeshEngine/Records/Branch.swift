@@ -82,6 +82,9 @@ struct HeardLogs {
     /// Whether a log was heard so far.
     func has(_ log: LogName, through: UInt64) -> Bool { (heads[log] ?? 0) >= through }
 
+    /// How far a log was heard; 0 if it was not, or was forgotten.
+    func frontier(of log: LogName) -> UInt64 { heads[log] ?? 0 }
+
     /// A log was heard so far.
     ///
     /// - Returns: false if all others had to be forgotten for it. What is forgotten is asked for

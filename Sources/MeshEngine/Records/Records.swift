@@ -39,6 +39,7 @@ extension Engine {
         if isNews, message.scope == NamespacePolicy.scope { policiesCame() }
         if message.isRun { vouch(id, message, outcome: outcome) }
         if isNews { rightsCame(from: message.author.node, in: message.scope) }
+        track(message.log, outcome, from: id, now: now)
         if let through = outcome.provenTo { proven(message.log, to: through) }
         if message.author.life.isSeal, isNews || outcome.isFork { sealCame(message.log) }
         if park(id, ticket, outcome: outcome, now: now) { return }

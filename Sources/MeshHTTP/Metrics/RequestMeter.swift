@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Mesh
 internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
@@ -21,7 +22,24 @@ final class RequestMeter: Sendable {
     private let counts = Mutex(Counts())
 
     /// What was counted since the start.
-    var all: Counts { counts.withLock { $0 } }
+    var metrics: [Metric] {
+        let counts = counts.withLock { $0 }
+        let classes = counts.classes.enumerated().map {
+            Metric.Sample($1, ("class", "\($0 + 1)xx"))
+        }
+        var (times, total) = ([Metric.Sample](), UInt64(0))
+        for (count, bound) in zip(counts.times, Self.bounds.map(\.description) + ["+Inf"]) {
+            total &+= count
+            times.append(.init(total, ("le", bound), suffix: "_bucket"))
+        }
+        times += [.init(counts.seconds, suffix: "_sum"), .init(total, suffix: "_count")]
+        return [
+            Metric("http_requests_total", .counter, help: "Responses by status.", samples: classes),
+            Metric(
+                "http_request_seconds", .histogram,
+                help: "Seconds from a request's head to the start of its response.", samples: times),
+        ]
+    }
 
     /// An answer begins now to a request whose head came at a moment.
     func note(_ status: HTTPResponseStatus, since head: NIODeadline) {

@@ -73,11 +73,16 @@ package enum LinkMessage: Hashable, Sendable {
     case metered
     /// A report that has crossed a metered link, so the next one will take longer.
     case meteredReport(age: UInt32, [UInt8])
+    /// How far the centre holds these logs, as far as the sender knows.
+    case delivered([LogName: UInt64])
     /// A type of a later version that may be skipped.
     case unknown(UInt8)
 
     /// The number of a ping that does not overtake records, so its pong proves that they arrived.
     package static let orderedPing: UInt64 = 0
+
+    /// Most logs in one `delivered` message.
+    package static let deliveredMax = 256
 
     /// Why a key is not handed out.
     package enum KeyRefusal: UInt8, Sendable {
@@ -121,6 +126,7 @@ package enum LinkMessage: Hashable, Sendable {
         case report = 66
         case metered = 68
         case meteredReport = 70
+        case delivered = 74
     }
 
     /// The type byte and the fields.
@@ -173,6 +179,7 @@ package enum LinkMessage: Hashable, Sendable {
                 $0.u32(age)
                 $0.append(bytes)
             }
+        case .delivered(let logs): Self.put(&writer, .delivered) { $0.positions(logs) }
         case .unknown(let tag): writer.u8(tag)
         }
         return writer.bytes
@@ -234,6 +241,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .metered: self = .metered
         case .meteredReport:
             self = .meteredReport(age: try reader.u32(), try reader.take(reader.left))
+        case .delivered: self = .delivered(try reader.positions(limit: Self.deliveredMax))
         case .holding: self = .holding(try reader.take(reader.left))
         case .noKey:
             guard let reason = KeyRefusal(rawValue: try reader.u8()) else {
@@ -242,5 +250,30 @@ package enum LinkMessage: Hashable, Sendable {
             self = .noKey(reason)
         }
         try reader.finish()
+    }
+}
+
+extension WireWriter {
+    fileprivate mutating func positions(_ logs: [LogName: UInt64]) {
+        count(logs.count)
+        for (log, position) in logs.sorted(by: { $0.key < $1.key }) {
+            scope(log.scope)
+            author(log.author)
+            u64(position)
+        }
+    }
+}
+
+extension WireReader {
+    fileprivate mutating func positions(limit: Int) throws(WireError) -> [LogName: UInt64] {
+        var logs: [LogName: UInt64] = [:]
+        var last: LogName?
+        for _ in 0..<(try count("logs", limit: limit)) {
+            let log = LogName(scope: try scope(), author: try author())
+            if let last, last >= log { throw .unordered("logs") }
+            logs[log] = try u64()
+            last = log
+        }
+        return logs
     }
 }

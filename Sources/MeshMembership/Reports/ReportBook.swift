@@ -17,6 +17,8 @@ package enum ReportTuning {
     package static let pause = Duration.seconds(1)
     /// How often what was heard is kept for the next start.
     package static let keepInterval = Duration.seconds(600)
+    /// How soon a report is stored when its counts or troubles have changed.
+    package static let keepChangedInterval = Duration.seconds(60)
     /// How old words may be and still say how a server is: two may get lost.
     package static let freshness = Duration.seconds(90)
     /// `busyInterval`, `quietInterval` and `freshness` across a metered link.
@@ -123,7 +125,7 @@ package struct ReportBook: Sendable {
             let age = now.since(own.at) / (isWide ? ReportTuning.wideFactor : 1)
             let isDue =
                 said.troubles != content.troubles || age >= ReportTuning.quietInterval
-                || (age >= ReportTuning.busyInterval && said.known != content.known)
+                || (age >= ReportTuning.busyInterval && !said.hasSameCounts(as: content))
             guard isDue else { return nil }
         }
         version = max(version, Presence.Version(incarnation: incarnation, counter: 0)).next
@@ -172,6 +174,11 @@ package struct ReportBook: Sendable {
         _ report: ServerReport, ofSite site: String, age: Duration, isMetered: Bool = false,
         now: Instant
     ) {
+        if let before = entries[report.node]?.report.content,
+            !before.hasSameCounts(as: report.content) || before.troubles != report.content.troubles
+        {
+            nextKeeping = min(nextKeeping, now.advanced(by: ReportTuning.keepChangedInterval))
+        }
         entries[report.node] = Entry(
             report: report, said: now.advanced(by: .zero - age),
             lacked: settled(now)?.lack(of: report.content, in: site), isMetered: isMetered)
@@ -190,8 +197,8 @@ package struct ReportBook: Sendable {
 
     /// What is to be kept for the next start now, by node: all that is new, where a server is gone
     /// or much time went by.
-    package mutating func takeUnkept(now: Instant) -> [Entry] {
-        guard isKeepingDue || nextKeeping <= now else { return [] }
+    package mutating func takeUnkept(now: Instant, isStopping: Bool = false) -> [Entry] {
+        guard isStopping || isKeepingDue || nextKeeping <= now else { return [] }
         (isKeepingDue, nextKeeping) = (false, now.advanced(by: ReportTuning.keepInterval))
         defer { unkept = [] }
         return unkept.sorted().compactMap { entries[$0] }

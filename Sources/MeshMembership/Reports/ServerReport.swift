@@ -28,10 +28,17 @@ package struct ServerReport: Hashable, Sendable {
         package static let copied = Trouble(rawValue: 5)
         /// A server at which it is to begin does not answer.
         package static let seedSilent = Trouble(rawValue: 6)
+        /// Records written at its site are stuck on their way to the centre.
+        package static let unsent = Trouble(rawValue: 7)
+        /// It has lacked records of other servers for too long.
+        package static let behind = Trouble(rawValue: 8)
         /// All that this program knows.
         package static let all: [Trouble] = [
-            diskFull, diskLow, clockWrong, damaged, copied, seedSilent,
+            diskFull, diskLow, clockWrong, damaged, copied, seedSilent, unsent, behind,
         ]
+
+        /// Whether it describes stuck replication rather than a fault of the server.
+        package var isAboutProgress: Bool { self == .unsent || self == .behind }
 
         /// In the order of their numbers.
         package static func < (lhs: Trouble, rhs: Trouble) -> Bool { lhs.rawValue < rhs.rawValue }
@@ -63,13 +70,25 @@ package struct ServerReport: Hashable, Sendable {
         package var known: [Scope: UInt64] = [:]
         /// Whether `known` names every scope of which it knows anything.
         package var isWhole = true
+        /// Its site's records that the centre has not confirmed; nil if it does not know.
+        package var unsent: PendingRecords?
 
         /// Nothing is known, and nothing is wrong.
         package init() {}
+
+        /// Whether both show the same replication progress.
+        package func hasSameCounts(as other: Content) -> Bool {
+            known == other.known && unsent?.count == other.unsent?.count
+        }
     }
 
     /// Most scopes that a report names: a central server has those of all sites.
     package static let scopesMax = 64
+    /// Entries of the scope list that carry `unsent`. Released servers reject any added field, but
+    /// relay these and ignore them like every reserved scope.
+    package static let reservedScopes = 2
+    private static let unsentCount = Scope(namespace: "_unsent", audience: .all)
+    private static let unsentSeconds = Scope(namespace: "_unsent-age", audience: .all)
     private static let troublesMax = 32
     private static let formatVersion: UInt8 = 1
 
@@ -104,8 +123,13 @@ package struct ServerReport: Hashable, Sendable {
         writer.count(content.troubles.count)
         for trouble in content.troubles { writer.u8(trouble.rawValue) }
         writer.u8(content.isWhole ? 1 : 0)
-        writer.count(content.known.count)
-        for (scope, count) in content.known.sorted(by: { $0.key < $1.key }) {
+        var counts = content.known
+        if let unsent = content.unsent {
+            counts[unsentCount] = unsent.count
+            counts[unsentSeconds] = UInt64(UInt32(clamping: unsent.age.components.seconds))
+        }
+        writer.count(counts.count)
+        for (scope, count) in counts.sorted(by: { $0.key < $1.key }) {
             writer.scope(scope)
             writer.u64(count)
         }
@@ -140,6 +164,13 @@ package struct ServerReport: Hashable, Sendable {
             if let last, last >= scope { throw .unordered("scopes") }
             content.known[scope] = try reader.u64()
             last = scope
+        }
+        if let count = content.known[Self.unsentCount],
+            let seconds = content.known[Self.unsentSeconds].flatMap({ UInt32(exactly: $0) })
+        {
+            content.unsent = PendingRecords(count: count, age: .seconds(seconds))
+            content.known[Self.unsentCount] = nil
+            content.known[Self.unsentSeconds] = nil
         }
         self.content = content
         signature = try reader.signature()

@@ -6,10 +6,14 @@ import MeshClient
 /// Another server's own answer.
 struct Ask: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Asks another server how it is, over the mesh.",
+        abstract: "Show another server's status, diagnosis or log.",
         discussion: """
-            The answer is the server's own, also where it stands behind a router and only its neighbour is linked with the \
-            centre. Only servers of the centre ask others.
+            The request travels over the mesh, so it also reaches servers behind NAT. Run it on a \
+            central server.
+
+            Examples:
+              meshctl ask shop1/a status
+              meshctl ask shop1/a why orders
             """)
 
     enum Question: String, CaseIterable, ExpressibleByArgument {
@@ -19,15 +23,15 @@ struct Ask: AsyncParsableCommand {
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "The server's name, or SITE/NAME.") var server: String
-    @Argument(help: "status, why, discovery or logs.") var question = Question.status
+    @Argument(help: "What to show.") var question = Question.status
     @Argument(
-        help: "What 'why' is about, as that server knows it; the server that you ask, if not given."
+        help: "The subject of 'why'. By default, the server on which you run this."
     )
     var subject: String?
 
     func validate() throws {
         guard subject == nil || question == .why else {
-            throw ValidationError("only 'why' is about something")
+            throw ValidationError("only 'why' takes a subject")
         }
     }
 

@@ -10,17 +10,25 @@ import MeshTrust
 /// What is in the way.
 struct Why: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Names the first cause that keeps a node or a scope from being in step.",
+        abstract: "Explain why a server or a namespace is not in sync.",
         discussion: """
-            SUBJECT is a node (till-1, or hq/till-1 where sites share names), a scope (orders@site/s12), a
-            namespace, or an address that is dialled (centre.example:7374).
-            Codes: unreachable, wrong_mesh, no_common_version, certificate_refused, revoked, left,
-            no_grant, policy_unknown, disk_full, clock_suspect, behind, damaged; relayed and in_step are fine.
+            Prints the first cause and what to do about it. Exits with 0 for in_step (in sync) and \
+            relayed (in sync through another server), with 2 for behind, and with 3 for every other \
+            code: unreachable, own_address, wrong_mesh, no_common_version, certificate_refused, \
+            revoked, left, no_grant, policy_unknown, disk_full, clock_suspect and damaged.
+
+            Examples:
+              meshctl why shop1/a
+              meshctl why orders
+              meshctl why centre.example:7374
             """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
-    @Argument(help: "A node, scope, namespace or address.") var subject: String
+    @Argument(
+        help:
+            "A server (NAME or SITE/NAME), a namespace, a scope such as orders@site/s12, or a dialled HOST:PORT."
+    ) var subject: String
 
     func run() async throws {
         let client = try connection.client()
@@ -51,7 +59,14 @@ struct Why: AsyncParsableCommand {
 /// How servers find each other, rung by rung.
 struct Discovery: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows what was sent, heard and dialled, and why nobody is found.")
+        abstract: "Show how this server finds its peers.",
+        discussion: """
+            Lists the multicast beacons on each interface and every address that is dialled. Lines \
+            that start with ! are problems; the exit code is then 2.
+
+            Example:
+              meshctl discovery
+            """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
@@ -83,7 +98,8 @@ struct Discovery: AsyncParsableCommand {
             ]
         }
         Console.table(
-            ["INTERFACE", "ADDRESS", "SENT", "ECHOED", "HEARD", "LAST"], interfaces,
+            ["INTERFACE", "ADDRESS", "SENT", "LOOPED-BACK", "RECEIVED", "LAST-RECEIVED"],
+            interfaces,
             noHeaders: output.noHeaders)
         if !view.addresses.isEmpty {
             Console.line()
@@ -95,7 +111,7 @@ struct Discovery: AsyncParsableCommand {
                 ]
             }
             Console.table(
-                ["RUNG", "ADDRESS", "NODE", "DIALLED", "FAILED", "ERROR"], rows,
+                ["SOURCE", "ADDRESS", "NODE", "ATTEMPTS", "FAILURES", "ERROR"], rows,
                 noHeaders: output.noHeaders)
         }
         for cause in view.causes { Console.line("! \(cause)") }
@@ -105,41 +121,52 @@ struct Discovery: AsyncParsableCommand {
 /// Ends this node's part in the mesh.
 struct Leave: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Takes this server out of the mesh for good.",
+        abstract: "Remove this server from the mesh permanently.",
         discussion: """
-            Waits up to 15 s until a linked server was proven to hold all records that this one holds, tells all, and
-            ends meshd. Apps cannot write here meanwhile. The data stays on disk; meshd does not start on it again.
-            Files that were published here and are not fetched yet do not count: see 'meshctl content status' first.
+            Refuses writes, waits up to 15 s until a linked server holds all of this server's \
+            records, and then stops meshd. The data stays on disk, but meshd will not start on it \
+            again. Content that was published here is not handed over: check 'meshctl content \
+            status' first.
+
+            Example:
+              meshctl leave
             """)
 
     @OptionGroup var connection: Connection
-    @Flag(help: "Leave also where nobody holds everything; what is only here stays only here.")
+    @Flag(
+        help:
+            "Leave even if no peer holds all records. Those that exist only here are never replicated."
+    )
     var force = false
 
     func run() async throws {
         let view = try await connection.client().leave(force: force)
         Console.complain(
-            view.heir.map { "left; \($0) holds all records that were here" } ?? "left by force")
+            view.heir.map { "left the mesh; \($0) holds all records of this server" }
+                ?? "left the mesh without handing over its records")
     }
 }
 
 /// A new box for an old place.
 struct Replace: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Makes a ticket for a new box that takes a server's name and place.",
+        abstract: "Create a ticket for a host that replaces a server.",
         discussion: """
-            Asks a server of the mesh for OLD's certificate, and makes a ticket like it. Once the new box has joined, OLD is
-            shown as left everywhere, also if it comes back; what it still had is taken from it.
+            The ticket has the old server's name, site and groups. Once the new host has joined, the \
+            old server is shown as left. If it comes back, its unsent records are still collected.
+
+            Example:
+              meshctl replace shop1/a --keys ./keys --seed centre.example:7374 --out a.ticket
             """)
 
     @OptionGroup var connection: Connection
     @Argument(help: "The server's name, or SITE/NAME.") var old: String
     @OptionGroup var keys: KeysOption
-    @Option(help: "An address to dial across the WAN, HOST:PORT; may be given again.")
+    @Option(help: "The HOST:PORT of a server at another site, usually the centre. Repeatable.")
     var seed: [String] = []
-    @Option(help: "The file to write.") var out: String
+    @Option(help: "The ticket file to write.") var out: String
 
-    @Option(help: "The server's name once more, instead of typing it when asked.")
+    @Option(help: "The server's name, to confirm without a prompt.")
     var confirm: String?
 
     func run() async throws {
@@ -148,7 +175,7 @@ struct Replace: AsyncParsableCommand {
         let certificate = try await folder.certificates(of: old, from: try connection.client())
             .newest
         let known = certificate.ticket
-        Console.line("A ticket for a new box in the place of:")
+        Console.line("The new ticket will replace:")
         Console.show(certificate)
         let order = TicketOrder(
             site: known.site, node: known.node, isCentral: known.isCentral, groups: known.groups,

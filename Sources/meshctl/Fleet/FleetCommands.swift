@@ -6,18 +6,31 @@ import MeshClient
 /// All sites on one screen.
 struct Sites: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows the sites of the mesh, those with trouble first.",
+        abstract: "Show the health of all sites, the worst first.",
         discussion: """
-            With SITE: its servers, and what is wrong with each. A server's own site and the centre's are all that a server \
-            of a site hears of; ask a server of the centre for the others.
-            States: dark (no server is heard), partly (some are not), troubled (a server says what is wrong), behind, \
-            unknown (a server has not said how it is), well. The exit code is 2 where one is not well.
+            With SITE, shows that site's servers and their problems. Run it at the centre: a site \
+            knows only about itself and the centre. Exits with 2 if a site is not healthy.
+
+            States:
+              dark      no server is reachable
+              partly    some servers are unreachable
+              troubled  a server reports a fault
+              behind    records are stuck on their way to or from the site
+              unknown   a server has sent no recent report
+              well      healthy
+
+            BEHIND counts the records that the site lacks. UNSENT counts the site's records that have \
+            not reached the centre, as last reported, with the age of the oldest.
+
+            Examples:
+              meshctl sites --all
+              meshctl sites shop1
             """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
-    @Argument(help: "One site.") var site: String?
-    @Flag(help: "Also a line for each site that is well.") var all = false
+    @Argument(help: "Show only this site, in detail.") var site: String?
+    @Flag(help: "List healthy sites too.") var all = false
 
     func run() async throws {
         let client = try connection.client()
@@ -26,7 +39,9 @@ struct Sites: AsyncParsableCommand {
             if let site {
                 view.sites.removeAll { $0.site != site }
                 guard let found = view.sites.first else {
-                    throw Failure("no server of a site '\(site)' is known here", code: 4)
+                    throw Failure(
+                        "unknown site '\(site)'; list the sites with 'meshctl sites --all'", code: 4
+                    )
                 }
                 if output.isTable { return try await show(found, client) }
             }
@@ -48,22 +63,24 @@ struct Sites: AsyncParsableCommand {
                     site.site, site.state.rawValue, Console.age(site.stateSeconds),
                     "\(site.alive)/\(site.servers)",
                     Console.behind(site.behind, site.behindSeconds),
+                    Console.unsent(site.unsent, site.unsentSeconds),
                     site.versions.isEmpty ? "-" : site.versions.joined(separator: ","),
-                    site.trouble.first.map { "\($0.node): \($0.detail)" } ?? "",
+                    site.trouble.first?.message ?? "",
                 ]
             }
             Console.table(
-                ["SITE", "STATE", "SINCE", "SERVERS", "BEHIND", "VERSION", "FIRST"], rows,
+                ["SITE", "STATE", "SINCE", "SERVERS-UP", "BEHIND", "UNSENT", "VERSION", "PROBLEM"],
+                rows,
                 noHeaders: output.noHeaders)
         }
         let well = view.sites.count(where: \.isWell)
-        if !all { Console.line(well == 1 ? "1 site is well" : "\(well) sites are well") }
+        if !all { Console.line(Console.healthy(sites: well)) }
     }
 
     private func show(_ site: SiteView, _ client: NodeClient) async throws -> ExitCode {
         let peers = try await client.peers(site: site.site).peers
         Peers.table(peers, output)
-        for one in site.trouble { Console.line("! \(one.node): \(one.detail)") }
+        for one in site.trouble { Console.line("! \(one.issue?.line ?? one.message)") }
         return site.isWell ? .success : ExitCode(2)
     }
 }
@@ -71,14 +88,18 @@ struct Sites: AsyncParsableCommand {
 /// One line and an exit code for whoever watches.
 struct Check: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Says in one line whether all is well, for Nagios, Icinga or cron.",
+        abstract: "Print a one-line health check for Nagios, Icinga or cron.",
         discussion: """
-            Exit codes are those of monitoring plugins: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN. Critical is a server that is \
-            not ready, or a dark site. Figures follow behind a bar.
+            Exits with 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN). A server that is not ready \
+            and a site that is offline are critical. Performance data follows the | character.
+
+            Examples:
+              meshctl check
+              meshctl check --fleet
             """)
 
     @OptionGroup var connection: Connection
-    @Flag(help: "All sites that this server knows, not this server alone.") var fleet = false
+    @Flag(help: "Check all sites instead of this server.") var fleet = false
 
     enum Verdict: Int32 {
         case ok = 0
@@ -103,14 +124,21 @@ struct Check: AsyncParsableCommand {
         let status = try await client.status()
         let figures =
             "linked=\(status.linked) trouble=\(status.trouble.count) disk_free=\(status.diskFreeBytes)B"
+            + (status.unsent.map {
+                " unsent=\($0) unsent_age=\(wholeSeconds(status.unsentSeconds))s"
+            } ?? "")
         if let reason = try await client.unreadiness() {
             return (.critical, "\(status.site)/\(status.node): \(reason) | \(figures)")
         }
         guard let first = status.trouble.first else {
-            return (.ok, "\(status.site)/\(status.node) is well | \(figures)")
+            return (.ok, "\(status.site)/\(status.node) is healthy | \(figures)")
         }
         let more = status.trouble.count > 1 ? " (and \(status.trouble.count - 1) more)" : ""
         return (.warning, "\(status.site)/\(status.node): \(first)\(more) | \(figures)")
+    }
+
+    private func wholeSeconds(_ seconds: Double?) -> Int {
+        seconds.flatMap { Int(exactly: $0.rounded(.down)) } ?? 0
     }
 
     private func checkFleet(_ client: NodeClient) async throws -> (Verdict, String) {
@@ -118,8 +146,8 @@ struct Check: AsyncParsableCommand {
         let ill = sites.filter { !$0.isWell }
         let dark = ill.count { $0.state == .dark }
         let figures = "sites=\(sites.count) ill=\(ill.count) dark=\(dark)"
-        if ill.isEmpty { return (.ok, "\(sites.count) sites are well | \(figures)") }
-        let named = ill.prefix(5).map { "\($0.site) \($0.state)" }.joined(separator: ", ")
+        if ill.isEmpty { return (.ok, "\(Console.healthy(sites: sites.count)) | \(figures)") }
+        let named = ill.prefix(5).map(\.summary).joined(separator: ", ")
         let more = ill.count > 5 ? " and \(ill.count - 5) more" : ""
         return (dark > 0 ? .critical : .warning, "\(named)\(more) | \(figures)")
     }
@@ -127,9 +155,32 @@ struct Check: AsyncParsableCommand {
 
 extension SiteView {
     fileprivate var isWell: Bool { state == .well }
+
+    fileprivate var summary: String {
+        switch state {
+        case .dark: "\(site) dark (offline)"
+        case .partly: "\(site) partly offline (\(alive) of \(servers) servers up)"
+        default: "\(site) \(state)" + (trouble.first.map { " (\($0.message))" } ?? "")
+        }
+    }
+}
+
+extension SiteView.Trouble {
+    /// An older server's text does not name its subject.
+    fileprivate var message: String { issue?.message ?? "\(node): \(detail)" }
 }
 
 extension Console {
+    fileprivate static func healthy(sites count: Int) -> String {
+        count == 1 ? "1 site is healthy" : "\(count) sites are healthy"
+    }
+
+    /// Records that have not reached the centre, with the age of the oldest.
+    static func unsent(_ count: UInt64?, _ seconds: Double?) -> String {
+        guard let count else { return "-" }
+        return count == 0 ? "0" : "\(count) (\(age(seconds)) old)"
+    }
+
     /// How many records a server lacks, with the age of that knowledge where it has one.
     static func behind(_ count: UInt64?, _ seconds: Double?) -> String {
         guard let count else { return "?" }

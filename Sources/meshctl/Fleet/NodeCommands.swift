@@ -8,11 +8,16 @@ import MeshReplication
 /// Every node known, one a line.
 struct Peers: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows every node of the mesh that is known here.",
+        abstract: "List the servers of the mesh and their replication state.",
         discussion: """
-            BEHIND is how many records a node lacks of what is here. Linked nodes are compared; others say it themselves, and \
-            the age of that stands beside it. ? is what nobody has said within 90 seconds.
-            Lines that begin with ! are trouble; the exit code is then 2.
+            BEHIND counts the records that a server lacks and this one has. For a server that is not \
+            linked, the figure comes from its last report and shows that report's age; ? means \
+            unknown. UNSENT counts the records of its site that have not reached the centre, with the \
+            age of the oldest. Lines that start with ! are problems; the exit code is then 2.
+
+            Examples:
+              meshctl peers
+              meshctl peers --trouble --sort behind
             """)
 
     enum Order: String, ExpressibleByArgument, CaseIterable {
@@ -21,13 +26,14 @@ struct Peers: AsyncParsableCommand {
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
-    @Option(help: "Only nodes of this site.") var site: String?
-    @Option(help: "Only nodes in this state.")
+    @Option(help: "Show only servers of this site.") var site: String?
+    @Option(help: "Show only servers in this state.")
     var state: PeerState?
-    @Flag(help: "Only nodes that are away, lack records or say that something is wrong.")
+    @Flag(help: "Show only servers that are unreachable, lack records or report a fault.")
     var trouble = false
-    @Flag(help: "Only nodes that are not there: away, left or revoked.") var gone = false
-    @Option(help: "site, node, state or behind (the most first).") var sort = Order.site
+    @Flag(help: "Show only servers that are away (unreachable), have left or are revoked.")
+    var gone = false
+    @Option(help: "The sort order; 'behind' puts the largest lag first.") var sort = Order.site
 
     func run() async throws {
         let client = try connection.client()
@@ -75,9 +81,11 @@ struct Peers: AsyncParsableCommand {
     static func table(_ peers: [PeerView], _ output: Output) {
         var header = [
             "NODE", "SITE", "ROLE", "STATE", "PATH", "RTT", "BEHIND", "CONTENT", "LAST-SYNC",
-            "VERSION",
+            "VERSION", "UNSENT",
         ]
-        if output.output == .wide { header += ["SINCE", "CLOCK", "DISK-FREE", "SAID", "ID"] }
+        if output.output == .wide {
+            header += ["SINCE", "CLOCK", "DISK-FREE", "LAST-REPORT", "ID"]
+        }
         let rows = peers.map { peer in
             var row = [
                 peer.state == .own ? peer.node + "*" : peer.node, peer.site, peer.role,
@@ -86,6 +94,7 @@ struct Peers: AsyncParsableCommand {
                 !peer.state.isMember
                     ? "-" : Console.behind(peer.behind, peer.behindSeconds),
                 peer.content ?? "-", Console.age(peer.lastSyncSeconds), peer.version ?? "-",
+                Console.unsent(peer.unsent, peer.unsentSeconds),
             ]
             if output.output == .wide {
                 row += [
@@ -111,7 +120,15 @@ extension PeerView {
 
 /// This node at a glance.
 struct Status: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Shows this node.")
+    static let configuration = CommandConfiguration(
+        abstract: "Show the state and health of this server.",
+        discussion: """
+            'unsent' counts the records written at this site that have not reached the centre. Lines \
+            that start with ! are problems; the exit code is then 2.
+
+            Example:
+              meshctl status
+            """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
@@ -143,7 +160,9 @@ struct Status: AsyncParsableCommand {
             ["up", Console.age(view.uptimeSeconds)],
             ["links", "\(view.linked)"],
             ["gateway", view.gateway ?? "-"],
-            ["clock", "\(Console.offset(view.clockOffsetSeconds)) (peers, at the median)"],
+            ["centre", view.centreReachable.map { $0 ? "reachable" : "unreachable" } ?? "-"],
+            ["unsent", Console.unsent(view.unsent, view.unsentSeconds)],
+            ["clock", "\(Console.offset(view.clockOffsetSeconds)) (median offset of the peers)"],
             [
                 "disk",
                 "\(Console.size(view.diskBytes)) used, \(Console.size(view.diskFreeBytes)) free",
@@ -168,11 +187,17 @@ struct Status: AsyncParsableCommand {
 /// What is held, in a form that is equal on two nodes when they hold the same.
 struct DigestCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "digest", abstract: "Shows root, live records and frontier of each scope.")
+        commandName: "digest", abstract: "Show the Merkle root of each scope.",
+        discussion: """
+            Two servers hold the same records of a scope exactly when their roots are equal.
+
+            Example:
+              meshctl digest orders@site/shop1
+            """)
 
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
-    @Argument(help: "One scope, such as orders@site/s12.") var scope: String?
+    @Argument(help: "Show only this scope, such as orders@site/s12.") var scope: String?
 
     func run() async throws {
         let client = try connection.client()
@@ -204,7 +229,13 @@ struct DigestCommand: AsyncParsableCommand {
 /// Compares with every peer now.
 struct Sync: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Has the node compare with its peers now, not at the next interval.")
+        abstract: "Start anti-entropy with all linked peers now.",
+        discussion: """
+            Returns at once. Servers also do this by themselves, about every 15 s.
+
+            Example:
+              meshctl sync
+            """)
 
     @OptionGroup var connection: Connection
 
@@ -214,28 +245,34 @@ struct Sync: AsyncParsableCommand {
 /// Policies.
 struct NamespaceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "namespace", abstract: "Makes, shows and ends namespaces.",
+        commandName: "namespace", abstract: "Create, list and retire namespaces.",
         subcommands: [Create.self, ListAll.self, Show.self, Schema.self, Retire.self],
         defaultSubcommand: ListAll.self)
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes a namespace: signs its policy and hands it to a central server.",
-            discussion:
-                "--change gives a namespace another policy, under which servers write from then on. It takes no right away: what was written under the first stays, and a stolen server can go on writing under it. Where that matters, make a namespace of another name."
-        )
+            abstract: "Create a namespace or change its policy.",
+            discussion: """
+                Signs the policy and sends it to a central server. With --change, new writes follow the \
+                new policy. Records written under the old one remain, and a stolen server can still write \
+                under it; if that matters, create a namespace with a new name.
+
+                Example:
+                  meshctl namespace create orders --audience site --writers site --merge log --keys ./keys
+                """)
 
         @OptionGroup var connection: Connection
-        @Argument(help: "The name: a-z 0-9 _ -") var name: String
-        @Option(help: "all, site or group:NAME.") var audience: String
-        @Option(help: "central, site or any.") var writers: String
-        @Option(help: "register, log, counter or fields.") var merge: String
+        @Argument(help: "The name, made of a-z, 0-9, _ and -.") var name: String
+        @Option(help: "Which servers store it: all, site or group:NAME.") var audience: String
+        @Option(help: "Which servers may write: central, site or any.") var writers: String
+        @Option(help: "How concurrent writes merge: register, log, counter or fields.") var merge:
+            String
         @Option(
             help:
-                "Where a write is to be durable if its app does not say: local, site:K or central."
+                "The default acknowledgement level: local, site:K or central."
         ) var ack = "local"
         @OptionGroup var keys: KeysOption
-        @Flag(help: "Signs also where the namespace has another policy.") var change = false
+        @Flag(help: "Replace the policy of an existing namespace.") var change = false
 
         func validate() throws {
             _ = try policy()
@@ -245,23 +282,25 @@ struct NamespaceCommand: AsyncParsableCommand {
         private func level() throws -> AckLevel {
             guard let level = AckLevel(name: ack) else {
                 throw ValidationError(
-                    "--ack is local, central, or site:1 to site:16, not '\(ack)'")
+                    "--ack must be local, central, or site:1 to site:16, not '\(ack)'")
             }
             return level
         }
 
         private func policy() throws -> NamespacePolicy {
             guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
-                throw ValidationError("'\(name)' is not a name for a namespace: a-z 0-9 _ -")
+                throw ValidationError("'\(name)' is not a valid namespace name: use a-z 0-9 _ -")
             }
             guard let audience = NamespacePolicy.AudienceRule(name: audience) else {
-                throw ValidationError("--audience is all, site or group:NAME, not '\(audience)'")
+                throw ValidationError(
+                    "--audience must be all, site or group:NAME, not '\(audience)'")
             }
             guard let writers = NamespacePolicy.Writers(name: writers) else {
-                throw ValidationError("--writers is central, site or any, not '\(writers)'")
+                throw ValidationError("--writers must be central, site or any, not '\(writers)'")
             }
             guard let merge = MergeKind(name: merge) else {
-                throw ValidationError("--merge is register, log, counter or fields, not '\(merge)'")
+                throw ValidationError(
+                    "--merge must be register, log, counter or fields, not '\(merge)'")
             }
             return NamespacePolicy(audience: audience, writers: writers, merge: merge)
         }
@@ -274,11 +313,11 @@ struct NamespaceCommand: AsyncParsableCommand {
             }) {
                 let same = (known.audience, known.writers, known.merge, known.ack ?? "local")
                 if same == (audience, writers, merge, ack) {
-                    return Console.complain("'\(name)' has this policy; nothing was signed")
+                    return Console.complain("'\(name)' already has this policy; nothing was signed")
                 }
                 guard change else {
                     throw Failure(
-                        "'\(name)' has another policy: audience \(known.audience), writers \(known.writers), merge \(known.merge), ack \(known.ack ?? "local"); --change signs a new one"
+                        "'\(name)' already has a different policy: audience \(known.audience), writers \(known.writers), merge \(known.merge), ack \(known.ack ?? "local"); use --change to replace it"
                     )
                 }
             }
@@ -290,7 +329,7 @@ struct NamespaceCommand: AsyncParsableCommand {
 
     struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "Shows all namespaces.")
+            commandName: "list", abstract: "List the namespaces.")
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output
@@ -305,17 +344,19 @@ struct NamespaceCommand: AsyncParsableCommand {
     }
 
     struct Show: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Shows one namespace.")
+        static let configuration = CommandConfiguration(
+            abstract: "Show the policy of one namespace.")
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output
-        @Argument(help: "The name.") var name: String
+        @Argument(help: "The namespace.") var name: String
 
         func run() async throws {
             var view = try await connection.client().namespaces()
             view.namespaces.removeAll { $0.name != name }
             guard !view.namespaces.isEmpty else {
-                throw Failure("no namespace '\(name)' is known here", code: 4)
+                throw Failure(
+                    "unknown namespace '\(name)'; list them with 'meshctl namespace list'", code: 4)
             }
             try NamespaceCommand.show(view, output)
         }

@@ -51,13 +51,13 @@ struct Survey {
     var fault: String? {
         for name in also.sorted() {
             switch found[name]?.count ?? 0 {
-            case 0: return "the server knows no \(name) (--also)"
+            case 0: return "--also: the server does not know \(name)"
             case 1: continue
-            default: return "several servers are called \(name): name its identity (--also)"
+            default: return "--also: several servers are called \(name); use its identity"
             }
         }
         let unknown = except.filter { word in !excepted.contains { $0.hasPrefix(word) } }
-        return unknown.sorted().first.map { "nothing that is shown begins with \($0) (--except)" }
+        return unknown.sorted().first.map { "--except: no listed entry starts with \($0)" }
     }
 
     /// Asks a server; what does not verify counts for nothing.
@@ -175,16 +175,16 @@ struct Survey {
             for line in lines.sorted() { Console.line("  \(line.name)  \(line.text)") }
         }
         for (kind, lines) in kept.sorted(by: { $0.key < $1.key }) {
-            list("\(kind) that stand", lines)
+            list("\(kind) that stay valid", lines)
         }
         for (kind, lines) in dropped.sorted(by: { $0.key < $1.key }) {
-            let what = kind == "servers" ? ", and all that they wrote" : ""
-            list("! \(kind) that do not\(what)", lines)
+            let what = kind == "servers" ? ", with everything they wrote" : ""
+            list("! \(kind) that become invalid\(what)", lines)
         }
         let unused = issued.filter { $0.document.map { !used.contains($0) } ?? true }
         guard role == .enrol, !unused.isEmpty else { return }
         Console.line(
-            "! tickets that nobody has used, the server says: they end, and who joined by one is out:"
+            "! unused tickets, according to the server; they expire, and any server that joined with one is excluded:"
         )
         for ticket in unused { Console.line("  \(ticket.site)/\(ticket.node)") }
     }

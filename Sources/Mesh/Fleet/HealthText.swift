@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshHealth
+
+/// The English text of a health issue. No other code words one.
+struct HealthText {
+    private let issue: HealthIssue
+
+    init(_ issue: HealthIssue) { self.issue = issue }
+
+    var view: IssueView {
+        var parameters: [String: IssueView.Value] = [:]
+        for (name, value) in issue.parameters {
+            switch value {
+            case .text(let text): parameters[name.rawValue] = .text(text)
+            case .number(let number): parameters[name.rawValue] = .number(number)
+            }
+        }
+        return IssueView(
+            code: issue.code.rawValue, subject: subject, parameters: parameters, message: message,
+            advice: advice)
+    }
+
+    /// What is wrong, and why.
+    private var message: String {
+        switch issue.code {
+        case .unsent:
+            "\(subject) holds \(counted("record") ?? "records") that the centre has not received"
+                + age("; the oldest has waited ")
+        case .behind:
+            "\(subject) is missing \(counted("record") ?? "records that other servers have")"
+                + age(" and has not caught up for ") + transfer
+        case .centreUnreachable:
+            "the centre \(unreachable), so new writes stay at this site"
+                + (counted("record").map { "; \($0) unsent" } ?? "")
+        case .noPeers: "no peer is linked, so \(subject) replicates nothing"
+        case .seedSilent: "\(subject) cannot reach its seed\(text(.address, " "))\(reason)"
+        case .away:
+            "\(subject) \(unreachable)" + text(.reason, "; it last reported ")
+        case .suspect: "\(subject) has stopped responding"
+        case .silent: "\(subject) is up but has sent no health report\(age(" for "))"
+        case .diskFull: "the disk of \(subject) is full, so it refuses writes\(space)"
+        case .diskLow: "the disk of \(subject) is nearly full\(space)"
+        case .damaged:
+            "\(subject) has \(counted("corrupt record") ?? "corrupt records") to fetch again from a peer"
+        case .databaseRebuilt: text(.reason, "")
+        case .clockWrong: "the clock of \(subject) is \(clockError)"
+        case .unknownTrouble:
+            "\(subject) reports\(text(.cause, " ")), which only a newer release knows"
+        case .revoked: "\(subject) was revoked and can no longer write or link\(reason)"
+        case .locked: "\(subject) is locked and asks for its storage key\(text(.address, " from "))"
+        case .replaced: "\(subject)\(text(.address, " at ")) was replaced but is still running"
+        case .copied: "another server is running with the key of \(subject)"
+        case .forked: "\(subject) signed conflicting commits: its disk was copied or restored"
+        case .approvalPending: "\(subject)\(text(.address, " at ")) is waiting for approval"
+        case .keyNotEscrowed:
+            "no central server has confirmed that it holds the storage key of \(subject), which may stay locked after a power cut; \(counted("neighbour") ?? "no neighbour") confirmed"
+        case .ticketReused:
+            "two servers joined with the ticket of \(subject): \(text(.first, "").prefix(16)) was seen first here, \(text(.second, "").prefix(16)) is refused"
+        case .multicastDisabled:
+            "multicast is turned off, so only seeds and known addresses are dialled"
+        case .multicastBlocked:
+            "\(subject):\(text(.servers, " ")) can be reached but not heard, so something blocks multicast"
+        case .noInterface: "no interface with multicast is up"
+        case .interfaceMissing: "discovery.interfaces names '\(subject)', which is not up"
+        case .beaconSendFailed: "\(subject): beacons cannot be sent\(reason)"
+        case .beaconUnreachable:
+            "\(issue.text(.servers) ?? "a server") announces \(subject), which cannot be reached\(reason)"
+        case .hostRejected:
+            "\(subject)\(reason) (\(text(.cause, "")), \(counted("time") ?? "once"))"
+        case .inSync:
+            counted("linked server").map {
+                "\(subject) was last verified\(age(" ", " ago")), on \($0)"
+            }
+                ?? "nothing keeps \(subject) from replicating"
+        case .relayed: "\(subject) replicates through \(issue.text(.servers) ?? "neighbours")"
+        case .left: "\(subject) has left the mesh or was replaced"
+        case .syncPending: "the first sync with \(subject) has not finished"
+        case .dialFailed:
+            "\(counted("attempt") ?? "attempts") to connect to\(text(.address, " ")) failed\(reason)"
+        case .notDialled: "\(subject) has not been dialled yet"
+        case .noGrant:
+            issue.text(.servers).map { "the certificate of \($0) does not grant \(subject)" }
+                ?? "the certificate of \(subject) grants none of the records on this server"
+        case .noReplica: "no linked server replicates \(subject)"
+        case .policyUnknown: "the namespace of \(subject) is not defined on this server"
+        }
+    }
+
+    /// What to do.
+    private var advice: String? {
+        switch issue.code {
+        case .unsent: "check the WAN link, and run 'meshctl check' at the centre"
+        case .behind: "if the number does not fall, run 'meshctl peers' on \(subject)"
+        case .centreUnreachable: "check the WAN link, then run: meshctl why\(text(.servers, " "))"
+        case .noPeers: "run: meshctl discovery"
+        case .seedSilent:
+            issue.text(.address).map { "run: meshctl why \($0)" }
+                ?? "run: meshctl ask \(subject) discovery"
+        case .away: "check its power and its network, then run 'meshctl discovery' on it"
+        case .suspect, .notDialled: "in a few seconds, run: meshctl why \(subject)"
+        case .silent: "run: meshctl ask \(subject) status"
+        case .diskFull, .diskLow: "free some space\(text(.path, " in "))"
+        case .damaged: "check the disk with smartctl, and keep a peer linked"
+        case .clockWrong: "run 'timedatectl' on it"
+        case .unknownTrouble: "upgrade this server"
+        case .revoked: "to reuse the host, empty its data directory and join with a new ticket"
+        case .locked: "if the host is where it belongs, run: meshctl unlock \(subject)"
+        case .replaced: "stop it" + text(.path, "; its data is in ")
+        case .copied, .forked: "if a copy is running, stop it"
+        case .approvalPending:
+            issue.text(.fingerprint).map { "give the fingerprint \($0) to the operator" }
+                ?? "run: meshctl approve"
+        case .keyNotEscrowed: "restore the link to the centre"
+        case .ticketReused:
+            "find out which is yours, then run: meshctl revoke OTHER --keep-ticket --keys KEYS"
+        case .multicastDisabled: "set discovery.enabled to turn it on"
+        case .multicastBlocked:
+            "check IGMP snooping, access points and firewalls for UDP port 7375"
+        case .noInterface, .interfaceMissing, .beaconSendFailed: "check the cable and the address"
+        case .beaconUnreachable: "check the firewall of that host"
+        case .syncPending: "run 'meshctl sync' and try again"
+        case .dialFailed: dialAdvice
+        case .noGrant: "use another server, or join again with a ticket for that site or group"
+        case .noReplica: "run: meshctl discovery"
+        case .policyUnknown: "at the centre, run: meshctl namespace list"
+        case .databaseRebuilt, .hostRejected, .inSync, .relayed, .left: nil
+        }
+    }
+
+    private var dialAdvice: String {
+        switch StableWord<WhyView>(rawValue: text(.cause, "")) {
+        case .wrongMesh: "compare the line 'mesh' in 'meshctl status' on both servers"
+        case .noCommonVersion: "upgrade the older server"
+        case .certificateRefused: "join that server again with a ticket of this mesh"
+        case .ownAddress: "remove the address from this server's seeds"
+        default: "check that meshd is running there and that no firewall blocks the TCP port"
+        }
+    }
+
+    // MARK: Phrases
+
+    private var subject: String { issue.subject }
+
+    private var reason: String { text(.reason, ": ") }
+
+    /// The parameter after `prefix`; empty if the issue lacks it.
+    private func text(_ name: HealthIssue.Parameter, _ prefix: String) -> String {
+        issue.text(name).map { prefix + $0 } ?? ""
+    }
+
+    private func counted(_ noun: String) -> String? {
+        issue.number(.count).map { "\($0) \(noun)\($0 == 1 ? "" : "s")" }
+    }
+
+    private func age(_ prefix: String, _ suffix: String = "") -> String {
+        issue.number(.seconds).map { prefix + Self.time($0) + suffix } ?? ""
+    }
+
+    private var unreachable: String {
+        issue.number(.seconds) == nil ? "is unreachable" : age("has been unreachable for ")
+    }
+
+    private var space: String {
+        guard let free = issue.number(.free), let total = issue.number(.total) else { return "" }
+        return ": \(free >> 20) of \(total >> 20) MiB free"
+    }
+
+    private var clockError: String {
+        guard let seconds = issue.number(.seconds) else { return "more than two minutes off" }
+        return "\(Self.time(seconds)) \(seconds < 0 ? "behind" : "ahead of") its peers"
+    }
+
+    private var transfer: String {
+        guard let rate = issue.number(.rate), let count = issue.number(.count) else { return "" }
+        guard rate > 0 else { return "; none was sent in the last second" }
+        return "; at \(rate) per second, that takes about \(Self.time(max(1, count / rate)))"
+    }
+
+    private static func time(_ signed: Int64) -> String {
+        let seconds = signed.magnitude
+        return switch seconds {
+        case ..<120: "\(seconds) s"
+        case ..<7200: "\((seconds + 30) / 60) min"
+        case ..<172_800: "\((seconds + 1800) / 3600) h"
+        default: "\((seconds + 43_200) / 86_400) days"
+        }
+    }
+}

@@ -1,0 +1,242 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshContent
+internal import MeshCore
+internal import MeshEngine
+internal import MeshHealth
+internal import MeshMembership
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// A family of samples, independent of any exposition format.
+package struct Metric: Sendable {
+    /// How its values behave over time.
+    package enum Kind: String, Sendable {
+        case gauge, counter, histogram
+    }
+
+    /// One value.
+    package struct Sample: Sendable {
+        /// The value in decimal notation, which keeps 64-bit counters exact.
+        package let value: String
+        /// What distinguishes it from the other samples.
+        package let label: (name: String, value: String)?
+        /// `_bucket`, `_sum` or `_count` in a histogram.
+        package let suffix: String
+
+        /// Creates a sample.
+        package init(
+            _ value: some Numeric, _ label: (name: String, value: String)? = nil,
+            suffix: String = ""
+        ) {
+            (self.value, self.label, self.suffix) = ("\(value)", label, suffix)
+        }
+    }
+
+    /// The name, without the prefix `mesh_`.
+    package let name: String
+    /// How its values behave over time.
+    package let kind: Kind
+    /// One sentence for people.
+    package let help: String
+    /// Empty where the value is not known.
+    package let samples: [Sample]
+
+    /// Creates a family.
+    package init(_ name: String, _ kind: Kind, help: String, samples: [Sample]) {
+        (self.name, self.kind, self.help, self.samples) = (name, kind, help, samples)
+    }
+
+    fileprivate static func gauge<Value: Numeric>(
+        _ name: String, _ help: String, value: Value?
+    ) -> Metric {
+        Metric(name, .gauge, help: help, samples: value.map { [Sample($0)] } ?? [])
+    }
+
+    fileprivate static func counter(_ name: String, _ help: String, value: Int) -> Metric {
+        Metric(name, .counter, help: help, samples: [Sample(value)])
+    }
+}
+
+extension FleetService {
+    /// The metrics of this node and of the sites that it knows.
+    package func metrics() async throws -> [Metric] {
+        try await NodeMetrics(node: node, survey: try await FleetSurvey(node)).all()
+    }
+}
+
+/// Labels come from closed sets and from site names, never from keys or from what clients send.
+private struct NodeMetrics {
+    let node: MeshNode
+    let survey: FleetSurvey
+
+    func all() async throws -> [Metric] {
+        let isReady = await node.obstacle() == nil
+        let events = NodeSnapshot.zeros.merging(survey.snapshot.counters) { $1 }
+        let process: [Metric] = [
+            Metric(
+                "build_info", .gauge, help: "The version of meshd.",
+                samples: [.init(1, ("version", meshVersion))]),
+            .gauge("uptime_seconds", "Seconds since the start.", value: node.uptime.seconds),
+            .gauge("ready", "1 if /readyz returns 200.", value: isReady ? 1 : 0),
+            Metric(
+                "events_total", .counter, help: "Dropped, refused and late messages and requests.",
+                samples: events.sorted { $0.key < $1.key }.map {
+                    .init($0.value, ("event", $0.key))
+                }),
+        ]
+        let (storage, content) = (try storage(), try await content())
+        return [process, health(), storage, rules(), content, sites()].flatMap { $0 }
+    }
+
+    private func health() -> [Metric] {
+        let snapshot = survey.snapshot
+        let troubles = snapshot.reports.own?.report.content.troubles ?? []
+        var flags: [Metric.Sample] = ServerReport.Trouble.all.map {
+            .init(troubles.contains($0) ? 1 : 0, ("code", $0.name))
+        }
+        flags.append(.init(node.store.isRevoked(node.certificate) ? 1 : 0, ("code", "revoked")))
+        let syncAges = snapshot.peers.map { snapshot.at.since($0.exchange.inStep ?? $0.since) }
+        return [
+            Metric("trouble", .gauge, help: "1 for each fault of this server.", samples: flags),
+            .gauge("links", "Established links.", value: snapshot.peers.count),
+            .gauge(
+                "centre_reachable", "1 if this server is central or reaches a central server.",
+                value: survey.isCentreReachable ? 1 : 0),
+            .gauge(
+                "unsent_records", "Records of this site that the centre has not confirmed.",
+                value: survey.unsent?.count),
+            .gauge(
+                "unsent_age_seconds", "Seconds that the oldest unsent record has waited.",
+                value: survey.unsent?.age.seconds),
+            .gauge(
+                "clock_offset_seconds", "How far the peers' clocks are ahead of this host's.",
+                value: survey.medianClockOffset?.seconds),
+            .gauge(
+                "sync_age_seconds", "The longest time since a linked server was found in sync.",
+                value: syncAges.max()?.seconds ?? 0),
+        ]
+    }
+
+    private func storage() throws -> [Metric] {
+        let (store, disk) = (node.store, node.disk)
+        return [
+            .gauge("store_bytes", "Size of the database.", value: try store.diskBytes()),
+            .gauge("disk_free_bytes", "Free space on the data disk.", value: disk?.free),
+            .gauge("disk_bytes", "Size of the data disk.", value: disk?.total),
+            .counter(
+                "store_transactions_total", "Database transactions.",
+                value: store.statistics.transactions.load(ordering: .relaxed)),
+            .counter(
+                "store_refused_jobs_total", "Writes refused because the queue was full.",
+                value: store.statistics.refusedJobs.load(ordering: .relaxed)),
+            .counter(
+                "store_rotten_pages_total", "Database pages that failed their checksum.",
+                value: store.rottenPageCount),
+        ]
+    }
+
+    private func content() async throws -> [Metric] {
+        let channels = try await node.content.report().map(\.own)
+        let behind = channels.count { $0.phase != .active && $0.phase != .held }
+        return [
+            .gauge("content_channels", "Known content channels.", value: channels.count),
+            .gauge(
+                "content_channels_behind", "Channels whose latest open release is not served.",
+                value: behind),
+            .gauge(
+                "content_channels_failed", "Channels whose release failed here.",
+                value: channels.count(where: \.phase.isFailure)),
+        ]
+    }
+
+    /// Sites behind NAT cannot be scraped, so the centre exposes what they report.
+    private func sites() -> [Metric] {
+        let sites = SiteStanding.all(survey.servers.map(\.facts.standing)).map { SiteView($0) }
+        func gauge<Value: Numeric>(
+            _ name: String, _ help: String, value: (SiteView) -> Value?
+        ) -> Metric {
+            let samples = sites.compactMap { site in
+                value(site).map { Metric.Sample($0, ("site", site.site)) }
+            }
+            return Metric(name, .gauge, help: help, samples: samples)
+        }
+        return [
+            gauge("site_servers", "Servers of a site.") { $0.servers },
+            gauge("site_servers_alive", "Reachable servers of a site.") { $0.alive },
+            gauge("site_trouble", "Health issues of a site.") { $0.trouble.count },
+            gauge("site_versions", "Different meshd versions at a site.") { $0.versions.count },
+            gauge("site_behind_records", "Most records that a site's server lacks.") { $0.behind },
+            gauge("site_unsent_records", "Unsent records that a site last reported.") { $0.unsent },
+            gauge("site_unsent_age_seconds", "Age of the oldest of them.") { site in
+                site.unsent == nil ? nil : site.unsentSeconds ?? 0
+            },
+        ]
+    }
+
+    private func rules() -> [Metric] {
+        let counts = node.store.statistics.counts
+        let all: [(name: String, help: String, count: Int)] = [
+            ("store_records_written_total", "Records written by clients here.", counts.written),
+            ("store_records_ingested_total", "Records received from peers.", counts.ingested),
+            ("store_signatures_total", "Commits signed.", counts.signatures),
+            ("store_verifications_total", "Commit signatures verified.", counts.verifications),
+            ("store_damaged_total", "Records found corrupt.", counts.damaged),
+            ("store_forks_total", "Conflicting commits of one author.", counts.forks),
+            (
+                "store_records_revoked_total", "Records discarded by a revocation.",
+                counts.recordsRevoked
+            ),
+            (
+                "store_records_restored_total", "Records restored by a revocation.",
+                counts.recordsRestored
+            ),
+            (
+                "undo_dropped_total", "Superseded records that a revocation can no longer restore.",
+                counts.undoDropped
+            ),
+            ("store_seals_total", "Lineages of earlier starts that were sealed.", counts.sealed),
+            ("store_logs_forgotten_total", "Sealed logs that were deleted.", counts.logsForgotten),
+            (
+                "store_rewritten_total", "Records written again after losing a fork.",
+                counts.rewritten
+            ),
+            (
+                "store_signed_again_total",
+                "Corrupt commits of this server that were rebuilt and signed again.",
+                counts.signedAgain
+            ),
+            ("store_waiting_total", "Commits that waited for a dependency.", counts.waiting),
+            (
+                "store_transfers_total", "Transfers of counter rights to a neighbour.",
+                counts.transferred
+            ),
+            (
+                "store_transfers_refused_total", "Refused requests for counter rights.",
+                counts.transfersRefused
+            ),
+            (
+                "store_losers_dropped_total",
+                "Commits that lost a fork and were dropped before their author received them.",
+                counts.losersDropped
+            ),
+            (
+                "store_contexts_cut_total", "Writes whose causal context was truncated.",
+                counts.contextsCut
+            ),
+            (
+                "store_retries_reconciled_total", "Duplicate writes that were corrected.",
+                counts.retriesReconciled
+            ),
+            (
+                "store_retries_unverified_total",
+                "Writes that arrived too late to be checked for duplicates.",
+                counts.retriesUnverified
+            ),
+        ]
+        return all.map { .counter($0.name, $0.help, value: $0.count) }
+    }
+}

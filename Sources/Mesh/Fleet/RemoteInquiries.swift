@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// The state that a node keeps for `RemoteInquiries`.
+final class InquiryState: Sendable {
+    /// Servers with an open inquiry. A second one would overwrite the first.
+    let open = Mutex<Set<NodeID>>([])
+    let logTail = Mutex<@Sendable () -> [String]>({ [] })
+}
+
+extension FleetService {
+    /// Diagnostics of other servers.
+    package var inquiries: RemoteInquiries { RemoteInquiries(node: node) }
+}
+
+/// `meshctl ask`: sends a diagnostic request to another server as a record, and answers those that
+/// arrive.
+package struct RemoteInquiries: Sendable {
+    /// An HTTP status with a JSON body.
+    package typealias Reply = (status: UInt16, body: [UInt8])
+
+    private static let timeout = Duration.seconds(10)
+    private static let pollInterval = Duration.milliseconds(50)
+    /// Leaves room for the header of the record that carries a reply.
+    private static let replyBytesMax = Record.bodyBytesMax - 64
+
+    let node: MeshNode
+
+    /// Sets the source of the log lines for the topic `logs`.
+    package func serveLogs(from tail: @escaping @Sendable () -> [String]) {
+        node.inquiryState.logTail.withLock { $0 = tail }
+    }
+
+    /// Requests `status`, `why`, `discovery` or `logs` from a server and waits for the reply.
+    ///
+    /// - Parameter subject: the subject of `why`; this server by default.
+    package func ask(_ server: String, topic name: String, subject: String?) async throws -> Reply {
+        guard let topic = Inquiry.Topic(name: name) else {
+            let topics = Inquiry.Topic.allCases.map(\.name).joined(separator: ", ")
+            throw Problem(.badSubject, "unknown question '\(name)'; use one of: \(topics)")
+        }
+        let own = node.certificate
+        let subject = subject ?? "\(own.ticket.site)/\(own.ticket.node)"
+        guard subject.utf8.count <= 255 else {
+            throw Problem(.badSubject, "the subject is longer than 255 bytes")
+        }
+        let target = try await node.fleet.certificate(of: server)
+        if target.node == own.node { return await reply(to: topic, subject) }
+        guard node.store.mayAsk else {
+            throw Problem(.forbidden, "only a central server can query others; run this there")
+        }
+        let inquiry = Inquiry(number: .random(in: .min ... .max), topic, subject: subject)
+        return try await exchange(inquiry, with: target)
+    }
+
+    private func exchange(_ inquiry: Inquiry, with target: Certificate) async throws -> Reply {
+        let (state, name) = (node.inquiryState, "\(target.ticket.site)/\(target.ticket.node)")
+        let deadline = ContinuousClock.now + Self.timeout
+        while !state.open.withLock({ $0.insert(target.node).inserted }) {
+            guard ContinuousClock.now < deadline else {
+                throw Problem(.busy, "another request to \(name) is in progress; try again")
+            }
+            try await Task.sleep(for: Self.pollInterval)
+        }
+        defer { state.open.withLock { _ = $0.remove(target.node) } }
+        try await node.store.ask(inquiry, to: target)
+        while ContinuousClock.now < deadline {
+            if let answer = try node.store.answer(of: target), answer.number == inquiry.number {
+                return (answer.status, answer.body)
+            }
+            try await Task.sleep(for: Self.pollInterval)
+        }
+        throw Problem(.unanswered, "\(name) did not respond within 10 s (run: meshctl why \(name))")
+    }
+
+    /// Answers the centre's inquiries until the task is cancelled, at most four times a second.
+    func respond() async {
+        guard let wakes = node.changeHub.wakes() else { return }
+        for await _ in wakes {
+            for (asker, inquiry) in (try? node.store.inquiries()) ?? [] {
+                let (status, body) = await reply(to: inquiry.topic, inquiry.subject)
+                let answer = Inquiry.Answer(number: inquiry.number, status: status, body: body)
+                // A full disk cannot store the reply; the centre learns that from the report.
+                try? await node.store.answer(asker, answer)
+            }
+            try? await Task.sleep(for: .milliseconds(250))
+        }
+    }
+
+    private func reply(to topic: Inquiry.Topic, _ subject: String) async -> Reply {
+        do {
+            let body =
+                switch topic {
+                case .status: try MeshJSON.encode(try await node.fleet.statusView())
+                case .why: try MeshJSON.encode(try await node.fleet.why(subject))
+                case .discovery: try MeshJSON.encode(try await node.fleet.discovery())
+                case .logs: try MeshJSON.encode(logLines)
+                }
+            guard body.count < Self.replyBytesMax else {
+                throw Problem(
+                    .tooLarge,
+                    "the response has \(body.count) bytes; the limit is \(Self.replyBytesMax)")
+            }
+            return (200, Array(body) + [UInt8(ascii: "\n")])
+        } catch {
+            let problem = error as? Problem ?? Problem(.internalError, "\(error)")
+            return (
+                UInt16(clamping: problem.status), Array((try? MeshJSON.encode(problem)) ?? Data())
+            )
+        }
+    }
+
+    /// As many of the last log lines as fit into a reply.
+    private var logLines: LogLinesView {
+        var (lines, room) = ([String](), Record.bodyBytesMax / 2)
+        let tail = node.inquiryState.logTail.withLock { $0 }
+        for line in tail().reversed() {
+            room -= line.utf8.count
+            guard room > 0 else { break }
+            lines.append(line)
+        }
+        return LogLinesView(node: node.certificate.ticket.node, lines: lines.reversed())
+    }
+}

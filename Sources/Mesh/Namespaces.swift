@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+package import MeshAPI
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Lists, defines and exports namespaces. The methods read the database, so call them on the
+/// store's reader threads.
+package struct Namespaces: Sendable {
+    /// Takes one line of an export.
+    package typealias LineWriter = ([UInt8]) async throws -> Void
+
+    let store: Store
+
+    /// The policies of the namespaces that `isVisible` accepts.
+    package func list(where isVisible: (String) -> Bool) throws -> NamespacesView {
+        NamespacesView(
+            namespaces: try store.policies().filter { isVisible($0.namespace) }.map {
+                var view = view($0.namespace, $0.policy)
+                (view.id, view.current) = ($0.id.description, $0.isCurrent)
+                view.ack = $0.document.acknowledged.name
+                view.document = Hex.encode($0.document.encoded)
+                return view
+            })
+    }
+
+    /// Stores a signed policy. The signature is the authorisation; the keys are never here.
+    package func define(
+        _ name: String, document bytes: [UInt8]
+    ) async throws -> (view: NamespaceView, isNew: Bool) {
+        guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
+            throw Problem(.badNamespace, "'\(name)' is not a valid namespace name: use a-z 0-9 _ -")
+        }
+        let root = store.identity.root
+        let document: PolicyDocument
+        do throws(TrustError) { document = try PolicyDocument(decoding: bytes, root: root) } catch {
+            throw Problem(
+                .policyRefused, "the policy is not signed by an operator of this mesh: \(error)")
+        }
+        guard document.stands(under: root) else {
+            throw Problem(.policyRefused, "the policy is signed by a key that the mesh has retired")
+        }
+        guard document.namespace == name else {
+            throw Problem(.badNamespace, "the policy is for '\(document.namespace)', not '\(name)'")
+        }
+        if let known = try store.knownPolicies(of: name).first {
+            if known.document == document { return (view(name, known.policy), false) }
+            let both = [known.document, document].map(\.encoded)
+            guard PolicyDocument.ordered(both, root: root).first == document else {
+                throw Problem(
+                    .exists,
+                    "a newer policy of '\(name)' exists, signed at \(known.document.created) ms since 1970; check the operators' clocks"
+                )
+            }
+        }
+        let write = Write(
+            .put, try NamespacePolicy.key(of: name), contentType: NamespacePolicy.contentType,
+            body: document.encoded)
+        _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+        return (view(name, document.policy), true)
+    }
+
+    /// Prepares an NDJSON export of a namespace's commits with everything needed to verify them.
+    package func export(
+        _ namespace: String
+    ) throws -> @Sendable (LineWriter) async throws -> Void {
+        let scopes = try store.scopes().filter { $0.namespace == namespace }
+        guard !scopes.isEmpty else {
+            throw Problem(.notFound, "this server stores no records of '\(namespace)'")
+        }
+        return { write in try await export(scopes, to: write) }
+    }
+
+    private func export(_ scopes: [Scope], to write: LineWriter) async throws {
+        func line(_ fields: [String: String]) throws -> [UInt8] {
+            Array(try MeshJSON.encode(fields)) + [UInt8(ascii: "\n")]
+        }
+        let root = store.identity.root
+        try await write(
+            line([
+                "kind": "mesh", "id": root.meshID.description, "root": Hex.encode(root.encoded),
+                "stands": Hex.encode(root.honours.encoded),
+            ]))
+        var authors: Set<NodeID> = []
+        for scope in scopes {
+            let logs = try store.consult { try $0.trie(of: scope) }.states
+            for log in logs.sorted(by: { $0.author < $1.author }) {
+                let isNew = authors.insert(log.author.node).inserted
+                for card in isNew ? try store.certificates(of: log.author.node) : [] {
+                    try await write(
+                        line(["kind": "certificate", "bytes": Hex.encode(card.encoded)]))
+                }
+                var rest: StreamRequest? = .tail(scope, log.author, after: 0)
+                while let request = rest {
+                    let chunk = try store.next(request)
+                    for commit in chunk.messages.flatMap(\.commits) {
+                        var writer = WireWriter()
+                        commit.encode(to: &writer)
+                        let bytes = Hex.encode(writer.bytes)
+                        try await write(
+                            line(["kind": "commit", "scope": scope.description, "bytes": bytes]))
+                    }
+                    rest = chunk.rest
+                }
+            }
+        }
+    }
+
+    private func view(_ name: String, _ policy: NamespacePolicy) -> NamespaceView {
+        NamespaceView(
+            name: name, audience: policy.audience.name, writers: policy.writers.name,
+            merge: policy.merge.name,
+            id: policy.id(for: name, in: store.identity.root.meshID).description, current: true)
+    }
+}

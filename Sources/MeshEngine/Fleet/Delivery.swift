@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshLink
+package import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Decides when to ask for delivery confirmations, and about which logs.
+struct DeliveryPolling {
+    private static let promptInterval = Duration.seconds(1)
+    private static let slowInterval = Duration.seconds(5)
+    /// How long after a write confirmations are requested at `promptInterval`.
+    private static let promptPeriod = Duration.seconds(10)
+    /// After this long without a confirmation, an anti-entropy round checks for the records.
+    private static let syncDelay = Duration.seconds(4)
+
+    var lastWrite: Instant?
+    private var lastPoll: Instant?
+    private var polls = 0
+    private var syncedFor: Instant?
+
+    mutating func isDue(now: Instant) -> Bool {
+        let isPrompt = lastWrite.map { now.since($0) < Self.promptPeriod } ?? false
+        let interval = isPrompt ? Self.promptInterval : Self.slowInterval
+        if let lastPoll, now.since(lastPoll) < interval { return false }
+        lastPoll = now
+        polls += 1
+        return true
+    }
+
+    /// At most `limit` of `logs`; successive polls cover all of them.
+    func page(of logs: [LogName], limit: Int) -> [LogName] {
+        let pages = max(1, (logs.count + limit - 1) / limit)
+        return Array(logs.dropFirst(polls % pages * limit).prefix(limit))
+    }
+
+    /// True once for each oldest record, so a centre that refuses records is not asked in a loop.
+    mutating func needsSync(oldest: Instant, now: Instant) -> Bool {
+        guard now.since(oldest) >= Self.syncDelay, syncedFor != oldest else { return false }
+        syncedFor = oldest
+        return true
+    }
+}
+
+/// Learns how much of this site's logs the centre holds. The protocol is in `ServerReports`.
+extension Engine {
+    /// Keeps a poll across a WAN link to about a kilobyte.
+    private static let logsPerWANPoll = 16
+
+    /// This site's unconfirmed user records by scope; nil if this server cannot know them.
+    package func unsent(now: Instant) -> [Scope: PendingRecords]? {
+        guard !own.ticket.isCentral, reporting.ledger.isComplete else { return nil }
+        // A version 1 gateway passes on no confirmations.
+        let gateway = link(to: membership.gateway).flatMap { links[$0] }
+        let isDirect = links.values.contains { $0.peer.certificate.ticket.isCentral }
+        guard isDirect || gateway?.peer.wireVersion != 1 else { return nil }
+        return reporting.ledger.backlog(now: now)
+    }
+
+    /// A log of this site grew here, by a local write or over the link `source`.
+    mutating func track(_ log: LogName, to frontier: UInt64, from source: LinkID?, _ now: Instant) {
+        guard !own.ticket.isCentral, !log.scope.isOfMesh, !log.author.life.isSeal else { return }
+        reporting.ledger.extend(log, to: frontier, now: now)
+        reporting.polling.lastWrite = now
+        if let source, isCentral(source) { _ = reporting.ledger.confirm(log, through: frontier) }
+    }
+
+    mutating func track(_ log: LogName, _ outcome: IngestOutcome, from id: LinkID, now: Instant) {
+        guard outcome.authorSite == own.ticket.site else { return }
+        if outcome.hasAdvanced { track(log, to: outcome.frontier, from: id, now) }
+        if outcome.isFork, outcome.refusal == nil {
+            reporting.ledger.truncate(log, to: outcome.frontier)
+        }
+    }
+
+    mutating func pollDelivery(_ now: Instant) {
+        guard !reporting.ledger.isEmpty, reporting.polling.isDue(now: now) else { return }
+        let gone = revoked
+        reporting.ledger.abandon { gone[$0] != nil }
+        guard let oldest = reporting.ledger.oldest else { return }
+        let logs = reporting.ledger.frontiers.keys.sorted()
+        for id in links.keys.sorted() where isNeighbour(id) || isCentral(id) {
+            let limit = isNeighbour(id) ? LinkMessage.deliveredMax : Self.logsPerWANPoll
+            sendConfirmed(reporting.polling.page(of: logs, limit: limit), to: id)
+        }
+        let central = links.keys.sorted().filter { isCentral($0) }
+        guard !central.isEmpty, reporting.polling.needsSync(oldest: oldest, now: now) else {
+            return
+        }
+        for id in central { wantSync(id) }
+    }
+
+    /// Adopts the positions that are ahead of ours, and answers those that are behind.
+    mutating func receive(_ id: LinkID, delivered positions: [LogName: UInt64]) {
+        guard let peer = links[id]?.peer.certificate else { return }
+        let positions = positions.filter { peer.allows(.read, $0.key.scope) }
+        if own.ticket.isCentral {
+            var newer: [LogName: UInt64] = [:]
+            for (log, theirs) in positions where heardLogs.frontier(of: log) > theirs {
+                newer[log] = heardLogs.frontier(of: log)
+            }
+            if !newer.isEmpty { send(id, .delivered(newer)) }
+        } else if isCentral(id) {
+            confirm(positions, from: id)
+        } else if isNeighbour(id) {
+            confirm(positions, from: id)
+            let ours = reporting.ledger.confirmed
+            sendConfirmed(positions.filter { ours[$0.key] ?? 0 > $0.value }.map(\.key), to: id)
+        }
+    }
+
+    /// A round begins. If it or a later one ends in sync, the centre holds what is here now.
+    mutating func noteSyncStart(_ id: LinkID) {
+        guard isCentral(id), links[id]?.unsentAtSync == nil else { return }
+        let frontiers = reporting.ledger.frontiers
+        links[id]?.unsentAtSync = frontiers
+    }
+
+    mutating func confirmBySync(_ id: LinkID) {
+        guard let positions = links[id]?.unsentAtSync else { return }
+        links[id]?.unsentAtSync = nil
+        confirm(positions, from: id)
+    }
+
+    private mutating func confirm(_ positions: [LogName: UInt64], from source: LinkID) {
+        var news: [LogName] = []
+        for (log, end) in positions where reporting.ledger.confirm(log, through: end) {
+            news.append(log)
+        }
+        // In a small site the gateway reaches every server itself.
+        guard !news.isEmpty, isCentral(source) || membership.isWide else { return }
+        for id in links.keys.sorted() where id != source && isNeighbour(id) && !isCentral(id) {
+            sendConfirmed(news, to: id)
+        }
+    }
+
+    private mutating func sendConfirmed(_ logs: [LogName], to id: LinkID) {
+        guard let peer = links[id]?.peer, peer.wireVersion >= 2 else { return }
+        var rest = logs.filter { peer.certificate.allows(.read, $0.scope) }.sorted()[...]
+        while !rest.isEmpty {
+            var positions: [LogName: UInt64] = [:]
+            for log in rest.prefix(LinkMessage.deliveredMax) {
+                positions[log] = reporting.ledger.confirmed[log] ?? 0
+            }
+            send(id, .delivered(positions))
+            rest = rest.dropFirst(LinkMessage.deliveredMax)
+        }
+    }
+
+    private func isCentral(_ id: LinkID) -> Bool {
+        links[id]?.peer.certificate.ticket.isCentral == true
+    }
+
+    private func isNeighbour(_ id: LinkID) -> Bool { links[id]?.site == own.ticket.site }
+}

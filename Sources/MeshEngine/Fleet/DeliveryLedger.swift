@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshMembership
+
+/// One log of this site as the previous process left it.
+package struct StoredDelivery: Sendable {
+    let log: LogName
+    let confirmed: UInt64
+    let frontier: UInt64
+    let age: Duration
+
+    /// - Parameter age: of the first record after `confirmed`.
+    package init(_ log: LogName, confirmed: UInt64, frontier: UInt64, age: Duration) {
+        (self.log, self.confirmed, self.frontier, self.age) = (log, confirmed, frontier, age)
+    }
+}
+
+/// Tracks which records of this site's logs the centre has not confirmed, and since when.
+///
+/// The figures serve monitoring only. Nothing is deleted or acknowledged because of them.
+struct DeliveryLedger {
+    /// Consecutive records of a log, and when the first of them arrived.
+    private struct Run {
+        var last: UInt64
+        let since: Instant
+    }
+
+    private static let logsMax = 65_536
+    /// With more runs in a log, neighbouring runs are merged, which can only overstate an age.
+    private static let runsMax = 64
+    private static let resolution = Duration.seconds(1)
+
+    private(set) var confirmed: [LogName: UInt64] = [:]
+    private var unsent: [LogName: [Run]] = [:]
+    private var unsaved: Set<LogName> = []
+    /// False once a log was left out because of `logsMax`.
+    private(set) var isComplete = true
+
+    var isEmpty: Bool { unsent.isEmpty }
+
+    /// The end of every log that has unconfirmed records.
+    var frontiers: [LogName: UInt64] { unsent.compactMapValues { $0.last?.last } }
+
+    /// When the oldest unconfirmed record arrived.
+    var oldest: Instant? { unsent.values.compactMap { $0.first?.since }.min() }
+
+    func backlog(now: Instant) -> [Scope: PendingRecords] {
+        var backlog: [Scope: PendingRecords] = [:]
+        for (log, runs) in unsent {
+            guard let first = runs.first, let end = runs.last?.last else { continue }
+            let count = end - min(end, confirmed[log] ?? 0)
+            backlog[log.scope, default: .zero].add(
+                PendingRecords(count: count, age: now.since(first.since)))
+        }
+        return backlog
+    }
+
+    mutating func restore(_ stored: StoredDelivery, now: Instant) {
+        let since = now.advanced(by: .zero - stored.age)
+        let end = max(stored.frontier, unsent[stored.log]?.last?.last ?? 0)
+        unsent[stored.log] = nil
+        extend(stored.log, to: end, now: since)
+        _ = confirm(stored.log, through: stored.confirmed)
+        unsaved.remove(stored.log)
+    }
+
+    /// This server now holds `log` up to `frontier`.
+    mutating func extend(_ log: LogName, to frontier: UInt64, now: Instant) {
+        if let index = unsent.index(forKey: log), let newest = unsent.values[index].last {
+            guard frontier > newest.last else { return }
+            return Self.extend(&unsent.values[index], to: frontier, now: now)
+        }
+        guard confirmed[log] != nil || confirmed.count < Self.logsMax else {
+            isComplete = false
+            return
+        }
+        let known = confirmed[log] ?? 0
+        confirmed[log] = known
+        if frontier > known { unsent[log] = [Run(last: frontier, since: now)] }
+    }
+
+    private static func extend(_ runs: inout [Run], to frontier: UInt64, now: Instant) {
+        if let newest = runs.last, now.since(newest.since) < resolution {
+            runs[runs.count - 1].last = frontier
+            return
+        }
+        if runs.count == runsMax {
+            let all = runs
+            runs = stride(from: 0, to: runsMax, by: 2).map {
+                Run(last: all[$0 + 1].last, since: all[$0].since)
+            }
+        }
+        runs.append(Run(last: frontier, since: now))
+    }
+
+    /// The centre holds `log` up to `through`. Records that are not here yet are not confirmed.
+    ///
+    /// - Returns: whether this confirmed any record.
+    mutating func confirm(_ log: LogName, through: UInt64) -> Bool {
+        guard let runs = unsent[log], let end = runs.last?.last, through > confirmed[log] ?? 0
+        else { return false }
+        confirmed[log] = min(through, end)
+        unsent[log] = through < end ? runs.filter { $0.last > through } : nil
+        unsaved.insert(log)
+        return true
+    }
+
+    /// A fork replaced the end of `log`, which may now be shorter.
+    mutating func truncate(_ log: LogName, to frontier: UInt64) {
+        guard let runs = unsent[log], let cut = runs.first(where: { $0.last > frontier }) else {
+            return
+        }
+        let kept = runs.filter { $0.last < frontier } + [Run(last: frontier, since: cut.since)]
+        unsent[log] = frontier > confirmed[log] ?? 0 ? kept : nil
+    }
+
+    /// Stops waiting for the records of some authors.
+    mutating func abandon(where isAbandoned: (NodeID) -> Bool) {
+        unsent = unsent.filter { !isAbandoned($0.key.author.node) }
+    }
+
+    /// The confirmations since the last call, to be stored for the next start.
+    mutating func takeUnsaved() -> [LogName: UInt64] {
+        defer { unsaved = [] }
+        return Dictionary(uniqueKeysWithValues: unsaved.map { ($0, confirmed[$0] ?? 0) })
+    }
+}

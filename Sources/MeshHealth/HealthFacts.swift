@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshDiscovery
+package import MeshEngine
+package import MeshMembership
+
+/// What is known about one server of the mesh.
+package struct ServerFacts: Sendable {
+    /// How this server reaches it.
+    package enum Path: Hashable, Sendable {
+        /// Not at all, or it is this server.
+        case absent
+        /// Over a link with this remote address.
+        case link(address: String, isLocal: Bool)
+        /// Through the named server, or through neighbours if there is no name.
+        case relay(String?)
+    }
+
+    /// Its identity.
+    package let id: NodeID
+    /// Its state, its lag and its last report.
+    package var standing: ServerStanding
+    /// Whether it belongs to the centre.
+    package var isCentral = false
+    /// How this server reaches it.
+    package var path = Path.absent
+    /// Time since an anti-entropy round last found both equal.
+    package var syncAge: Duration?
+    /// How far its clock is ahead of this host's.
+    package var clockOffset: Duration?
+    /// Whether it was heard recently although another server has taken its place.
+    package var runsAfterReplacement = false
+    /// The reason that its revocation gives.
+    package var revocationReason: String?
+
+    /// Creates the facts of a server that is not linked.
+    package init(id: NodeID, standing: ServerStanding) { (self.id, self.standing) = (id, standing) }
+
+    /// `SITE/NAME`.
+    package var name: String { standing.fullName }
+
+    /// Whether it has a link with this server.
+    package var isLinked: Bool { if case .link = path { true } else { false } }
+
+    /// Whether it has neither left nor been revoked.
+    package var isMember: Bool { standing.state != .left && standing.state != .revoked }
+}
+
+extension ServerStanding {
+    /// `SITE/NAME`.
+    package var fullName: String { "\(site)/\(name)" }
+}
+
+/// An address that this server dials.
+package struct AddressFacts: Sendable {
+    /// `host:port`.
+    package let address: String
+    /// How it became known.
+    package let source: DialPlan.Rung
+    /// The server that was last met there.
+    package var node: NodeID?
+    /// The name of that server.
+    package var nodeName: String?
+    /// How often it was dialled.
+    package var dials = 0
+    /// Consecutive failed dials.
+    package var failures = 0
+    /// Why the last dial failed.
+    package var lastFailure: DialFailure?
+
+    /// Creates the facts of an address that was never dialled.
+    package init(_ address: String, source: DialPlan.Rung) {
+        (self.address, self.source) = (address, source)
+    }
+}
+
+/// The input of the health rules: one server's view of itself and of the mesh at one moment.
+package struct HealthFacts: Sendable {
+    /// This server.
+    package var own: ServerFacts
+    /// Every other known server.
+    package var peers: [ServerFacts] = []
+    /// Whether the centre is reachable.
+    package var centre = CentreReach.unknown
+    /// Every address that is dialled.
+    package var addresses: [AddressFacts] = []
+    /// This site's records that the centre has not confirmed; nil if they cannot be known.
+    package var unsent: [Scope: PendingRecords]?
+    /// Records that other servers report and this one lacks.
+    package var missing: [Scope: PendingRecords] = [:]
+
+    /// The data directory.
+    package var directory = ""
+    /// Whether the last write failed for lack of space.
+    package var isDiskFull = false
+    /// Corrupt records that a peer may still supply.
+    package var corruptRecords = 0
+    /// The store's descriptions of rebuilds that are unfinished or lost writes.
+    package var rebuilds: [String] = []
+    /// How far this host's clock is ahead of its peers', if beyond the tolerance.
+    package var clockError: Duration?
+
+    /// This server's fingerprint, while it awaits approval.
+    package var unapprovedFingerprint: String?
+    /// Servers that asked here for approval.
+    package var unapproved: [(name: String, address: String)] = []
+    /// Servers that asked here for their storage key.
+    package var locked: [(name: String, address: String)] = []
+    /// How many neighbours hold this server's storage key, while no central server does.
+    package var keyHoldersWithoutCentre: Int?
+    /// Pairs of servers that joined with one ticket.
+    package var reusedTickets: [(name: String, first: NodeID, second: NodeID)] = []
+    /// Whether a server with a newer ticket has taken this one's place.
+    package var isReplaced = false
+    /// Whether another process runs with this server's key.
+    package var isCopied = false
+    /// Servers that signed two different commits for one position.
+    package var forked: [String] = []
+
+    /// Creates the facts of a server that knows no other.
+    package init(own: ServerFacts) { self.own = own }
+
+    func peer(_ id: NodeID) -> ServerFacts? { peers.first { $0.id == id } }
+
+    /// Whether gossip tells this server about `peer`. A site hears nothing of other sites.
+    func observes(_ peer: ServerFacts) -> Bool {
+        own.isCentral || peer.isCentral || peer.standing.site == own.standing.site
+    }
+}

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshMembership
+
+/// One finding about a server, an address, an interface or a scope. It contains no prose.
+///
+/// `Documentation/Health.md` lists the codes with their parameters.
+package struct HealthIssue: Hashable, Sendable {
+    /// The kind of finding. Raw values are part of the API.
+    package enum Code: String, CaseIterable, Sendable {
+        // Replication.
+        case unsent, behind
+        case centreUnreachable = "centre_unreachable"
+        case noPeers = "no_peers"
+        case seedSilent = "seed_silent"
+        case away, suspect, silent
+        // Storage and host.
+        case diskFull = "disk_full"
+        case diskLow = "disk_low"
+        case damaged
+        case databaseRebuilt = "database_rebuilt"
+        case clockWrong = "clock_wrong"
+        case unknownTrouble = "unknown_trouble"
+        // Identity.
+        case revoked, locked, replaced, copied, forked
+        case approvalPending = "approval_pending"
+        case keyNotEscrowed = "key_not_escrowed"
+        case ticketReused = "ticket_reused"
+        // Discovery.
+        case multicastDisabled = "multicast_disabled"
+        case multicastBlocked = "multicast_blocked"
+        case noInterface = "no_interface"
+        case interfaceMissing = "interface_missing"
+        case beaconSendFailed = "beacon_send_failed"
+        case beaconUnreachable = "beacon_unreachable"
+        case hostRejected = "host_rejected"
+        // Only as the result of a diagnosis.
+        case inSync = "in_sync"
+        case relayed, left
+        case syncPending = "sync_pending"
+        case dialFailed = "dial_failed"
+        case notDialled = "not_dialled"
+        case noGrant = "no_grant"
+        case noReplica = "no_replica"
+        case policyUnknown = "policy_unknown"
+    }
+
+    /// The name of a parameter. Raw values are part of the API.
+    package enum Parameter: String, CaseIterable, Sendable {
+        case address, cause, count, fingerprint, first, free, path, rate, reason, second, seconds
+        case servers, total
+    }
+
+    /// The value of a parameter.
+    package enum Value: Hashable, Sendable {
+        case text(String)
+        case number(Int64)
+
+        /// A count, saturating.
+        package static func count(_ value: some BinaryInteger) -> Value {
+            .number(Int64(clamping: value))
+        }
+
+        /// Whole seconds.
+        package static func seconds(_ value: Duration) -> Value {
+            .number(value.components.seconds)
+        }
+    }
+
+    /// The kind of finding.
+    package let code: Code
+    /// What it is about. A server is named `SITE/NAME`.
+    package let subject: String
+    /// The details that are known.
+    package var parameters: [Parameter: Value]
+
+    /// Creates an issue; parameters that are nil are left out.
+    package init(_ code: Code, _ subject: String, with parameters: [Parameter: Value?] = [:]) {
+        (self.code, self.subject) = (code, subject)
+        self.parameters = parameters.compactMapValues { $0 }
+    }
+
+    init(_ code: Code, _ subject: String, records: PendingRecords) {
+        self.init(
+            code, subject, with: [.count: .count(records.count), .seconds: .seconds(records.age)])
+    }
+
+    /// A text parameter.
+    package func text(_ name: Parameter) -> String? {
+        if case .text(let text) = parameters[name] { text } else { nil }
+    }
+
+    /// A numeric parameter.
+    package func number(_ name: Parameter) -> Int64? {
+        if case .number(let number) = parameters[name] { number } else { nil }
+    }
+}
+
+extension ServerReport.Trouble {
+    /// The issue code; nil for a trouble that only a later release knows.
+    package var code: HealthIssue.Code? {
+        switch self {
+        case .diskFull: .diskFull
+        case .diskLow: .diskLow
+        case .clockWrong: .clockWrong
+        case .damaged: .damaged
+        case .copied: .copied
+        case .seedSilent: .seedSilent
+        case .unsent: .unsent
+        case .behind: .behind
+        default: nil
+        }
+    }
+
+    /// The name in the API and in metrics.
+    package var name: String { code?.rawValue ?? "trouble_\(rawValue)" }
+}

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// User records that have yet to arrive somewhere.
+package struct PendingRecords: Hashable, Sendable {
+    /// Records that wait this long are stuck, not in transit.
+    package static let stallThreshold = Duration.seconds(15)
+    /// Nothing waits.
+    package static let zero = PendingRecords(count: 0, age: .zero)
+
+    /// How many records wait.
+    package var count: UInt64
+    /// How long the oldest has waited.
+    package var age: Duration
+
+    /// Creates a count with its age.
+    package init(count: UInt64, age: Duration) { (self.count, self.age) = (count, age) }
+
+    /// The total count and the greatest age of `parts`.
+    package init(sum parts: some Sequence<PendingRecords>) {
+        self = .zero
+        for part in parts { add(part) }
+    }
+
+    /// Whether the oldest record has waited for `stallThreshold`.
+    package var isStalled: Bool { count > 0 && age >= Self.stallThreshold }
+
+    /// Adds the count, saturating, and keeps the greater age.
+    package mutating func add(_ other: PendingRecords) {
+        let (sum, overflow) = count.addingReportingOverflow(other.count)
+        (count, age) = (overflow ? .max : sum, max(age, other.age))
+    }
+}

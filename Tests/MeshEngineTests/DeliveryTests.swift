@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshIdentity
+import MeshLink
+import MeshMembership
+import MeshReplication
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import MeshEngine
+
+@Suite struct `Unsent records` {
+    private let mesh: TestMesh
+    private let own: Certificate
+    private let neighbour: Certificate
+    private let centre: Certificate
+    private let write: CommitsMessage
+
+    init() throws {
+        mesh = try TestMesh()
+        own = mesh.identity("a", site: "s1").certificate
+        neighbour = mesh.identity("b", site: "s1").certificate
+        centre = mesh.identity("centre", site: "hq", central: true).certificate
+        write = try mesh.message(own)
+    }
+
+    private func at(_ seconds: Int) -> Instant {
+        Instant(nanoseconds: Int64(seconds) * 1_000_000_000)
+    }
+
+    private func count(_ bench: borrowing Bench) -> UInt64? {
+        bench.engine.unsent(now: bench.now).map { PendingRecords(sum: $0.values).count }
+    }
+
+    private func delivered(_ position: UInt64) -> [UInt8] {
+        LinkMessage.delivered([write.log: position]).encoded
+    }
+
+    private func positions(_ effects: [Effect], to link: LinkID) -> [UInt64] {
+        effects.sent.compactMap { id, message in
+            guard id == link, case .delivered(let positions) = message else { return nil }
+            return positions[write.log]
+        }
+    }
+
+    @Test func `are as old as the oldest one that is not confirmed`() {
+        var ledger = DeliveryLedger()
+        for step in 1...3 { ledger.extend(write.log, to: UInt64(step * 10), now: at(step * 100)) }
+        _ = ledger.confirm(write.log, through: 15)
+        let expected = PendingRecords(count: 15, age: .seconds(200))
+        #expect(ledger.backlog(now: at(400)) == [write.scope: expected])
+        ledger.truncate(write.log, to: 18)
+        #expect(ledger.backlog(now: at(400))[write.scope]?.count == 3)
+        _ = ledger.confirm(write.log, through: .max)
+        let unsaved = ledger.takeUnsaved()
+        #expect(ledger.isEmpty && unsaved == [write.log: 18])
+    }
+
+    @Test func `are counted exactly and never seem younger after a long outage`() throws {
+        var ledger = DeliveryLedger()
+        for second in 1...5000 { ledger.extend(write.log, to: UInt64(second), now: at(second)) }
+        _ = ledger.confirm(write.log, through: 3000)
+        let backlog = try #require(ledger.backlog(now: at(5000))[write.scope])
+        #expect(backlog.count == 2000 && backlog.age >= .seconds(1999))
+    }
+
+    @Test func `are confirmed by the centre, which the gateway tells its neighbours`() throws {
+        var bench = Bench(own)
+        let (far, _) = bench.link(centre, dialled: true, wireVersion: 2)
+        let (near, _) = bench.link(neighbour, dialled: true, wireVersion: 2)
+        _ = bench.give(.committed([write, try mesh.message(own, in: Scope("_ask@site/s1")!)]))
+        #expect(count(bench) == 1)
+        #expect(positions(bench.wait(0.2), to: far) == [0])
+        #expect(positions(bench.give(.message(far, delivered(1))), to: near) == [1])
+        #expect(count(bench) == 0)
+        #expect(positions(bench.give(.message(near, delivered(0))), to: near) == [1])
+        #expect(positions(bench.wait(2), to: far).isEmpty)
+    }
+
+    @Test func `are not confirmed by a server of another site`() {
+        var bench = Bench(own)
+        let other = mesh.identity("c", site: "s2").certificate
+        let (id, _) = bench.link(other, dialled: true, wireVersion: 2)
+        let shared = LogName(scope: Scope("menu@all")!, author: write.author)
+        _ = bench.give(.recalledDelivery([.init(shared, confirmed: 2, frontier: 5, age: .zero)]))
+        _ = bench.give(.message(id, LinkMessage.delivered([shared: 5]).encoded))
+        #expect(count(bench) == 3)
+    }
+
+    @Test func `are confirmed only after the centre has stored them`() {
+        var bench = Bench(centre)
+        let (id, _) = bench.link(own, dialled: false, wireVersion: 2)
+        var outcome = IngestOutcome()
+        outcome.refusal = .unavailable
+        _ = bench.judge(id, write, outcome)
+        #expect(positions(bench.give(.message(id, delivered(0))), to: id).isEmpty)
+        outcome = IngestOutcome()
+        (outcome.frontier, outcome.hasAdvanced) = (1, true)
+        _ = bench.judge(id, write, outcome)
+        #expect(positions(bench.give(.message(id, delivered(0))), to: id) == [1])
+    }
+
+    @Test func `are confirmed by a round with a version 1 centre that began after them`() {
+        var bench = Bench(own)
+        let (id, _) = bench.link(centre, dialled: true)
+        _ = bench.give(.committed([write]))
+        #expect(positions(bench.wait(1), to: id).isEmpty)
+        bench.engine.confirmBySync(id)
+        #expect(count(bench) == 1)
+        bench.engine.noteSyncStart(id)
+        bench.engine.confirmBySync(id)
+        #expect(count(bench) == 0)
+    }
+
+    @Test func `are not confirmed by a malformed message`() {
+        let entry = Array(delivered(1).dropFirst(2))
+        let (tag, tooMany): ([UInt8], [UInt8]) = ([74], [0x81, 0x02])
+        let repeated = [tag, [2], entry, entry].flatMap { $0 }
+        for bytes in [repeated, tag + tooMany, Array(delivered(1).dropLast())] {
+            #expect(throws: WireError.self) { try LinkMessage(decoding: bytes) }
+        }
+    }
+
+    @Test func `travel in a report without changing its format`() throws {
+        var content = ServerReport.Content()
+        content.known = [write.scope: 7]
+        content.unsent = PendingRecords(count: 5, age: .seconds(90))
+        let report = ServerReport(
+            key: Bench.key, mesh: Bench.mesh, version: .init(incarnation: 1, counter: 1), content)
+        let decoded = try ServerReport(decoding: report.encoded)
+        #expect(decoded.content == content && decoded.isAuthentic(in: Bench.mesh))
+    }
+
+    @Test func `do not count as a lag while a busy server keeps reaching its target`() {
+        var watch = LagWatch()
+        for step in 0...10 {
+            let count = UInt64(step * 100)
+            watch.observe(
+                own: [write.scope: count], reported: [write.scope: count + 50], now: at(step * 5))
+        }
+        #expect(watch.missing[write.scope]?.isStalled == false)
+        watch.observe(own: [write.scope: 1049], reported: [write.scope: 1050], now: at(80))
+        #expect(watch.missing[write.scope] == PendingRecords(count: 1, age: .seconds(30)))
+    }
+}

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshDiscovery
+import MeshHealth
+import MeshMembership
+import MeshTesting
+import Testing
+
+@testable import MeshEngine
+
+private let orders = Scope("orders@site/s1")!
+private let menu = Scope("menu@all")!
+private let stuck = PendingRecords(count: 20, age: .seconds(60))
+private let inTransit = PendingRecords(count: 20, age: .seconds(1))
+
+private func server(
+    _ name: String, _ state: Member.State = .alive, lacks: UInt64? = 0,
+    reports troubles: [ServerReport.Trouble] = []
+) -> ServerFacts {
+    let isCentral = name == "centre"
+    var report = ServerReport.Content()
+    report.unsent = troubles.contains(.unsent) ? stuck : .zero
+    let standing = ServerStanding(
+        name: name, site: isCentral ? "hq" : "s1", state: state, inStateFor: .seconds(30),
+        lack: lacks.map { Lack(count: $0, age: .zero) }, troubles: troubles, report: report)
+    var facts = ServerFacts(id: TestMesh.bytes(1, name.utf8.first ?? 0), standing: standing)
+    facts.isCentral = isCentral
+    facts.syncAge = .seconds(3)
+    if state == .alive || state == .suspect { facts.path = .link(address: "h:1", isLocal: true) }
+    return facts
+}
+
+private func seed(failures: Int) -> AddressFacts {
+    var seed = AddressFacts("hq:7374", source: .seed)
+    (seed.dials, seed.failures) = (failures, failures)
+    seed.lastFailure = DialFailure(.unreachable, "timed out")
+    return seed
+}
+
+/// A change to the healthy server s1/a, which is linked with s1/b and hq/centre.
+private struct Case: Sendable, CustomTestStringConvertible {
+    let testDescription: String
+    let issues: [HealthIssue.Code]
+    /// The diagnosis of the scope `orders`.
+    let why: HealthIssue.Code
+    let facts: HealthFacts
+
+    init(
+        _ name: String, issues: [HealthIssue.Code], why: HealthIssue.Code,
+        change: (inout HealthFacts) -> Void
+    ) {
+        var facts = HealthFacts(own: server("a"))
+        facts.peers = [server("b"), server("centre")]
+        (facts.centre, facts.unsent) = (.reachable, [:])
+        change(&facts)
+        (testDescription, self.issues, self.why, self.facts) = (name, issues, why, facts)
+    }
+}
+
+extension HealthFacts {
+    fileprivate mutating func partition() {
+        peers[1] = server("centre", .away)
+        centre = .unreachable(peers[1].id)
+    }
+
+    fileprivate func why(_ scope: Scope) -> HealthIssue {
+        Diagnosis(self).scope(scope, replicas: Set([own.id] + peers.map(\.id)), hasPolicy: true)
+    }
+}
+
+private let replicationCases: [Case] = [
+    Case("healthy", issues: [], why: .inSync) { _ in },
+    Case("writes in transit", issues: [], why: .inSync) { $0.unsent = [orders: inTransit] },
+    Case("stuck writes", issues: [.unsent], why: .unsent) { $0.unsent = [orders: stuck] },
+    Case("stuck in another scope", issues: [.unsent], why: .inSync) { $0.unsent = [menu: stuck] },
+    Case("missing records", issues: [.behind], why: .behind) { $0.missing = [orders: stuck] },
+    Case("partition", issues: [.centreUnreachable], why: .centreUnreachable) { $0.partition() },
+    Case("centre just went quiet", issues: [], why: .centreUnreachable) {
+        $0.centre = .doubtful($0.peers[1].id)
+    },
+    Case("outdated seed", issues: [], why: .inSync) { $0.addresses = [seed(failures: 9)] },
+    Case("dead seed", issues: [.centreUnreachable, .seedSilent], why: .centreUnreachable) {
+        $0.partition()
+        $0.addresses = [seed(failures: 3)]
+    },
+    Case("dead neighbour", issues: [.away], why: .away) { $0.peers[0] = server("b", .away) },
+    Case("departed neighbour", issues: [], why: .inSync) { $0.peers[0] = server("b", .left) },
+    Case("lagging neighbour", issues: [], why: .behind) { $0.peers[0] = server("b", lacks: 1) },
+    Case("stuck neighbour", issues: [.behind], why: .behind) {
+        $0.peers[0] = server("b", reports: [.behind])
+    },
+    Case("full centre", issues: [], why: .diskFull) {
+        $0.peers[1] = server("centre", reports: [.diskFull])
+    },
+    Case("no first sync", issues: [], why: .syncPending) { $0.peers[0].syncAge = nil },
+    Case("lone site server", issues: [.noPeers], why: .noReplica) { $0.peers = [] },
+    Case("lone central server", issues: [], why: .noReplica) {
+        ($0.own, $0.peers) = (server("centre"), [])
+    },
+]
+
+private let localCases: [Case] = [
+    Case("full disk", issues: [.diskFull], why: .diskFull) { $0.isDiskFull = true },
+    Case("corruption", issues: [.damaged], why: .damaged) { $0.corruptRecords = 2 },
+    Case("clock", issues: [.clockWrong], why: .clockWrong) { $0.clockError = .seconds(600) },
+    Case("rebuild", issues: [.databaseRebuilt], why: .inSync) { $0.rebuilds = ["2 writes lost"] },
+    Case("replaced", issues: [.replaced], why: .inSync) { $0.isReplaced = true },
+    Case("replaced and revoked", issues: [.revoked], why: .revoked) {
+        $0.isReplaced = true
+        $0.own.standing.state = .revoked
+    },
+    Case("cloned", issues: [.copied, .forked], why: .inSync) {
+        ($0.isCopied, $0.forked) = (true, ["s1/a"])
+    },
+    Case("keys", issues: [.approvalPending, .locked, .keyNotEscrowed], why: .inSync) {
+        $0.unapproved = [("s1/c", "h")]
+        $0.locked = [("s1/d", "h")]
+        $0.keyHoldersWithoutCentre = 1
+    },
+]
+
+@Suite struct `Health rules` {
+    @Test(arguments: replicationCases + localCases)
+    fileprivate func `find the issues and the first cause`(_ example: Case) {
+        #expect(Health.issues(example.facts).map(\.code) == example.issues)
+        #expect(example.facts.why(orders).code == example.why)
+    }
+
+    @Test(arguments: replicationCases.filter { [.unsent, .centreUnreachable].contains($0.why) })
+    fileprivate func `call no server in sync while writes are stuck`(_ example: Case) {
+        var relayed = server("c")
+        relayed.path = .relay("b")
+        for subject in [example.facts.own, server("b"), relayed] {
+            let cause = Diagnosis(example.facts).server(subject, sharesRecords: true)
+            #expect(cause.code == example.why, "\(subject.name)")
+        }
+    }
+
+    @Test func `give the number and age of stuck writes over all scopes`() {
+        var facts = replicationCases[0].facts
+        facts.unsent = [orders: stuck, menu: inTransit]
+        let expected = HealthIssue(
+            .unsent, "s1/a", with: [.count: .number(40), .seconds: .number(60)])
+        #expect(Health.issues(facts) == [expected])
+    }
+
+    @Test func `prefer a refusal to a timeout as the reason for a missing link`() {
+        let peer = server("b", .away)
+        var (timeout, refusal) = (seed(failures: 5), seed(failures: 1))
+        refusal.lastFailure = DialFailure(.wrongMesh, "other mesh")
+        (timeout.node, refusal.node) = (peer.id, peer.id)
+        var facts = replicationCases[0].facts
+        facts.addresses = [timeout, refusal]
+        #expect(Diagnosis(facts).server(peer, sharesRecords: true).text(.cause) == "wrong_mesh")
+    }
+
+    @Test func `show a site as behind while one of its servers reports stuck records`() throws {
+        let servers = [server("a", reports: [.unsent]), server("b", reports: [.behind])]
+        let site = try #require(SiteStanding("s1", servers.map(\.standing)))
+        #expect(site.verdict == .behind && site.unsent == stuck)
+        #expect(Health.issues(of: site).map(\.code) == [.unsent, .behind])
+    }
+
+    @Test func `claim nothing about the unsent writes of an offline site`() throws {
+        let site = try #require(SiteStanding("s1", ["a", "b"].map { server($0, .away).standing }))
+        #expect(site.unsent == nil)
+        #expect(Health.issues(of: site).map(\.subject) == ["s1/a"])
+    }
+
+    @Test func `report blocked multicast once for both address families`() {
+        var interface = DiscoveryFacts.Interface("eth0")
+        (interface.sent, interface.linked) = (9, ["b"])
+        var facts = DiscoveryFacts()
+        facts.interfaces = [interface]
+        #expect(facts.issues(of: "s1/a").isEmpty)
+        interface.silence = .seconds(60)
+        facts.interfaces = [interface, interface]
+        #expect(facts.issues(of: "s1/a").map(\.code) == [.multicastBlocked])
+    }
+}

@@ -1,0 +1,166 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Health follows the progress of user records."""
+
+import os
+import shutil
+import signal
+import subprocess
+import time
+import unittest
+from pathlib import Path
+
+from harness import Mesh, Sandbox, eventually
+
+FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
+
+
+def status(server):
+    return server.admin("GET", "/v1/status").json()
+
+
+def site(centre):
+    return next((one for one in centre.admin("GET", "/v1/sites").json()["sites"] if one["site"] == "s1"), {})
+
+
+def issue(server, code):
+    return next((one for one in status(server)["issues"] if one["code"] == code), None)
+
+
+def order(server, numbers, size=10):
+    for number in numbers:
+        assert server.http("PUT", f"/v1/records/orders/{number}", os.urandom(size)).status == 201
+
+
+class Progress(unittest.TestCase):
+    def setUp(self):
+        self.sandbox = self.enterContext(Sandbox())
+        self.mesh = Mesh(self.sandbox)
+        self.centre = self.mesh.join("centre")
+        self.first, self.second = self.mesh.join("first", "s1"), self.mesh.join("second", "s1")
+
+    def start(self):
+        self.centre.start()
+        self.mesh.namespace(self.centre, "orders", "log", "site", "site")
+        self.first.start("--mesh-seeds", self.centre.address, "--gateway-priority=9")
+        self.second.start("--mesh-seeds", self.first.address)
+        self.wait_until_healthy()
+
+    def wait_until_healthy(self):
+        for server in (self.first, self.second):
+            eventually(lambda s=server: s.ctl("why", "orders", check=False).returncode == 0, "the site to be in sync")
+            eventually(lambda s=server: s.ctl("check", check=False).returncode == 0, "the site to be healthy")
+
+    def assert_unhealthy(self, server, *commands):
+        for command in commands:
+            result = server.ctl(*command.split(), check=False)
+            self.assertIn(result.returncode, (1, 2, 3), f"{server.name}: {command}: {result.stdout}")
+            self.assertEqual(result.stderr, "")
+
+    def assert_described(self, value, schema, schemas):
+        schema = schemas[schema["$ref"].rpartition("/")[2]] if "$ref" in schema else schema
+        if isinstance(value, list):
+            for item in value:
+                self.assert_described(item, schema["items"], schemas)
+        elif "properties" in schema:
+            self.assertLessEqual(set(schema["required"]), set(value))
+            for name, member in value.items():
+                self.assert_described(member, schema["properties"][name], schemas)
+
+    def test_unsent_writes_are_counted_through_a_stall_and_a_crash(self):
+        self.start()
+        order(self.second, range(5))
+        eventually(lambda: self.centre.http("GET", "/v1/records/orders/4?site=s1").status == 200, "the first orders")
+        eventually(lambda: status(self.second)["unsent"] == 0, "their confirmation")
+        self.second.stop()
+        self.second.start("--mesh-seeds", self.first.address)
+        self.wait_until_healthy()
+
+        self.centre.process.send_signal(signal.SIGSTOP)
+        order(self.second, [5])
+        written = time.monotonic()
+        order(self.second, range(6, 25))
+        eventually(lambda: status(self.first)["unsent"] == 20, "the gateway's count")
+        self.first.stop()
+        self.second.stop(signal.SIGKILL)
+        self.second.start("--mesh-seeds", self.first.address)
+        waited = time.monotonic() - written
+        after_crash = status(self.second)
+        self.assertEqual(after_crash["unsent"], 20)
+        self.assertGreaterEqual(after_crash["unsent_seconds"], waited - 0.05)
+        self.assertIn(b"\nmesh_unsent_records 20\n", self.second.admin("GET", "/metrics").body)
+        self.assertRegex(self.second.ctl("status", check=False).stdout, r"unsent +20 \(")
+
+        self.first.start("--mesh-seeds", self.centre.address, "--gateway-priority=9")
+        eventually(lambda: status(self.second)["linked"] == 1, "the neighbours to link")
+        for server in (self.first, self.second):
+            self.assert_unhealthy(server, "status", "peers", "sites", "check", "why orders", "why first", "why second")
+
+        description = self.second.http("GET", "/v1/openapi.json").json()
+        for path in ("status", "peers", "sites", "discovery", "why/{subject}", "digest", "namespaces"):
+            response = description["paths"][f"/v1/{path}"]["get"]["responses"]["200"]["content"]["application/json"]
+            value = self.second.admin("GET", f"/v1/{path.format(subject='centre')}").json()
+            self.assert_described(value, response["schema"], description["components"]["schemas"])
+
+        self.centre.process.send_signal(signal.SIGCONT)
+        eventually(lambda: status(self.second)["unsent"] == 0, "the confirmation")
+        self.assertEqual(self.centre.http("GET", "/v1/records/orders/24?site=s1").status, 200)
+        self.wait_until_healthy()
+
+    @unittest.skipUnless(os.geteuid() == 0, "mounting a small disk needs root")
+    def test_writes_that_a_linked_centre_cannot_store_are_reported_at_both_ends(self):
+        self.sandbox.env["MESH_STORE_VOLATILE"] = "true"
+        disk = self.sandbox.path / "disk"
+        disk.mkdir()
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=48m", "none", disk], check=True)
+        self.addCleanup(lambda: subprocess.run(["umount", "--lazy", disk], check=True))
+        self.centre.data = shutil.copytree(self.centre.data, disk / "data")
+        self.start()
+        with (disk / "filler").open("wb") as filler:
+            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free)
+        order(self.second, range(100), size=60_000)
+
+        for server in (self.first, self.second):
+            eventually(lambda s=server: issue(s, "unsent"), "the stall to be reported")
+            self.assertTrue(status(server)["centre_reachable"])
+            self.assert_unhealthy(server, "status", "peers", "sites", "check", "why orders", "why centre")
+        eventually(lambda: site(self.centre)["state"] == "behind", "the site's report")
+        stored = self.centre.admin("GET", "/v1/digest").json()["digests"]
+        arrived = sum(one["records"] for one in stored if one["scope"] == "orders@site/s1")
+        self.assertEqual(site(self.centre)["unsent"], 100 - arrived)
+        self.assertGreaterEqual(site(self.centre)["unsent_seconds"], 15)
+        self.assert_unhealthy(self.centre, "peers", "sites s1", "check --fleet", "why second")
+
+    def test_a_restarted_centre_remembers_what_an_offline_site_had(self):
+        self.centre.start()
+        self.mesh.namespace(self.centre, "menu", "register")
+        self.centre.http("PUT", "/v1/records/menu/soup", b"1")
+        self.first.start("--mesh-seeds", self.centre.address)
+        eventually(lambda: self.first.http("GET", "/v1/records/menu/soup").status == 200, "the record")
+        arrived = time.monotonic()
+
+        def has_new_report():
+            peers = self.centre.admin("GET", "/v1/peers?site=s1").json()["peers"]
+            return peers[0].get("report_seconds", 1e9) < time.monotonic() - arrived
+
+        eventually(has_new_report, "a report that includes the record")
+        self.centre.stop()
+        self.first.stop()
+        self.centre.start()
+        eventually(lambda: "behind" in site(self.centre), "the stored report", seconds=20)
+        offline = site(self.centre)
+        self.assertEqual((offline["state"], offline["behind"]), ("dark", 0))
+        self.assertLess(offline["state_seconds"], time.monotonic() - arrived + 1)
+
+    @unittest.skipUnless(FAKETIME, "needs libfaketime")
+    def test_a_fast_clock_is_reported_as_ahead(self):
+        self.centre.start()
+        self.first.start("--mesh-seeds", self.centre.address)
+        # libfaketime hides the command line from a Swift program, so the settings go into the environment.
+        flags = [*self.second.flags, f"--mesh-seeds={self.centre.address},{self.first.address}", "--gateway-priority=9"]
+        for name, _, value in (flag.removeprefix("--").partition("=") for flag in flags):
+            self.sandbox.env["MESH_" + name.upper().replace("-", "_")] = value
+        self.sandbox.env |= {"LD_PRELOAD": str(FAKETIME), "FAKETIME": "+3h", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+        self.second.start()
+        self.addCleanup(self.second.stop)
+        found = eventually(lambda: issue(self.second, "clock_wrong"), "the clock error")
+        self.assertEqual(found["message"], "the clock of s1/second is 3 h ahead of its peers")
