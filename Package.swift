@@ -107,7 +107,7 @@ let package = Package(
         target(
             "MeshSimulator",
             [
-                "MeshSQLite",
+                "MeshSQLite", "MeshContent",
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication", "MeshLink",
                 "MeshDiscovery", "MeshMembership", "MeshEngine", "MeshStore", "MeshOracle", "Mesh",
                 .product(name: "GRDBSQLite", package: "GRDB.swift"),

@@ -51,6 +51,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case releaseComplete = "release_complete"
     case releaseActive = "release_active"
     case probeNotRun = "probe_not_run"
+    case probeFailed = "probe_failed"
 
     // Apps.
     case certificateEnds = "certificate_ends"
@@ -78,7 +79,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified: .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
-            .releaseComplete, .releaseActive, .probeNotRun:
+            .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
             .content
         case .certificateEnds, .certificateUnread: .http
         case .settingsRead, .settingsWrong: .program
@@ -101,7 +102,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .settingsWrong:
             .error
         case .databaseRebuilt, .retryUnverified: .warning
-        case .databaseCorrupt: .error
+        case .databaseCorrupt, .probeFailed: .error
         case .diskFailed, .revoked, .writesLost: .critical
         }
     }

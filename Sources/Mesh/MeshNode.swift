@@ -45,8 +45,7 @@ public final class MeshNode: Sendable {
     let beaconBudget = Mutex(Budget(perSecond: 500))
     private let lane: StoreLane
     let files = FileLane()
-    /// Releases and chunks.
-    package let content: ContentLane
+    let contentLane: ContentLane
     private let started = ContinuousClock.now
     private let failure = Mutex<(any Error)?>(nil)
     let changeHub = ChangeHub()
@@ -82,7 +81,7 @@ public final class MeshNode: Sendable {
         let feed = feed
         lane = StoreLane(store: store) { _ = feed.yield(.input($0)) }
         let (connections, started) = (connections, started)
-        content = try ContentLane(
+        contentLane = try ContentLane(
             store: store, settings: configuration.content, logger: logger,
             around: ContentLane.Surroundings(
                 connection: { connections[LinkID($0)] },
@@ -122,7 +121,7 @@ public final class MeshNode: Sendable {
         let feed = feed
         let hub = changeHub
         observers.committed = { _ = feed.yield(.input(.committed($0))) }
-        let content = content
+        let content = contentLane
         observers.revoked = { list in
             _ = feed.yield(.input(.revoked(list)))
             content.readAnew()
@@ -191,7 +190,7 @@ public final class MeshNode: Sendable {
         }
         await beacons.close()
         await datagrams.close()
-        await content.close()
+        await contentLane.close()
         await lane.close()
         await files.finish()
         changeHub.close()
@@ -210,7 +209,7 @@ public final class MeshNode: Sendable {
         let wall = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
         store.beat(at: wall)
         guard post(.tick(wall: wall)) else { return end.finish() }
-        let quiet = content.isBusy ? 0 : (quiet + 1) % 5
+        let quiet = contentLane.isBusy ? 0 : (quiet + 1) % 5
         if quiet == 0 { feed.yield(.roll) }
         changeHub.beat(at: Int(uptime.components.seconds))
         // Servers that start together find each other in less than the usual pause.
@@ -281,7 +280,7 @@ public final class MeshNode: Sendable {
                 perform(engine.step(input, at: now), port, beacons: beacons, listening: listening)
             case .roll:
                 let roll = engine.membership.roll
-                content.tick(roll.neighbours, gone: roll.gone)
+                contentLane.tick(roll.neighbours, gone: roll.gone)
             case .neighbours(let continuation):
                 let linked = Set(engine.peers.map(\.certificate.node))
                 let site = engine.membership.members.filter {
@@ -302,7 +301,7 @@ public final class MeshNode: Sendable {
                 }
                 counters.merge(engine.counters.named) { $0 + $1 }
                 counters.merge(engine.membership.counters.named) { $0 + $1 }
-                counters.merge(content.counters) { $0 + $1 }
+                counters.merge(contentLane.counters) { $0 + $1 }
                 continuation.resume(
                     returning: NodeSnapshot(
                         at: now, peers: engine.peers, overdue: engine.overdue(at: now),

@@ -28,7 +28,7 @@ extension MeshNode {
             })
         callbacks.progress = { connection in
             self.post(.progress(LinkID(connection.number)))
-            self.content.perform { $0.exchange.progressed(connection.number, now: self.now) }
+            self.contentLane.linkProgressed(connection.number)
         }
         return LinkPort(
             group: group, identity: store.identity.ofLinks, callbacks: callbacks,
@@ -55,7 +55,7 @@ extension MeshNode {
         let id = LinkID(connection.number)
         // Chunks go past the engine: their lane has a thread and limits of its own.
         if let tag = bytes.first, ContentMessage.tags.contains(tag), tag.isMultiple(of: 2) {
-            return content.receive(bytes, from: id.number)
+            return contentLane.receive(bytes, from: id.number)
         }
         guard backlog.withLock({ $0.add(bytes.count, of: id) }) else {
             count(.backlogOverLimit)
@@ -69,7 +69,7 @@ extension MeshNode {
         connections.add(connection, as: id)
         let mayLink = certificate.isApproved && peer.certificate.isApproved
         if mayLink, !store.isRevoked(peer.certificate) {
-            content.linkUp(id.number, peer.certificate)
+            contentLane.linkUp(id.number, peer.certificate)
         }
         let remote = connection.remote.map { "\($0.ipAddress ?? "?"):\($0.port ?? 0)" }
         let interface = connection.remote.flatMap(BeaconPort.interface)
@@ -95,7 +95,7 @@ extension MeshNode {
     private func closed(_ connection: LinkConnection, _ error: LinkError?, reason: String) {
         let id = LinkID(connection.number)
         let wasUp = connections.remove(id)
-        if wasUp { content.linkDown(id.number) }
+        if wasUp { contentLane.linkDown(id.number) }
         if let error { counters.withLock { $0.links.add(error.code) } }
         if wasUp {
             post(.linkDown(id, reason: .transport(reason)))

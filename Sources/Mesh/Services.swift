@@ -21,6 +21,9 @@ extension MeshNode {
     /// Tokens, enrolment, revocation and the root document.
     package var trust: TrustService { TrustService(node: self) }
 
+    /// Published files: serving, rollouts and publishing.
+    package var content: ContentService { ContentService(lane: contentLane) }
+
     /// The addresses at which applications reach the servers of this site.
     package var siteDirectory: SiteDirectory { SiteDirectory(node: self) }
 

@@ -8,6 +8,8 @@ public struct ContentView: Codable, Sendable {
     public var channels: [ChannelView]
     /// How old the centre's last word is; nil if it was never heard. It speaks each 15 minutes.
     public var freshSeconds: Double?
+    /// The answering node's clock as `yyyy-MM-ddTHH:mm`, to compare with activation times.
+    public var localTime: String?
 
     /// Fills in the list.
     public init(channels: [ChannelView], freshSeconds: Double?) {
@@ -65,6 +67,8 @@ public struct ServerContentView: Codable, Sendable {
     public var reason: String?
     /// How long ago it told this, by its own clock; nil for the answering node.
     public var toldSeconds: Double?
+    /// The server's stage in the rollout of its target, from 1; nil if that is not staged.
+    public var stage: Int?
 
     /// Fills in a line.
     public init(
@@ -110,6 +114,10 @@ public struct ReleaseView: Codable, Sendable {
     public var rollbackOf: UInt64?
     /// When sites begin to use it, by their own clocks; nil for at once.
     public var activateAt: String?
+    /// The stages of its rollout, in order; nil if every site gets it at once.
+    public var stages: [StageView]?
+    /// How long a stage must be healthy before the next opens; nil without stages.
+    public var holdSeconds: UInt32?
 
     /// Fills in a release.
     public init(
@@ -129,6 +137,23 @@ public struct ReleaseView: Codable, Sendable {
         self.isHalted = isHalted
         self.rollbackOf = rollbackOf
         self.activateAt = activateAt
+    }
+}
+
+/// One stage of a rollout.
+public struct StageView: Codable, Sendable {
+    /// Its sites, as given to `--stage`: `site:NAME[,NAME]`, `group:NAME`, `10%` or `all`.
+    public var sites: String
+    /// Whether the stage was opened.
+    public var isOpened: Bool
+    /// How many enrolled servers it has. Only a central server reports it, during the rollout.
+    public var servers: Int?
+
+    /// Creates a stage.
+    public init(sites: String, isOpened: Bool, servers: Int?) {
+        self.sites = sites
+        self.isOpened = isOpened
+        self.servers = servers
     }
 }
 

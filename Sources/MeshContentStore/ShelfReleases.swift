@@ -195,18 +195,10 @@ extension DiskShelf {
         }
     }
 
-    /// What the next start must know of a release.
-    package enum Mark: String {
-        /// It was served and was not well.
-        case refused
-        /// It is served, and its probe has not ended.
-        case unproven
-    }
-
     /// Notes something of a channel's release for the next start; nil forgets it.
     ///
     /// Where it can't be kept, the next start knows less, and tries or trusts once more.
-    package func mark(_ channel: String, _ mark: Mark, number: ReleaseNumber?) {
+    package func mark(_ channel: String, _ mark: RolloutMarker, number: ReleaseNumber?) {
         let path = "\(root)/\(channel)/\(mark.rawValue)"
         guard let number else {
             unlink(path)
@@ -216,7 +208,7 @@ extension DiskShelf {
     }
 
     /// What was noted.
-    package func marked(_ channel: String, _ mark: Mark) -> ReleaseNumber? {
+    func marked(_ channel: String, _ mark: RolloutMarker) -> ReleaseNumber? {
         FileManager.default.contents(atPath: "\(root)/\(channel)/\(mark.rawValue)").flatMap {
             ReleaseNumber(String(decoding: $0.prefix(64), as: UTF8.self).prefix { $0 != "\n" })
         }
@@ -343,8 +335,19 @@ extension DiskShelf {
         trees[manifest].map { $0.damaged.sorted() } ?? []
     }
 
-    /// The channels that have a folder.
-    package var channelNames: [String] { names(root).filter { Name.isValid($0) } }
+    /// What is on disk for each channel that has a directory.
+    package var storedChannels: [String: StoredChannel] {
+        var channels: [String: StoredChannel] = [:]
+        for name in names(root) where Name.isValid(name) {
+            var stored = StoredChannel()
+            stored.active = active(name)
+            stored.activeManifest = activeTree(name)
+            stored.manifests = Set(wholeTrees.filter { trees[$0]?.channel == name })
+            for marker in RolloutMarker.allCases { stored.markers[marker] = marked(name, marker) }
+            channels[name] = stored
+        }
+        return channels
+    }
 
     /// The trees that are whole, by manifest.
     package var wholeTrees: [Digest] { trees.filter(\.value.isWhole).keys.sorted() }

@@ -124,6 +124,6 @@ struct APIHandler: RequestHandler {
             }
             try countConnection(of: request)
         }
-        return try ContentReply.response(to: request, node.content.served)
+        return try ContentFileResource(content: node.content).get(request)
     }
 }

@@ -8,7 +8,7 @@ internal import MeshTrust
 internal import NIOHTTP1
 
 /// All routes, so that they are seen at once. Content itself, under `/content/`, is served by
-/// `ContentReply`.
+/// `ContentFileResource`.
 enum RouteTable {
     /// A route with the names that the path of a request has for it.
     struct Match: Sendable {
@@ -204,34 +204,34 @@ enum RouteTable {
     private static let publishing = Route.Need.writes(ContentSpecification.namespace)
 
     private static let content: [Route] = [
-        .later(.GET, "/v1/content", for: reading) { routes, _ in try await routes.content() },
+        .later(.GET, "/v1/content", for: reading) { api, _ in try await api.channels.list() },
         .later(.GET, "/v1/content/manifests/{manifest}", for: reading) {
-            try await $0.manifest($1.name)
+            try await $0.releases.manifest($1)
         },
         .later(.GET, "/v1/content/latest/{channel}", for: reading) {
-            try await $0.latest($1.name)
+            try await $0.releases.latest($1)
         },
         .later(.GET, "/v1/content/releases/{channel}/{release}", for: reading) {
-            try await $0.release($1.last, of: $1.name)
+            try await $0.releases.release($1)
         },
         .later(.GET, "/v1/content/chunks/{manifest}", query: ["places"], for: reading) {
-            try await $0.chunks($1)
+            try await $0.releases.chunks($1)
         },
         .later(.POST, "/v1/content/begin", for: publishing, body: .publication) {
-            try await $0.begin($1.request)
+            try await $0.releases.begin($1)
         },
         .later(
             .POST, "/v1/content/chunks/{manifest}", query: ["places"], for: publishing,
             body: .publication
-        ) { try await $0.insert($1) },
+        ) { try await $0.releases.upload($1) },
         .later(.POST, "/v1/content/commit", for: publishing, body: .publication) {
-            try await $0.commit($1.request)
+            try await $0.releases.commit($1)
         },
         .later(.POST, "/v1/content/rollback/{channel}", for: .operators) {
-            try await $0.rollBack($1.name)
+            try await $0.channels.rollBack($1)
         },
         .later(.POST, "/v1/content/verify/{channel}", for: .operators) {
-            try await $0.verify($1.name)
+            try await $0.channels.verify($1)
         },
     ]
 }

@@ -46,6 +46,8 @@ struct Routes: Sendable {
     var enrolments: EnrolmentResource { EnrolmentResource(enrolments: node.trust.enrolments) }
     var revocations: RevocationResource { RevocationResource(revocations: node.trust.revocations) }
     var root: RootResource { RootResource(root: node.trust.root) }
+    var channels: ChannelResource { ChannelResource(content: node.content) }
+    var releases: ReleaseResource { ReleaseResource(content: node.content) }
     var servers: ServerResource { ServerResource(node: node) }
 
     static func subject(_ text: String) throws -> String { try Call.subject(text) }
@@ -87,5 +89,5 @@ extension BodyLimit {
     /// Text may stand escaped, and base64 is longer than its bytes.
     static let batch = Self(bytes: 4 * CommitHeader.recordBytesMax, seconds: 10)
     /// A part of what is published.
-    static let publication = Self(bytes: Routes.publicationBytesMax, seconds: 120)
+    static let publication = Self(bytes: ReleaseResource.bodyBytesMax, seconds: 120)
 }

@@ -96,7 +96,7 @@ import Testing
         #expect(
             try eventually {
                 try Programs.ctl(other, "content", "status").output.contains(
-                    "incomplete: 1 chunks are on no linked server")
+                    "incomplete: no connected server has 1 of the chunks")
             })
         #expect(try other.curl("/content/menu/").body == "first")
         #expect(

@@ -146,7 +146,7 @@ def publish_what_is_not_there(bed):
         liar = Liar(centre)
         liar.edits("/v1/content/begin", lambda view: view.update(missing=missing))
         done = meshctl("content", "publish", "menu", bed.scratch / "menu", "--keys", bed.keys, "--url", liar.url)
-        expect(done.returncode == 1 and "chunks that the release has not" in done.stderr, done.stdout + done.stderr)
+        expect(done.returncode == 1 and "chunks that are not in the release" in done.stderr, done.stdout + done.stderr)
         liar.close()
 
 

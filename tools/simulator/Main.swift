@@ -24,6 +24,8 @@ struct MeshSim: ParsableCommand {
     var seeds = 1
     @Flag(help: "The full mix of faults.")
     var mix = false
+    @Flag(help: "Content rollouts: schedules, stages, probes, rollbacks and crashes.")
+    var content = false
     @Flag(help: "Every scenario, and 400 seeds of the full mix.")
     var all = false
     @Option(help: "Sites of so many servers, with commas between: what membership costs there.")
@@ -55,6 +57,7 @@ struct MeshSim: ParsableCommand {
     func run() throws {
         try DeterministicHashing.enable()
         try Sodium.start()
+        if content { return try RolloutRuns.run(firstSeed: seed, count: seeds, verbose: verbose) }
         if let site { return try showSites(site) }
         let jobs = try jobs()
         let begin = ContinuousClock.now

@@ -2,21 +2,15 @@
 
 internal import Foundation
 internal import Glibc
+internal import MeshContent
 
 /// A site's own command that says by its exit code whether a release is well.
 ///
 /// By `posix_spawn`, since Foundation's `Process` (6.3) was seen to read past a buffer, and so to
 /// end its own process, where more than some 1,300 descriptors are open.
 enum ProbeCommand {
-    /// What became of it.
-    enum Outcome {
-        case well, unwell
-        /// The system could not start it: it may a little later.
-        case notRun
-    }
-
     /// Runs a shell command to its end, for at most 20 s, and 5 s more where it does not heed that.
-    static func run(_ command: String, environment: [String: String]) -> Outcome {
+    static func run(_ command: String, environment: [String: String]) -> ProbeOutcome {
         let all = ProcessInfo.processInfo.environment.merging(environment) { $1 }
         let arguments = ["timeout", "-k", "5", "20", "/bin/sh", "-c", command]
         var words: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
@@ -35,6 +29,6 @@ enum ProbeCommand {
         while waitpid(process, &status, 0) < 0 { guard errno == EINTR else { return .notRun } }
         // What `timeout` says of its own failures: it could not fork.
         let isOwnFailure = status & 0x7f == 0 && status >> 8 & 0xff == 125
-        return status == 0 ? .well : isOwnFailure ? .notRun : .unwell
+        return status == 0 ? .passed : isOwnFailure ? .notRun : .failed
     }
 }

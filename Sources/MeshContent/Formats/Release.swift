@@ -49,6 +49,36 @@ package enum Stage: Hashable, Sendable {
     case all
 }
 
+extension Stage: LosslessStringConvertible {
+    /// Parses `site:NAME[,NAME]`, `group:NAME`, `10%` or `all`.
+    package init?(_ text: String) {
+        let parts = text.split(separator: ":", maxSplits: 1)
+        let names: [String] = parts.dropFirst().flatMap { $0.split(separator: ",") }.map { "\($0)" }
+        let areValid = !names.isEmpty && names.allSatisfy { Name.isValid($0) }
+        if text == "all" {
+            self = .all
+        } else if text.hasSuffix("%"), let share = UInt8(text.dropLast()), 1...100 ~= share {
+            self = .percent(share)
+        } else if areValid, parts[0] == "group", names.count == 1 {
+            self = .group(names[0])
+        } else if areValid, parts[0] == "site" || parts[0] == "sites" {
+            self = .sites(names)
+        } else {
+            return nil
+        }
+    }
+
+    /// The form that `init(_:)` parses.
+    package var description: String {
+        switch self {
+        case .sites(let names): "site:" + names.joined(separator: ",")
+        case .group(let name): "group:\(name)"
+        case .percent(let share): "\(share)%"
+        case .all: "all"
+        }
+    }
+}
+
 /// What a publisher says of one version of a channel.
 package struct Release: Hashable, Sendable {
     /// The channel.

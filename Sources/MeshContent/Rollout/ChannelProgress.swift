@@ -119,17 +119,6 @@ package struct ChannelProgress: Hashable, Sendable {
 
 /// When a server begins to use a release that is whole.
 package enum Activation {
-    /// The release to work towards: the newest whose time has come, and once that is settled the
-    /// newest of all, so that a scheduled release is fetched in advance.
-    ///
-    /// - Parameter settled: the highest release that is active or was refused here.
-    package static func target(
-        among releases: [Release], settled: ReleaseNumber, localTime: String
-    ) -> ReleaseNumber? {
-        let due: [Release] = releases.filter { $0.activateAt <= localTime && $0.number > settled }
-        return (due.isEmpty ? releases : due).map(\.number).max()
-    }
-
     /// Whether it is time: the hour has come, and every neighbour that is there has the release
     /// too, or has been waited for long enough.
     ///
@@ -150,18 +139,5 @@ package enum Activation {
             if let active = line.active, active >= release.number { return true }
             return line.target >= release.number && (line.phase == .ready || line.phase.isFailure)
         }
-    }
-}
-
-/// What the centre says of a staged roll-out: a record of the mesh's own namespace, written once.
-package enum StageRecord {
-    /// The key under which a stage is opened, or under which all further ones are stopped.
-    package static func key(
-        _ channel: String, _ number: ReleaseNumber, stage: Int?
-    ) throws(KeyError) -> RecordKey {
-        try RecordKey(
-            "stage/\(channel)/\(number.epoch)/\(number.version)/"
-                + (stage.map { "\($0)" } ?? "halt")
-        )
     }
 }

@@ -19,7 +19,14 @@ private enum Carried {
 /// Writes a release into a file.
 struct ContentExport: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "export", abstract: "Writes the latest release of a channel into one file.")
+        commandName: "export", abstract: "Write the newest release of a channel to one file.",
+        discussion: """
+            Use it to carry a release to a site with a slow link or none. The file is signed, so \
+            whoever carries it cannot change it.
+
+            Example:
+              meshctl content export signage --out signage.release
+            """)
 
     @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
@@ -29,18 +36,22 @@ struct ContentExport: AsyncParsableCommand {
         try Sodium.start()
         let client = try connection.client()
         guard let signed = try await client.latestRelease(channel) else {
-            throw Failure("there is no channel '\(channel)'", code: 4)
+            throw Failure.unknownChannel(channel)
         }
         let known = try await client.content().channels.first { $0.channel == channel }
         guard let release = known?.releases.last,
             let manifest = try await client.manifest(release.manifest)
         else {
-            throw Failure("the files of the latest '\(channel)' are not on the node yet", code: 4)
+            throw Failure(
+                "this server has not downloaded the newest release of '\(channel)'; see 'meshctl content status'",
+                code: 4)
         }
         let layout = Layout(try Manifest(decoding: manifest))
         guard FileManager.default.createFile(atPath: out, contents: nil),
             let file = FileHandle(forWritingAtPath: out)
-        else { throw Failure("\(out) cannot be written") }
+        else {
+            throw Failure("cannot create \(out); check that its directory exists and is writable")
+        }
         var head = WireWriter()
         head.append(Carried.magic)
         head.long(signed)
@@ -65,28 +76,29 @@ struct ContentExport: AsyncParsableCommand {
 struct ContentImport: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Gives a server the release in a file, and through it its site.")
+        abstract: "Load an exported release into a server, which shares it with its site.",
+        discussion: """
+            Example:
+              meshctl content import signage.release
+            """)
 
     @OptionGroup var connection: Connection
-    @Argument(help: "The file of 'content export'.") var file: String
+    @Argument(help: "A file written by 'meshctl content export'.") var file: String
 
     func run() async throws {
         try Sodium.start()
         guard let handle = FileHandle(forReadingAtPath: file) else {
-            throw Failure("\(file) cannot be read")
+            throw Failure("cannot open \(file); check that it exists and is readable")
         }
         guard try take(handle, 8) == Carried.magic else {
-            throw Failure("\(file) carries no release")
+            throw Failure("\(file) was not written by 'meshctl content export', or is corrupt")
         }
         let signed = try long(handle, SignedRelease.byteCountMax)
         let manifest = try long(handle, ContentSpecification.manifestBytesMax)
         let layout = Layout(try Manifest(decoding: manifest))
         let name = "\(Manifest.id(ofManifest: manifest))"
         let client = try connection.client()
-        var body = WireWriter()
-        body.long(signed)
-        body.append(manifest)
-        let missing = try await client.beginPublication(body.bytes).missing
+        let missing = try await Publication.begin(client, signed: signed, manifest: manifest)
         let wanted = Set(try Publication.places(missing, of: layout.chunks.count))
         let bar = ProgressBar("reading")
         var read: UInt64 = 0
@@ -104,14 +116,18 @@ struct ContentImport: AsyncParsableCommand {
 
     private func take(_ handle: FileHandle, _ count: Int) throws -> [UInt8] {
         let bytes = Array(try handle.read(upToCount: count) ?? Data())
-        guard bytes.count == count else { throw Failure("\(file) ends too early") }
+        guard bytes.count == count else {
+            throw Failure("\(file) is truncated; copy or export it again")
+        }
         return bytes
     }
 
     private func long(_ handle: FileHandle, _ limit: Int) throws -> [UInt8] {
         var reader = WireReader(try take(handle, 4))
         let count = Int(try reader.u32())
-        guard count <= limit else { throw Failure("\(file) carries no release") }
+        guard count <= limit else {
+            throw Failure("\(file) was not written by 'meshctl content export', or is corrupt")
+        }
         return try take(handle, count)
     }
 }

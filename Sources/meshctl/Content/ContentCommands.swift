@@ -8,55 +8,82 @@ import MeshCore
 import MeshCrypto
 import MeshTrust
 
-/// Signed folders for every server.
+/// The `content` command group.
 struct ContentCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "content",
-        abstract: "Publishes folders to servers, and shows how far they are.",
+        abstract: "Publish directories of files to servers and follow their rollout.",
+        discussion: """
+            A channel is a named directory, and a release is one signed version of it. Every \
+            server serves the active release at /content/CHANNEL/.
+
+            Example:
+              meshctl content publish signage ./signage
+              meshctl content status
+            """,
         subcommands: [
             Publish.self, ContentList.self, ContentStatus.self, Rollback.self, Verify.self,
             Diff.self, Rotate.self, ContentExport.self, ContentImport.self,
         ])
 }
 
-/// What goes into a release.
+/// `content publish`.
 struct Publish: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Publishes a folder as a new release of a channel.",
+        abstract: "Publish a directory as a new release of a channel.",
         discussion: """
-            The first publication of a channel makes its publish keys in KEYS, and needs the mesh's root keys there;
-            later ones need the publish keys alone. Only what no release had before is sent.
-            --stage opens the release to some sites after the others: site:NAME, group:NAME, 10% or all,
-            each once the one before has been well for --hold seconds; a failed probe stops it.
+            Uploads only the data that the server lacks, and prints the release number. The first \
+            release of a channel needs the mesh's root keys and creates the channel's publish \
+            keys. Later releases need only the publish keys.
+
+            With --stage, sites get the release in turn. A stage opens when the previous one has \
+            been healthy for --hold seconds, and a failed probe halts the rollout. Sites that are \
+            in no stage come last.
+
+            A new release cancels those that are scheduled for the same or a later time. At a \
+            terminal you must choose --keep-scheduled or --cancel-scheduled; a script gets a warning.
+
+            Examples:
+              meshctl content publish signage ./signage --message "autumn menu"
+              meshctl content publish signage ./christmas --activate-at 2026-12-24T06:00
+              meshctl content publish signage ./signage --stage site:s1 --stage 10% --hold 300
             """)
 
     @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
-    @Argument(help: "The folder.") var folder: String
+    @Argument(help: "The directory to publish.") var folder: String
     @OptionGroup var keys: KeysOption
-    @Option(help: "all, site:NAME or group:NAME.") var to = "all"
-    @Option(help: "What to say of it.") var message = ""
-    @Option(help: "When sites begin to use it, by their own clocks: 2026-12-24T06:00.")
+    @Option(help: "The audience: all, site:NAME or group:NAME.") var to = "all"
+    @Option(help: "A description of the release.") var message = ""
+    @Option(help: "When to activate it, in each site's local time, such as 2026-12-24T06:00.")
     var activateAt = ""
-    @Option(help: "A stage of the roll-out; may be given again.") var stage: [String] = []
-    @Option(help: "Seconds that a stage must be well.") var hold: UInt32 = 600
-    @Flag(help: "Leave symbolic links out instead of refusing them.") var skipLinks = false
-    @Flag(help: "Say what would be sent, and send nothing.") var dryRun = false
-    @Option(help: "With the first publication: how many publish keys, and how many must sign.")
+    @OptionGroup var scheduled: ScheduleOptions
+    @Option(help: "A rollout stage: site:NAME[,NAME], group:NAME, 10% or all. Repeatable.")
+    var stage: [String] = []
+    @Option(help: "Seconds that a stage must be healthy before the next opens.")
+    var hold: UInt32 = 600
+    @Flag(help: "Skip symbolic links instead of failing.") var skipLinks = false
+    @Flag(help: "Show what would be published without publishing it.") var dryRun = false
+    @Option(help: "For a new channel: the number of publish keys. All must sign each release.")
     var publishers = 1
     @Option(help: ArgumentHelp("", visibility: .hidden)) var threshold: Int?
 
     func validate() throws {
         guard Name.isValid(channel) else {
-            throw ValidationError("'\(channel)' is not a name: letters, digits, '.', '_', '-'")
+            throw ValidationError(
+                "'\(channel)' is not a valid channel name; use letters, digits, '.', '_' and '-'")
         }
         guard message.utf8.count <= ContentSpecification.messageBytesMax else {
             throw ValidationError(
-                "--message has at most \(ContentSpecification.messageBytesMax) bytes")
+                "--message may have at most \(ContentSpecification.messageBytesMax) bytes")
         }
-        guard Release.isTime(activateAt) else {
-            throw ValidationError("--activate-at is like 2026-12-24T06:00")
+        guard Release.isTime(activateAt),
+            activateAt.isEmpty || ChannelSchedule.isValid(time: activateAt)
+        else {
+            throw ValidationError(
+                "--activate-at '\(activateAt)' is not a valid local time, such as 2026-12-24T06:00")
         }
+        _ = try stages()
         try Publication.check(publishers: publishers, threshold: threshold ?? publishers)
     }
 
@@ -71,25 +98,34 @@ struct Publish: AsyncParsableCommand {
             bar.show($0)
         }
         bar.end()
-        let charter = try charter(keyFolder, latest)
         let bytes = source.manifest.encoded
+        let manifest = Manifest.id(ofManifest: bytes)
         let audience = try Publication.audience(to)
+        let schedule = ChannelSchedule(channel, in: try await client.content())
+        let plan = try scheduled.plan(for: schedule.displaced(byTime: activateAt, for: audience)) {
+            $0.time == activateAt || ($0.audience == "\(audience)" && $0.manifest == "\(manifest)")
+        }
+        let charter = try charter(keyFolder, latest)
         let number = try keyFolder.nextRelease(
             of: channel, charter, after: latest?.release.number, isKept: !dryRun)
         let release = Release(
-            channel: channel, number: number, audience: audience,
-            manifest: Manifest.id(ofManifest: bytes),
+            channel: channel, number: number, audience: audience, manifest: manifest,
             manifestBytes: UInt32(bytes.count), totalBytes: source.manifest.byteCount,
             files: UInt32(source.manifest.files.count), created: Publication.now,
             message: message, activateAt: activateAt, stages: try stages(), holdSeconds: hold)
-        if dryRun { return try await explain(client, source, latest: latest, release: release) }
-        let signers = try keyFolder.signingKeys("publish-\(channel)-\(charter.epoch)-")
-        let signed = SignedRelease(
-            release, charter: charter, mesh: root.meshID, signers: signers,
-            wayBack: Publication.wayBack(from: release, to: latest?.release))
-        try Publication.check(signed, root)
+        if dryRun {
+            try await explain(client, source, latest: latest, release: release)
+            for note in plan.notes { Console.complain("dry run: \(note)") }
+            return
+        }
+        let signer = ReleaseSigner(
+            client: client, keys: keyFolder, root: root, charter: charter, schedule: schedule)
+        let signed = try signer.sign(release, after: try await signer.predecessor(of: release))
+        let reissues = try await signer.reissue(plan.kept, after: release)
         try await Publication.send(client, signed, manifest: bytes, source: source)
         Console.line("\(channel) \(release.number)")
+        for note in plan.notes { Console.complain(note) }
+        try await signer.publish(reissues)
     }
 
     private func charter(_ folder: KeyFolder, _ latest: SignedRelease?) throws -> Charter {
@@ -106,23 +142,26 @@ struct Publish: AsyncParsableCommand {
     }
 
     private func stages() throws -> [Stage] {
-        let stages = try stage.map { text -> Stage in
-            if text == "all" { return .all }
-            if text.hasSuffix("%"), let share = UInt8(text.dropLast()), (1...100).contains(share) {
-                return .percent(share)
+        var stages = try stage.map { text -> Stage in
+            guard let stage = Stage(text) else {
+                throw ValidationError(
+                    "--stage '\(text)' is not site:NAME[,NAME], group:NAME, a percentage from 1% to 100%, or all"
+                )
             }
-            let parts = text.split(separator: ":", maxSplits: 1).map(String.init)
-            guard parts.count == 2 else {
-                throw ValidationError("--stage is site:NAME[,NAME], group:NAME, 10% or all")
+            if case .sites(let names) = stage, names.count > ContentSpecification.ringNamesMax {
+                throw ValidationError(
+                    "a stage may name at most \(ContentSpecification.ringNamesMax) sites; use a group"
+                )
             }
-            let names = parts[1].split(separator: ",").map(String.init)
-            guard !names.isEmpty, names.allSatisfy({ Name.isValid($0) }) else {
-                throw ValidationError("'\(parts[1])' is not a name")
-            }
-            return parts[0] == "group" ? .group(names[0]) : .sites(names)
+            return stage
         }
-        // Whoever is in no stage gets it last.
-        return stages.isEmpty || stages.last == .all ? stages : stages + [.all]
+        if let last = stages.last, last != .all { stages.append(.all) }
+        guard stages.count <= ContentSpecification.stagesMax else {
+            throw ValidationError(
+                "a rollout may have at most \(ContentSpecification.stagesMax) stages, including the final 'all'"
+            )
+        }
+        return stages
     }
 
     private func explain(
@@ -135,162 +174,61 @@ struct Publish: AsyncParsableCommand {
         let new = source.layout.chunks.filter { !known.contains($0.id) }
         let bytes = new.reduce(0) { $0 + UInt64($1.byteCount) }
         Console.line(
-            "would publish \(channel) \(release.number): \(release.files) files, \(Console.size(release.totalBytes)); \(Console.size(bytes)) of it new"
+            "would publish \(channel) \(release.number): \(release.files) files, \(Console.size(release.totalBytes)); \(Console.size(bytes)) new"
         )
     }
 }
 
-/// What publishing commands share.
-enum Publication {
-    static var now: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
-
-    static func latest(
-        _ client: NodeClient, _ channel: String, root: RootDocument
-    ) async throws -> SignedRelease? {
-        guard let bytes = try await client.latestRelease(channel) else { return nil }
-        return try verified(bytes, of: channel, root)
-    }
-
-    /// A release as the server has it, if publish keys of this very channel have signed it.
-    static func verified(
-        _ bytes: [UInt8], of channel: String, _ root: RootDocument
-    ) throws -> SignedRelease {
-        let signed: SignedRelease
-        do { signed = try SignedRelease(decoding: bytes, root: root) } catch {
-            throw Failure("the server's release of '\(channel)' does not verify: \(error)")
-        }
-        guard signed.release.channel == channel else {
-            throw Failure(
-                "a release of '\(channel)' was asked for, and the server answered with one of '\(signed.release.channel)'; nothing was done"
-            )
-        }
-        return signed
-    }
-
-    static func check(publishers: Int, threshold: Int) throws {
-        let most = ContentSpecification.publishersMax
-        guard (1...most).contains(publishers), (1...publishers).contains(threshold) else {
-            throw ValidationError(
-                "--publishers is 1 to \(most), --threshold 1 to --publishers")
-        }
-    }
-
-    static func audience(_ text: String) throws -> Audience {
-        let parts = text.split(separator: ":", maxSplits: 1).map(String.init)
-        switch (parts.first, parts.count) {
-        case ("all", 1): return .all
-        case ("site", 2) where Name.isValid(parts[1]): return .site(parts[1])
-        case ("group", 2) where Name.isValid(parts[1]): return .group(parts[1])
-        default: throw ValidationError("--to is all, site:NAME or group:NAME")
-        }
-    }
-
-    /// The next number with the files of the release before.
-    static func wayBack(from release: Release, to old: Release?) -> Release? {
-        guard var back = old, back.manifest != release.manifest else { return nil }
-        back.rollbackOf = back.number.version
-        back.number = ReleaseNumber(
-            epoch: release.number.epoch, version: release.number.version + 1)
-        back.audience = release.audience
-        back.created = now
-        back.message = "back to \(old.map { "\($0.number)" } ?? "")"
-        back.activateAt = ""
-        back.stages = []
-        return back
-    }
-
-    /// What servers would refuse for want of signatures is refused here.
-    static func check(_ signed: SignedRelease, _ root: RootDocument) throws {
-        do { _ = try SignedRelease(decoding: signed.encoded, root: root) } catch {
-            throw Failure(
-                "channel '\(signed.release.channel)', epoch \(signed.charter.epoch): \(error) (bring its publish keys)"
-            )
-        }
-    }
-
-    /// Sends what is missing, then lets the release out.
-    static func send(
-        _ client: NodeClient, _ signed: SignedRelease, manifest: [UInt8], source: ContentFolder
-    ) async throws {
-        var body = WireWriter()
-        body.long(signed.encoded)
-        body.append(manifest)
-        let missing = try await client.beginPublication(body.bytes).missing
-        let places = try places(missing, of: source.layout.chunks.count)
-        let all = places.reduce(0) { $0 + UInt64(source.layout.chunks[$1].byteCount) }
-        let bar = ProgressBar("sending", of: all)
-        var sent: UInt64 = 0
-        var rest = places[...]
-        while !rest.isEmpty {
-            var batch: [Int] = []
-            var bytes: [UInt8] = []
-            while let place = rest.first, bytes.count < 4 << 20 {
-                bytes += try source.chunk(place)
-                batch.append(place)
-                rest = rest.dropFirst()
-            }
-            try await client.sendChunks("\(signed.release.manifest)", ranges(batch), bytes: bytes)
-            sent += UInt64(bytes.count)
-            bar.show(sent)
-        }
-        bar.end()
-        _ = try await client.commitPublication(signed.encoded)
-    }
-
-    /// The chunks that a server asks for, if the release has them.
-    static func places(_ missing: [[Int]], of count: Int) throws -> [Int] {
-        try missing.flatMap { range -> Range<Int> in
-            guard range.count == 2, 0 <= range[0], range[0] < range[1], range[1] <= count else {
-                throw Failure("the server asks for chunks that the release has not: \(range)")
-            }
-            return range[0]..<range[1]
-        }
-    }
-
-    private static func ranges(_ places: [Int]) -> [Range<Int>] {
-        var ranges: [Range<Int>] = []
-        for place in places {
-            if let last = ranges.last, last.upperBound == place {
-                ranges[ranges.count - 1] = last.lowerBound..<(place + 1)
-            } else {
-                ranges.append(place..<(place + 1))
-            }
-        }
-        return ranges
-    }
-}
-
-/// Back to files that were served before.
+/// `content rollback`.
 struct Rollback: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Serves the files of an earlier release again, under a new and higher number.",
+        abstract: "Publish the files of an earlier release again, under a new number.",
         discussion: """
-            Without keys it uses the way back that was signed with the latest release: at once, on a site that is cut
-            off too. With the keys any release whose files are still on the node can be named.
+            Without a release number or --keys, this undoes the newest release with the rollback \
+            that was signed together with it. That needs no keys and works at an offline site. If \
+            the newest release is still scheduled, undoing it cancels it.
+
+            With the publish keys, you can return to any release whose files are still on the server.
+
+            Examples:
+              meshctl content rollback signage
+              meshctl content rollback signage 1.2 --keys keys
             """)
 
     @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
-    @Argument(help: "The release, EPOCH.VERSION; the one before the latest.") var release: String?
+    @Argument(help: "The release to return to, such as 1.2. Default: the previous one.")
+    var release: String?
     @OptionGroup var keys: KeysOption
-    @Option(help: "With --keys: the release that is meant, instead of typing it when asked.")
+    @OptionGroup var scheduled: ScheduleOptions
+    @Option(help: "With --keys and no release: confirm this release instead of being prompted.")
     var confirm: String?
 
     func run() async throws {
         let client = try connection.client()
-        guard keys.keys != nil || release != nil else {
-            Console.line("\(channel) \(try await client.rollBack(channel).release)")
-            return
+        let schedule = ChannelSchedule(channel, in: try await client.content())
+        if keys.keys != nil || release != nil || scheduled.keepScheduled {
+            return try await signRollback(client, schedule)
         }
+        let newest: String? = schedule.releases.last?.release
+        let plan = try scheduled.plan(for: schedule.pending.filter { $0.release == newest })
+        Console.line("\(channel) \(try await client.rollBack(channel).release)")
+        for note in plan.notes { Console.complain(note) }
+    }
+
+    private func signRollback(_ client: NodeClient, _ schedule: ChannelSchedule) async throws {
         try Sodium.start()
         let folder = try keys.folder(for: connection)
         let root = try folder.root()
         guard let latest = try await Publication.latest(client, channel, root: root) else {
-            throw Failure("there is no channel '\(channel)'", code: 4)
+            throw Failure.unknownChannel(channel)
         }
-        let old = try await earlier(client, root)
+        let audience = latest.release.audience
+        let old = try await Publication.release(
+            try wanted(schedule), of: channel, client, root: root)
+        let plan = try scheduled.plan(for: schedule.displaced(byTime: "", for: audience))
         if release == nil {
-            // Which one was before is the server's word.
+            // The server chose this release, so the operator confirms it before it is signed.
             Console.line(
                 "\(channel) \(old.number) of \(Console.date(old.created)): \(old.files) files, \(Console.size(old.totalBytes)) \(old.message)"
             )
@@ -299,46 +237,62 @@ struct Rollback: AsyncParsableCommand {
         let charter = try folder.charter(channel) ?? latest.charter
         let number = try folder.nextRelease(of: channel, charter, after: latest.release.number)
         let back = Release(
-            channel: channel, number: number, audience: latest.release.audience,
+            channel: channel, number: number, audience: audience,
             manifest: old.manifest, manifestBytes: old.manifestBytes, totalBytes: old.totalBytes,
             files: old.files, created: Publication.now, message: "back to \(old.number)",
             rollbackOf: old.number.version)
-        let signers = try folder.signingKeys("publish-\(channel)-\(charter.epoch)-")
-        let signed = SignedRelease(back, charter: charter, mesh: root.meshID, signers: signers)
-        try Publication.check(signed, root)
+        let signer = ReleaseSigner(
+            client: client, keys: folder, root: root, charter: charter, schedule: schedule)
+        let signed = try signer.sign(back, after: nil)
+        let reissues = try await signer.reissue(plan.kept, after: back)
         Console.line("\(channel) \(try await client.commitPublication(signed.encoded).release)")
+        for note in plan.notes { Console.complain(note) }
+        try await signer.publish(reissues)
     }
 
-    /// The release to go back to, as its publishers signed it.
-    private func earlier(_ client: NodeClient, _ root: RootDocument) async throws -> Release {
-        let view = try await client.content().channels.first { $0.channel == channel }
-        let wanted = release ?? view?.releases.dropLast().last?.release ?? ""
-        guard view?.releases.first(where: { $0.release == wanted })?.isHere == true,
-            let bytes = try await client.release(wanted, of: channel)
-        else { throw Failure("the files of '\(wanted)' are not on the server any more", code: 4) }
-        let signed = try Publication.verified(bytes, of: channel, root)
-        guard "\(signed.release.number)" == wanted else {
-            throw Failure(
-                "release \(wanted) was asked for, and the server answered with \(signed.release.number); nothing was done"
-            )
+    /// The number of the release to return to. By default that is never one that is not yet due.
+    private func wanted(_ schedule: ChannelSchedule) throws -> String {
+        let undone =
+            scheduled.keepScheduled
+            ? schedule.releases.filter { !schedule.isFuture($0) } : schedule.releases
+        let previous = undone.dropLast().last { !schedule.isFuture($0) }
+        guard let number = release ?? previous?.release else {
+            throw Failure("channel '\(channel)' has no earlier release to return to", code: 4)
         }
-        return signed.release
+        guard schedule[number]?.isHere == true else { throw Failure.filesGone(number) }
+        return number
+    }
+}
+
+extension Failure {
+    static func unknownChannel(_ channel: String) -> Failure {
+        Failure("there is no channel '\(channel)'; see 'meshctl content list'", code: 4)
+    }
+
+    static func filesGone(_ release: String) -> Failure {
+        Failure(
+            "the files of release '\(release)' are not on this server; 'meshctl content list' shows which are stored",
+            code: 4)
     }
 }
 
 /// New publish keys for a channel.
 struct Rotate: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Makes new publish keys for a channel, with the root keys.",
-        discussion:
-            "The next publication is under the new keys and outranks every version of the old ones, whoever signed it."
-    )
+        abstract: "Create new publish keys for a channel.",
+        discussion: """
+            Needs the mesh's root keys. The new keys take effect with the next release, which \
+            outranks every release signed with the old keys.
+
+            Example:
+              meshctl content rotate signage --keys keys
+            """)
 
     @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
     @OptionGroup var keys: KeysOption
-    @Option(help: "How many publish keys.") var publishers = 1
-    @Option(help: "How many of them must sign; all.") var threshold: Int?
+    @Option(help: "The number of publish keys.") var publishers = 1
+    @Option(help: "How many of them must sign a release. Default: all.") var threshold: Int?
 
     func validate() throws {
         try Publication.check(publishers: publishers, threshold: threshold ?? publishers)
@@ -350,7 +304,9 @@ struct Rotate: AsyncParsableCommand {
         let latest = try await Publication.latest(
             try connection.client(), channel, root: try folder.root())
         let known = max(latest?.charter.epoch ?? 0, try folder.charter(channel)?.epoch ?? 0)
-        guard known < .max else { throw Failure("there are no more epochs") }
+        guard known < .max else {
+            throw Failure("channel '\(channel)' has used all key epochs; publish to a new channel")
+        }
         let charter = try folder.makeCharter(
             channel, epoch: known + 1, publishers: publishers, threshold: threshold ?? publishers)
         Console.line("\(channel) epoch \(charter.epoch)")

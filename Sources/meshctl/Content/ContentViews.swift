@@ -11,7 +11,7 @@ import MeshProcess
 struct ContentLook: ParsableArguments {
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
-    @Argument(help: "One channel only.") var channel: String?
+    @Argument(help: "Show only this channel.") var channel: String?
 
     /// Prints once, or again and again; exit code 4 where the channel is not known.
     func show(
@@ -31,109 +31,16 @@ struct ContentLook: ParsableArguments {
     }
 }
 
-/// The releases of every channel.
-struct ContentList: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "Lists channels and their releases.")
-
-    @OptionGroup var look: ContentLook
-
-    func run() async throws {
-        try await look.show { view in
-            let rows = view.channels.flatMap { channel in
-                channel.releases.reversed().map { release in
-                    [
-                        channel.channel, release.release,
-                        release.release == channel.own.active ? "active" : "-",
-                        release.isHere ? "here" : "-", "\(release.files)",
-                        Console.size(release.bytes), release.audience,
-                        Console.date(release.createdMs), release.message,
-                    ]
-                }
-            }
-            Console.table(
-                [
-                    "CHANNEL", "RELEASE", "STATE", "FILES-ARE", "FILES", "SIZE", "FOR",
-                    "CREATED",
-                    "MESSAGE",
-                ], rows, noHeaders: look.output.noHeaders)
-        } verdict: { _ in
-            .success
-        }
-    }
-}
-
-/// How far every server is.
-struct ContentStatus: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Shows how far each server is with each channel.",
-        discussion:
-            "At the centre this is the whole roll-out; at a site, the site. Exit code 2 while anyone is behind, 3 where one failed."
-    )
-
-    @OptionGroup var look: ContentLook
-
-    func run() async throws {
-        try await look.show { view in
-            show(view)
-        } verdict: { view in
-            let phases = view.channels.flatMap { [$0.own] + $0.servers }.map(\.phase)
-            if phases.contains(.failed) { return ExitCode(3) }
-            return phases.allSatisfy { $0 == .active } ? .success : ExitCode(2)
-        }
-    }
-
-    private func show(_ view: ContentView) {
-        var rows: [[String]] = []
-        for channel in view.channels {
-            let servers = channel.servers.sorted { ($0.site, $0.node) < ($1.site, $1.node) }
-            for (index, line) in ([channel.own] + servers).enumerated() {
-                let share =
-                    line.bytesAll == 0 ? 100 : Double(line.bytesHere) / Double(line.bytesAll) * 100
-                let isOwn = index == 0
-                rows.append([
-                    channel.channel, line.site, line.node + (isOwn ? "*" : ""),
-                    line.active ?? "-", line.target, line.phase.rawValue,
-                    String(format: "%.0f%%", min(share, 100)),
-                    isOwn && channel.bytesPerSecond > 1
-                        ? Console.size(UInt64(clamping: Int64(min(channel.bytesPerSecond, 1e15))))
-                            + "/s" : "-",
-                    isOwn ? channel.expectedSeconds.map { Console.age($0) } ?? "-" : "-",
-                    Console.age(line.toldSeconds),
-                ])
-            }
-        }
-        Console.table(
-            [
-                "CHANNEL", "SITE", "NODE", "ACTIVE", "TARGET", "STATE", "HERE", "RATE", "ENDS-IN",
-                "TOLD",
-            ], rows, noHeaders: look.output.noHeaders)
-        if let age = view.freshSeconds, age > 1800 {
-            Console.line(
-                "! the centre was last heard \(Console.age(age)) ago: newer releases may stand there"
-            )
-        } else if view.freshSeconds == nil {
-            Console.line("! the centre was never heard")
-        }
-        for channel in view.channels {
-            if let last = channel.releases.last, last.isHalted {
-                Console.line(
-                    "! \(channel.channel) \(last.release) is halted, since a server of an early stage was not well: publish a better one"
-                )
-            }
-            for line in [channel.own] + channel.servers {
-                if let reason = line.reason {
-                    Console.line("! \(channel.channel) on \(line.node): \(reason)")
-                }
-            }
-        }
-    }
-}
-
 /// Reads everything that is served.
 struct Verify: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Has the node read every file that it serves of a channel and check it.")
+        abstract: "Check every file of a channel's active release against its hash.",
+        discussion: """
+            The server downloads corrupt files again. Exits with 2 if it found any.
+
+            Example:
+              meshctl content verify signage
+            """)
 
     @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
@@ -142,7 +49,9 @@ struct Verify: AsyncParsableCommand {
         let view = try await connection.client().verifyContent(channel)
         Console.line("\(view.chunks) chunks read, \(view.damaged) damaged")
         if view.damaged > 0 {
-            Console.complain("the damaged are fetched anew, and not served meanwhile")
+            Console.complain(
+                "the server is downloading the corrupt chunks again, and answers 503 for their files until then"
+            )
             throw ExitCode(2)
         }
     }
@@ -151,17 +60,23 @@ struct Verify: AsyncParsableCommand {
 /// What a release changed.
 struct Diff: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows which files differ between two releases of a channel.")
+        abstract: "Show which files differ between two releases of a channel.",
+        discussion: """
+            Marks added files with +, removed files with - and changed files with ~.
+
+            Example:
+              meshctl content diff signage 1.2 1.4
+            """)
 
     @OptionGroup var connection: Connection
     @Argument(help: "The channel.") var channel: String
-    @Argument(help: "The older release; the one before the newer.") var from: String?
-    @Argument(help: "The newer release; the latest.") var to: String?
+    @Argument(help: "The older release. Default: the one before the newer.") var from: String?
+    @Argument(help: "The newer release. Default: the newest.") var to: String?
 
     func run() async throws {
         let client = try connection.client()
         guard let view = try await client.content().channels.first(where: { $0.channel == channel })
-        else { throw Failure("there is no channel '\(channel)'", code: 4) }
+        else { throw Failure.unknownChannel(channel) }
         let newer = to ?? view.releases.last?.release
         let index = view.releases.firstIndex { $0.release == newer } ?? 0
         let older = from ?? (index > 0 ? view.releases[index - 1].release : nil)
@@ -169,7 +84,7 @@ struct Diff: AsyncParsableCommand {
             guard let name else { return [:] }
             guard let release = view.releases.first(where: { $0.release == name }),
                 let bytes = try await client.manifest(release.manifest)
-            else { throw Failure("the files of '\(name)' are not on the node any more", code: 4) }
+            else { throw Failure.filesGone(name) }
             return Dictionary(
                 try Manifest(decoding: bytes).files.map { ($0.path, $0) },
                 uniquingKeysWith: { first, _ in first })

@@ -29,18 +29,19 @@ struct ContentFolder {
         var read: UInt64 = 0
         for path in try Self.walk(root, skipLinks: skipLinks) {
             if let fault = ContentPath.fault(Array(path.utf8)) {
-                throw Failure("'\(path)' cannot be published: \(fault)")
+                throw Failure("cannot publish '\(path)': \(fault); rename or remove it")
             }
             files.append(try Self.cut(root, path, read: &read, progress: progress))
         }
         guard files.count <= ContentSpecification.filesMax else {
             throw Failure(
-                "\(files.count) files; a release has at most \(ContentSpecification.filesMax)")
+                "\(root) has \(files.count) files, but a release may have at most \(ContentSpecification.filesMax); split it into several channels"
+            )
         }
         let list = Manifest(channel: channel, files: files)
         // What every server would refuse is refused here, with the same words.
         do throws(ContentRefusal) { manifest = try Manifest(decoding: list.encoded) } catch {
-            throw Failure("\(error)")
+            throw Failure("cannot publish \(root): \(error)")
         }
         layout = Layout(manifest)
     }
@@ -48,7 +49,7 @@ struct ContentFolder {
     private static func walk(_ root: String, skipLinks: Bool) throws -> [String] {
         var status = stat()
         guard stat(root, &status) == 0, status.st_mode & S_IFMT == S_IFDIR else {
-            throw Failure("\(root) is not a folder that can be read")
+            throw Failure("\(root) is not a readable directory")
         }
         var found: [String] = []
         var folders = [""]
@@ -58,12 +59,13 @@ struct ContentFolder {
                 names = try FileManager.default.contentsOfDirectory(
                     atPath: folder.isEmpty ? root : "\(root)/\(folder)")
             } catch {
-                throw Failure("\(root)/\(folder) cannot be read: \(error.localizedDescription)")
+                throw Failure("cannot read \(root)/\(folder): \(error.localizedDescription)")
             }
             for name in names {
                 let path = folder.isEmpty ? name : "\(folder)/\(name)"
                 guard lstat("\(root)/\(path)", &status) == 0 else {
-                    throw Failure("\(root)/\(path) cannot be read")
+                    throw Failure(
+                        "cannot read \(root)/\(path): \(String(cString: strerror(errno)))")
                 }
                 switch status.st_mode & S_IFMT {
                 case S_IFDIR: folders.append(path)
@@ -71,10 +73,10 @@ struct ContentFolder {
                 case S_IFLNK where skipLinks: break
                 case S_IFLNK:
                     throw Failure(
-                        "'\(path)' is a symbolic link, which no server would follow (--skip-links leaves links out)"
+                        "'\(path)' is a symbolic link, which a release cannot contain; replace it with a copy, or pass --skip-links"
                     )
                 default:
-                    throw Failure("'\(path)' is neither a file nor a folder")
+                    throw Failure("'\(path)' is not a regular file or a directory; remove it")
                 }
             }
         }
@@ -87,7 +89,7 @@ struct ContentFolder {
         let whole = "\(root)/\(path)"
         let handle = open(whole, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         guard handle >= 0 else {
-            throw Failure("\(whole) cannot be read: \(String(cString: strerror(errno)))")
+            throw Failure("cannot read \(whole): \(String(cString: strerror(errno)))")
         }
         defer { close(handle) }
         var status = stat()
@@ -125,7 +127,7 @@ struct ContentFolder {
             failed = got < 0
             count = max(0, got)
         }
-        if failed { throw Failure("\(path) cannot be read: \(String(cString: strerror(errno)))") }
+        if failed { throw Failure("cannot read \(path): \(String(cString: strerror(errno)))") }
         buffer += more
         return !more.isEmpty
     }
@@ -142,7 +144,7 @@ struct ContentFolder {
             count = max(0, pread(handle, space.baseAddress, size, off_t(position.offset)))
         }
         guard Manifest.id(of: bytes) == chunk.id else {
-            throw Failure("\(path) changed while it was published; publish again")
+            throw Failure("\(path) changed during the upload; publish again")
         }
         return bytes
     }
@@ -154,7 +156,7 @@ extension KeyFolder {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
         return try names.filter { $0.hasPrefix(prefix) && $0.hasSuffix(".key") }.sorted().map {
             guard let seed = Bytes32(try readSecret($0)) else {
-                throw Failure("\(path)/\($0) is not a key")
+                throw Failure("\(path)/\($0) is not a valid key file")
             }
             return SigningKey(seed: seed, isGuarded: true)
         }
@@ -165,7 +167,7 @@ extension KeyFolder {
         _ channel: String, epoch: UInt32, publishers: Int, threshold: Int
     ) throws -> Charter {
         let root = try root()
-        let roots = try rootKeys(of: root, for: "a charter for '\(channel)'")
+        let roots = try rootKeys(of: root, for: "creating publish keys for '\(channel)'")
         let keys = try (0..<publishers).map { _ in try Self.newKey() }
         for (index, key) in keys.enumerated() {
             try writeSecret(key.seed.array, "publish-\(channel)-\(epoch)-\(index + 1).key")
@@ -177,7 +179,7 @@ extension KeyFolder {
         charter.encode(to: &writer)
         try write(writer.bytes, "charter-\(channel)")
         Console.complain(
-            "channel '\(channel)' has publish keys of epoch \(epoch) in \(path): publish-\(channel)-\(epoch)-*.key"
+            "created the publish keys of channel '\(channel)': \(path)/publish-\(channel)-\(epoch)-*.key"
         )
         return charter
     }
@@ -213,7 +215,9 @@ extension KeyFolder {
             let text = String(decoding: try read(name), as: UTF8.self)
             last = ReleaseNumber(text.trimmingCharacters(in: .whitespacesAndNewlines))
             guard last != nil else {
-                throw Failure("\(path)/\(name) is not EPOCH.VERSION; put the newest release there")
+                throw Failure(
+                    "\(path)/\(name) is corrupt; write the newest release number into it, such as 1.4"
+                )
             }
         }
         let versions = [last, latest].compactMap(\.self).filter { $0.epoch == charter.epoch }
@@ -221,7 +225,8 @@ extension KeyFolder {
         let version = versions.max() ?? 0
         guard version < .max - 3 else {
             throw Failure(
-                "epoch \(charter.epoch) of '\(channel)' has no more numbers: rotate its keys")
+                "channel '\(channel)' has used all release numbers of epoch \(charter.epoch); run 'meshctl content rotate'"
+            )
         }
         // The number between two publications is for the way back that is signed with each.
         let number = ReleaseNumber(epoch: charter.epoch, version: version / 2 * 2 + 2)

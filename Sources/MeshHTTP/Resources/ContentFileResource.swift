@@ -4,24 +4,27 @@ internal import Foundation
 internal import Glibc
 internal import Mesh
 internal import MeshAPI
+internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
 /// Serves `/content/CHANNEL/PATH` from disk, by `sendfile`: a file's bytes go from the page cache
 /// to the socket without passing through this process.
-enum ContentReply {
+struct ContentFileResource {
+    let content: ContentService
+
     /// Looks the file up in what is served, and answers conditions and ranges (RFC 9110, §13, §14).
-    static func response(
-        to request: Request, _ served: [String: ServedRelease]
-    ) throws -> Response {
+    func get(_ request: Request) throws -> Response {
         let path = request.path
         guard let decoded = path.removingPercentEncoding, !decoded.utf8.contains(0) else {
             throw Problem(.badPath, "the path has a malformed percent escape")
         }
         let parts = decoded.dropFirst("/content/".count)
             .split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        guard let release = served[String(parts.first ?? "")] else {
-            throw Problem.notFound("nothing of channel '\(parts.first ?? "")' is served here")
+        guard let release = content.served[String(parts.first ?? "")] else {
+            throw Problem.notFound(
+                "this server serves no release of '\(parts.first ?? "")'; see 'meshctl content status'"
+            )
         }
         let name = parts.count == 2 ? String(parts[1]) : ""
         let isFolder = name.isEmpty || name.hasSuffix("/")
@@ -34,14 +37,16 @@ enum ContentReply {
         }
         guard !found.isDamaged else {
             throw Problem(
-                .damaged, "the file has changed on disk and is fetched anew")
+                .damaged,
+                "the file is corrupt on this server and is being downloaded again; retry, or use another server"
+            )
         }
         // Kept for good is the file that was named, not what was published as its shorter form.
         let isNamed = !request.query.isEmpty && request.parameter("hash") == found.etag
         let chosen =
             isNamed
             ? (file: found, coding: nil, mayDiffer: false)
-            : variant(of: found, in: release, for: request)
+            : Self.variant(of: found, in: release, for: request)
         var fields: Fields = [
             .eTag: "\"\(chosen.file.etag)\"", .release: "\(release.number)", .acceptRanges: "bytes",
             .cacheControl: isNamed
@@ -56,7 +61,7 @@ enum ContentReply {
             }
         }
         fields[.contentType] = MediaType.of(found.path)
-        return try open(chosen.file, request, fields: fields)
+        return try Self.open(chosen.file, request, fields: fields)
     }
 
     /// Endings of files that hold another one in a shorter form, with the names of their codings.
@@ -101,13 +106,15 @@ enum ContentReply {
         let descriptor = Glibc.open(found.place, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         guard descriptor >= 0 else {
             throw Problem(
-                .storage, "'\(found.path)' cannot be opened: \(String(cString: strerror(errno)))")
+                .storage, "could not open '\(found.path)': \(String(cString: strerror(errno)))")
         }
         // A file that somebody cut short would be sent for ever.
         guard lseek(descriptor, 0, SEEK_END) == off_t(found.byteCount) else {
             Glibc.close(descriptor)
             throw Problem(
-                .damaged, "the file has changed on disk")
+                .damaged,
+                "the file has the wrong size on this server; run 'meshctl content verify' to repair it"
+            )
         }
         let handle = NIOFileHandle(_deprecatedTakingOwnershipOfDescriptor: descriptor)
         response.body = .file(handle, range)

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshContent
+internal import MeshCore
+internal import MeshIdentity
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Follows the change feed and decodes the records that affect content.
+struct ContentRecordReader {
+    private static let pageSize = 500
+
+    private let store: Store
+    private let logger: Logger
+    private let isClosed: @Sendable () -> Bool
+    private var position = FeedPosition.beginning
+    /// Whether everything must be read: at the start, and after a failed read.
+    private(set) var hasGap = true
+    /// When each server wrote its status, in milliseconds by its own clock.
+    private(set) var statusTimes: [NodeID: UInt64] = [:]
+    /// The centre's latest heartbeat, and when it was read here.
+    private(set) var heartbeat: (stamp: HybridTime, readAt: Instant)?
+
+    init(store: Store, logger: Logger, isClosed: @escaping @Sendable () -> Bool) {
+        self.store = store
+        self.logger = logger
+        self.isClosed = isClosed
+    }
+
+    /// Forgets what was read and reads everything again, because a revocation removed records.
+    mutating func reload(at now: Instant) -> [RolloutRecord] {
+        (statusTimes, heartbeat) = ([:], nil)
+        return [.reset] + readAll(at: now)
+    }
+
+    /// Reads every record of the mesh's own namespaces.
+    mutating func readAll(at now: Instant) -> [RolloutRecord] {
+        let end = store.lastPosition
+        var records: [RolloutRecord] = []
+        hasGap = true
+        do {
+            for scope in try store.scopes() where scope.isOfMesh {
+                var after: RecordKey?
+                while !isClosed() {
+                    let page = try store.states(scope, after: after, limit: Self.pageSize)
+                    for version in page.flatMap({ $0.versions.reversed() }) {
+                        if let record = decode(version, in: scope, at: now) {
+                            records.append(record)
+                        }
+                    }
+                    guard let last = page.last else { break }
+                    after = last.key
+                }
+            }
+            (position, hasGap) = (end, false)
+        } catch {
+            logger.log(
+                .contentUnreadable, "Could not read the release records; retrying",
+                metadata: ["error": "\(error)"])
+        }
+        return records
+    }
+
+    /// Reads one range of the feed. The changes since the previous range are all by applications.
+    mutating func read(_ range: ClosedRange<FeedPosition>, at now: Instant) -> [RolloutRecord] {
+        if hasGap { return readAll(at: now) }
+        var records: [RolloutRecord] = []
+        position = max(position, range.lowerBound)
+        while !isClosed(), position < range.upperBound {
+            guard let (changes, next) = try? store.changes(after: position, limit: Self.pageSize)
+            else {
+                hasGap = true
+                break
+            }
+            guard next > position else { break }
+            position = next
+            for change in changes {
+                guard let version = change.version else { continue }
+                if let record = decode(version, in: change.scope, at: now) {
+                    records.append(record)
+                }
+            }
+        }
+        return records
+    }
+
+    private mutating func decode(
+        _ version: StoredVersion, in scope: Scope, at now: Instant
+    ) -> RolloutRecord? {
+        let record = version.record
+        switch scope.namespace {
+        case ContentSpecification.namespace:
+            guard let signed = try? SignedRelease(decoding: record.body, root: store.identity.root)
+            else { return nil }
+            return signed.charter.stands
+                ? .release(signed)
+                : .retired(channel: signed.release.channel, signed.release.number)
+        case ContentSpecification.statusNamespace:
+            // A server may report only on itself.
+            guard let node = ChannelProgress.node(of: record.key), node == version.dot.author.node,
+                let lines = try? ChannelProgress.decode(record.body)
+            else { return nil }
+            statusTimes[node] = record.stamp.milliseconds
+            return .status(node, lines)
+        case ContentSpecification.freshNamespace:
+            // Whole stamps are compared: after a clock ran ahead, many share their milliseconds.
+            if let heartbeat, heartbeat.stamp >= record.stamp { return nil }
+            heartbeat = (record.stamp, now)
+            return nil
+        case NamespacePolicy.meshNamespace:
+            return StageDecision(key: record.key.description).map { .decision($0) }
+        default: return nil
+        }
+    }
+}
+
+/// The parts of the feed in which something of the mesh's own came, until they are read.
+struct ContentNews {
+    private static let partsMax = 64
+    private var parts: [ClosedRange<FeedPosition>] = []
+
+    /// - Returns: whether nothing waited before.
+    mutating func add(_ news: FeedNews) -> Bool {
+        defer {
+            // Joined to the last one, they take with them what apps wrote in between.
+            if let last = parts.last,
+                last.upperBound == news.after || parts.count == Self.partsMax
+            {
+                parts[parts.count - 1] = last.lowerBound...news.through
+            } else {
+                parts.append(news.after...news.through)
+            }
+        }
+        return parts.isEmpty
+    }
+
+    mutating func take() -> [ClosedRange<FeedPosition>] {
+        defer { parts = [] }
+        return parts
+    }
+}

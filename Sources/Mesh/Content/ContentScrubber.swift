@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshContentStore
+internal import MeshCore
+
+/// Rereads all stored content once a day, a little each second, to find corrupt files.
+struct ContentScrubber {
+    private let bytesPerSecond: Int
+    private var cursor: (manifest: Digest, chunk: Int)?
+    private var nextRun: Instant
+
+    init(bytesPerSecond: Int, now: Instant) {
+        self.bytesPerSecond = bytesPerSecond
+        nextRun = now.advanced(by: .seconds(60))
+    }
+
+    /// Checks the next chunks if it is time, and returns their manifest if one is corrupt.
+    mutating func step(_ shelf: DiskShelf, at now: Instant) -> Digest? {
+        guard nextRun <= now else { return nil }
+        nextRun = now.advanced(by: .seconds(1))
+        let trees = shelf.wholeTrees
+        guard let first = trees.first else { return nil }
+        let (manifest, chunk) = cursor ?? (first, 0)
+        let (next, corrupt) = shelf.scrub(manifest, from: chunk, budget: bytesPerSecond)
+        if let next {
+            cursor = (manifest, next)
+        } else if let following = trees.first(where: { $0 > manifest }) {
+            cursor = (following, 0)
+        } else {
+            cursor = nil
+            nextRun = now.advanced(by: .seconds(86_400))
+        }
+        return corrupt.isEmpty ? nil : manifest
+    }
+}

@@ -1,0 +1,334 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Glibc
+internal import Logging
+internal import MeshContent
+internal import MeshContentStore
+internal import MeshCore
+internal import MeshStore
+
+/// Connects the two content state machines, `ContentRollout` and `ContentExchange`, to the disk.
+///
+/// It lives on the queue of `ContentLane`, which sends its messages and runs its background work.
+struct ContentWorker {
+    /// Work that must not block the queue.
+    enum Background {
+        case probe(channel: String, ReleaseNumber, run: UInt64)
+        case report([ChannelProgress])
+        case decide(StageDecision)
+    }
+
+    /// What the lane does after each piece of work.
+    struct Output {
+        /// The releases to serve over HTTP, if they have changed.
+        var served: [String: ServedRelease]?
+        var messages: [UInt64: [[UInt8]]] = [:]
+        var linksToClose: [UInt64] = []
+        var background: [Background] = []
+    }
+
+    let shelf: DiskShelf
+    var exchange: ContentExchange
+    var records: ContentRecordReader
+    private(set) var rollout: ContentRollout
+    /// The releases that publishers are uploading, by manifest.
+    private(set) var uploads: [Digest: Release] = [:]
+    /// By channel.
+    private(set) var meters: [String: DownloadMeter] = [:]
+    private(set) var events = Counters<NodeEvent>()
+    private var scrubber: ContentScrubber
+    private var output = Output()
+    private let settings: ContentSettings
+    private let logger: Logger
+    private let clock: @Sendable () -> Instant
+
+    init(
+        server: RolloutMember, settings: ContentSettings, records: ContentRecordReader,
+        logger: Logger, clock: @escaping @Sendable () -> Instant
+    ) throws {
+        let shelf = try DiskShelf(root: settings.directory, reserve: settings.reserve)
+        self.shelf = shelf
+        self.settings = settings
+        self.records = records
+        self.logger = logger
+        self.clock = clock
+        exchange = ContentExchange(tuning: settings.exchange, now: clock())
+        scrubber = ContentScrubber(bytesPerSecond: settings.scrubBytes, now: clock())
+        rollout = ContentRollout(
+            server: server,
+            settings: RolloutSettings(
+                keep: settings.keep, peerTimeout: settings.patience,
+                hasProbe: settings.probe != nil), disk: shelf.storedChannels)
+        refreshServed()
+    }
+
+    var now: Instant { clock() }
+
+    var time: RolloutTime {
+        var seconds = Glibc.time(nil)
+        var parts = tm()
+        localtime_r(&seconds, &parts)
+        let local = String(
+            format: "%04d-%02d-%02dT%02d:%02d", parts.tm_year + 1900, parts.tm_mon + 1,
+            parts.tm_mday, parts.tm_hour, parts.tm_min)
+        return RolloutTime(monotonic: now, local: local)
+    }
+
+    var isBusy: Bool { !exchange.isIdle || rollout.isBusy }
+
+    // MARK: The rollout
+
+    /// Gives the rollout an input, performs its effects, and feeds their results back.
+    mutating func submit(_ input: RolloutInput) {
+        var inputs = [input]
+        while !inputs.isEmpty {
+            let time = time
+            for effect in rollout.step(inputs.removeFirst(), at: time) {
+                if let result = perform(effect) { inputs.append(result) }
+            }
+        }
+    }
+
+    mutating func tick(sitePeers: [NodeID], fleet: [RolloutMember]) {
+        let time = time
+        if records.hasGap {
+            let all = records.readAll(at: time.monotonic)
+            submit(.records(all))
+        }
+        exchange.farBytesPerSecond = settings.bytesPerSecond
+        exchange.isFarOpen = settings.isOpen(at: String(time.local.suffix(5)))
+        exchange.tick(time.monotonic)
+        measureDownloads()
+        submit(.tick(sitePeers: sitePeers, fleet: fleet))
+        if let corrupt = scrubber.step(shelf, at: time.monotonic) { repair(corrupt) }
+    }
+
+    private mutating func measureDownloads() {
+        let previous = meters
+        meters = [:]
+        for (name, manifest) in rollout.channels.compactMapValues({ $0.downloading }) {
+            guard let bytes = exchange.progress(manifest)?.bytes else { continue }
+            var meter = DownloadMeter(manifest)
+            if let known = previous[name], known.manifest == manifest { meter = known }
+            meter.sample(bytes: bytes, exchange, at: now)
+            meters[name] = meter
+            submit(
+                .downloadProgress(
+                    channel: name, manifest: manifest, bytes: bytes, stall: meter.stall))
+        }
+    }
+
+    private mutating func perform(_ effect: RolloutEffect) -> RolloutInput? {
+        switch effect {
+        case .offer(let manifest, let audience):
+            // Files under repair are offered when the repair completes.
+            guard exchange.progress(manifest) == nil else { break }
+            // The audience may have grown, so every peer is told again.
+            exchange.forget(manifest)
+            exchange.holds(manifest, audience: audience)
+        case .download(let release, let base): want(release, base: base)
+        case .cancelDownload(let manifest):
+            exchange.forget(manifest)
+            shelf.dropUnfinished(manifest)
+        case .mark(let channel, let marker, let number): shelf.mark(channel, marker, number: number)
+        case .activate(let release): return activate(release)
+        case .prune(let channel, let retention):
+            for manifest in retention.dropped { exchange.forget(manifest) }
+            shelf.collect(
+                channel, keeping: retention.manifests, numbers: retention.releases,
+                sparesUnfinished: retention.keepsPartial)
+        case .probe(let channel, let number, let run):
+            output.background.append(.probe(channel: channel, number, run: run))
+        case .report(let lines): output.background.append(.report(lines))
+        case .decide(let decision): output.background.append(.decide(decision))
+        case .notice(let channel, let number, let notice): log(notice, number, of: channel)
+        }
+        return nil
+    }
+
+    private func activate(_ release: Release) -> RolloutInput {
+        do throws(StoreError) {
+            try shelf.activate(release.channel, release.number, manifest: release.manifest)
+            return .activated(channel: release.channel, error: nil)
+        } catch {
+            return .activated(channel: release.channel, error: "\(error)")
+        }
+    }
+
+    private mutating func log(
+        _ notice: RolloutEffect.Notice, _ number: ReleaseNumber, of channel: String
+    ) {
+        let metadata: Logger.Metadata = [
+            "content.channel": "\(channel)", "content.release": "\(number)",
+        ]
+        switch notice {
+        case .activated:
+            refreshServed()
+            logger.log(.releaseActive, "Activated a release", metadata: metadata)
+        case .probeFailed:
+            events.add(.contentProbeFailed)
+            logger.log(
+                .probeFailed,
+                "A release failed the content probe; reverting to the previous one, if any",
+                metadata: metadata)
+        case .probeNotRun:
+            events.add(.contentProbeNotRun)
+            logger.log(
+                .probeNotRun, "Could not start the content probe; retrying in a minute",
+                metadata: metadata)
+        case .duplicateNumber: events.add(.contentReleaseTwice)
+        }
+    }
+
+    private mutating func refreshServed() {
+        let corrupt = shelf.damagedFiles
+        let shelf = shelf
+        output.served = rollout.channels.compactMapValues { channel -> ServedRelease? in
+            guard let number = channel.active, let manifest = channel.activeManifest,
+                let layout = shelf.layout(manifest), let folder = shelf.folder(manifest)
+            else { return nil }
+            return ServedRelease(number: number, layout: layout, folder: folder, damaged: corrupt)
+        }
+    }
+
+    // MARK: The exchange
+
+    /// Performs the exchange's effects, and returns everything that the lane has to do.
+    mutating func settle() -> Output {
+        while true {
+            for manifest in shelf.takeFound() { repair(manifest) }
+            let effects = exchange.takeEffects()
+            if effects.isEmpty { break }
+            for effect in effects { handle(effect) }
+        }
+        defer { output = Output() }
+        return output
+    }
+
+    private mutating func handle(_ effect: ContentExchange.Effect) {
+        switch effect {
+        case .send(let link, let message):
+            output.messages[link, default: []].append(message.encoded)
+        case .close(let link, let reason):
+            logger.log(
+                .contentLinkClosed, "Closed a link because the peer sent an invalid message",
+                metadata: ["reason": "\(reason)"])
+            output.linksToClose.append(link)
+        case .manifest(let manifest, let bytes): allocate(manifest, bytes)
+        case .complete(let manifest): complete(manifest)
+        case .unwritable(let manifest):
+            abort(
+                manifest, "could not write the release's files; check the disk and its free space")
+        }
+    }
+
+    private func release(with manifest: Digest) -> Release? {
+        uploads[manifest] ?? rollout.release(with: manifest)
+    }
+
+    private mutating func want(_ release: Release, base: Digest?) {
+        let now = now
+        exchange.want(
+            release.manifest, byteCount: Int(release.manifestBytes), audience: release.audience,
+            old: base, now: now)
+    }
+
+    /// Tells the exchange which chunks are on disk already.
+    private mutating func beginTransfer(_ manifest: Digest) {
+        let now = now
+        exchange.began(manifest, shelf, now: now)
+    }
+
+    private mutating func allocate(_ manifest: Digest, _ bytes: [UInt8]) {
+        guard let channel = release(with: manifest)?.channel else { return }
+        do throws(StoreError) {
+            try shelf.begin(manifest, bytes, channel: channel)
+            beginTransfer(manifest)
+        } catch {
+            events.add(.contentRefused)
+            logger.log(
+                .contentRefused, "Cannot store a release; retrying in a minute",
+                metadata: ["content.channel": "\(channel)", "error": "\(error)"])
+            abort(manifest, "\(error)")
+        }
+    }
+
+    private mutating func complete(_ manifest: Digest) {
+        guard let release = release(with: manifest), shelf.layout(manifest) != nil else { return }
+        do throws(StoreError) {
+            try shelf.finish(manifest)
+        } catch StoreError.busy {
+            // A chunk that was counted as present has turned out to be corrupt.
+            return beginTransfer(manifest)
+        } catch {
+            return abort(manifest, "\(error)")
+        }
+        exchange.holds(manifest, audience: release.audience)
+        refreshServed()
+        logger.log(
+            .releaseComplete, "Stored all files of a release",
+            metadata: ["content.channel": "\(release.channel)", "content.id": "\(manifest)"])
+        submit(.stored(channel: release.channel, manifest: manifest))
+    }
+
+    private mutating func abort(_ manifest: Digest, _ reason: String) {
+        exchange.forget(manifest)
+        guard let channel = release(with: manifest)?.channel else { return }
+        submit(.downloadFailed(channel: channel, manifest: manifest, reason: reason))
+    }
+
+    /// Downloads corrupt chunks again. Their files are not served in the meantime.
+    mutating func repair(_ manifest: Digest) {
+        let corrupt = shelf.damaged(manifest)
+        guard !corrupt.isEmpty, let release = rollout.release(with: manifest) else { return }
+        events.add(.contentDamaged)
+        logger.log(
+            .contentChanged, "Found corrupt content files; downloading them again",
+            metadata: [
+                "content.channel": "\(release.channel)", "content.chunks": "\(corrupt.count)",
+            ])
+        refreshServed()
+        exchange.forget(manifest)
+        want(release, base: nil)
+        beginTransfer(manifest)
+    }
+
+    // MARK: Uploads
+
+    /// Makes room for a publisher's files, and protects them from pruning until `endUploads`.
+    ///
+    /// - Returns: the indexes of the chunks that the publisher must send.
+    mutating func beginUpload(
+        _ release: Release, manifest bytes: [UInt8]
+    ) throws(StoreError) -> [Range<Int>] {
+        if shelf.isWhole(release.manifest) {
+            // The publisher may have intact copies of chunks that are corrupt here.
+            repair(release.manifest)
+        } else {
+            try shelf.begin(release.manifest, bytes, channel: release.channel)
+            want(release, base: rollout.channels[release.channel]?.activeManifest)
+            beginTransfer(release.manifest)
+        }
+        uploads[release.manifest] = release
+        reportUploads(of: release.channel)
+        return exchange.missing(release.manifest)
+    }
+
+    /// Ends the upload of a published release, and the abandoned uploads that preceded it.
+    mutating func endUploads(through published: Release) {
+        for (manifest, upload) in uploads
+        where upload.channel == published.channel && upload.number <= published.number {
+            uploads[manifest] = nil
+            guard rollout.release(with: manifest) == nil else { continue }
+            exchange.forget(manifest)
+            shelf.dropUnfinished(manifest)
+        }
+        reportUploads(of: published.channel)
+    }
+
+    private mutating func reportUploads(of channel: String) {
+        let manifests = Set(uploads.filter { $0.value.channel == channel }.keys)
+        submit(.uploads(channel: channel, manifests: manifests))
+    }
+}

@@ -1,0 +1,272 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// One channel on one server: which release to download, when to activate it, and what to keep.
+///
+/// Events only record facts. `advance` then derives the next action from those facts, so the same
+/// code handles a new release, a retry and a restart.
+package struct ChannelRollout: Sendable {
+    /// The release that the server is working towards.
+    private struct Target {
+        let release: Release
+        /// False for a scheduled release that is downloaded ahead of its time.
+        var isDue: Bool
+        var readySince: Instant?
+    }
+
+    private struct Download {
+        let manifest: Digest
+        var bytes: UInt64 = 0
+        var stall: String?
+    }
+
+    /// A failed download or activation.
+    private struct Failure {
+        let manifest: Digest
+        let reason: String
+        let retryAt: Instant
+    }
+
+    private static let retryDelay = Duration.seconds(60)
+
+    private let name: String
+    private let server: RolloutMember
+    private let settings: RolloutSettings
+    /// The known releases.
+    package internal(set) var catalog = ReleaseCatalog()
+    /// The manifests whose files are complete on disk.
+    package private(set) var stored: Set<Digest>
+    var uploads: Set<Digest> = []
+    private var serving: ServingState
+    private var target: Target?
+    private var download: Download?
+    private var failure: Failure?
+    private var offered: [Digest: Audience] = [:]
+    private var isStarting = true
+
+    init(_ name: String, _ disk: StoredChannel, server: RolloutMember, settings: RolloutSettings) {
+        self.name = name
+        self.server = server
+        self.settings = settings
+        stored = disk.manifests
+        serving = ServingState(name, disk, hasProbe: settings.hasProbe)
+    }
+
+    /// The release that is served.
+    package var active: ReleaseNumber? { serving.active }
+    /// The manifest of the files that are served.
+    package var activeManifest: Digest? { serving.manifest }
+    /// The manifest that is being downloaded.
+    package var downloading: Digest? { download?.manifest }
+
+    var isSwitching: Bool { serving.switching != nil }
+    /// Whether an activation or a probe is imminent.
+    var isBusy: Bool { serving.probe != nil || (target?.isDue == true && failure == nil) }
+
+    // MARK: Events
+
+    mutating func downloadProgressed(_ manifest: Digest, bytes: UInt64, stall: String?) {
+        guard download?.manifest == manifest else { return }
+        download = Download(manifest: manifest, bytes: bytes, stall: stall)
+    }
+
+    mutating func filesStored(_ manifest: Digest) {
+        stored.insert(manifest)
+        if download?.manifest == manifest { download = nil }
+        if failure?.manifest == manifest { failure = nil }
+    }
+
+    mutating func fail(_ manifest: Digest, reason: String, at now: Instant) {
+        if download?.manifest == manifest { download = nil }
+        failure = Failure(
+            manifest: manifest, reason: reason, retryAt: now.advanced(by: Self.retryDelay))
+    }
+
+    mutating func activated(error: String?, at now: Instant) -> [RolloutEffect] {
+        guard let (release, isRevert) = serving.switching else { return [] }
+        let effects = serving.finishSwitch(succeeded: error == nil)
+        if let error {
+            fail(release.manifest, reason: error, at: now)
+            return effects
+        }
+        failure = nil
+        return isRevert ? effects : effects + [prune(keepsPartial: false)]
+    }
+
+    mutating func probed(run: UInt64, _ outcome: ProbeOutcome, at now: Instant) -> [RolloutEffect] {
+        serving.probed(run: run, outcome, at: now)
+    }
+
+    // MARK: Decisions
+
+    /// Returns whatever can be done now.
+    ///
+    /// - Parameter peers: the status of each other live server of the site, if it has reported one.
+    mutating func advance(at time: RolloutTime, peers: [ChannelProgress?]) -> [RolloutEffect] {
+        guard !isSwitching else { return [] }
+        let now = time.monotonic
+        if let failure, failure.retryAt <= now { self.failure = nil }
+        var effects = isStarting ? resume(at: time) : []
+        effects += offers()
+        effects += retarget(at: time)
+        if serving.servesRefused, serving.probe == nil, let fallback = release(serving.fallback),
+            canActivate(fallback)
+        {
+            return effects + serving.revert(to: fallback)
+        }
+        if let target, let since = target.readySince, canActivate(target.release),
+            Activation.isDue(
+                target.release, readyFor: now.since(since), patience: settings.peerTimeout,
+                localTime: time.local, neighbours: peers)
+        {
+            return effects + serving.activate(target.release)
+        }
+        return effects + serving.runProbe(at: now)
+    }
+
+    private func release(_ number: ReleaseNumber?) -> Release? {
+        number.flatMap { catalog[$0]?.release }
+    }
+
+    private func canActivate(_ release: Release) -> Bool {
+        stored.contains(release.manifest) && failure?.manifest != release.manifest
+    }
+
+    /// A server never goes back below this number, except to its fallback.
+    private var floor: ReleaseNumber {
+        let numbers: [ReleaseNumber] = [serving.active, serving.refused].compactMap { $0 }
+        return numbers.filter { !catalog.isRetired($0) }.max() ?? .zero
+    }
+
+    /// Finishes what the previous process left undone.
+    private mutating func resume(at time: RolloutTime) -> [RolloutEffect] {
+        isStarting = false
+        // Without the record of the active release, nothing is known to be safe to delete.
+        guard let active = release(serving.active) else { return [] }
+        if serving.lacksFallbackMarker {
+            let earlier = catalog.releases.last { release in
+                release.number < active.number && release.number != serving.refused
+                    && release.activateAt <= time.local && stored.contains(release.manifest)
+            }
+            serving.assume(fallback: earlier?.number)
+        }
+        return serving.probe == nil ? [prune(keepsPartial: true)] : []
+    }
+
+    /// Offers stored files to the audience of the newest release that contains them.
+    private mutating func offers() -> [RolloutEffect] {
+        var effects: [RolloutEffect] = []
+        var remaining = stored
+        for release in catalog.releases.reversed() {
+            if remaining.isEmpty { break }
+            guard remaining.remove(release.manifest) != nil,
+                offered.updateValue(release.audience, forKey: release.manifest) != release.audience
+            else { continue }
+            effects.append(.offer(release.manifest, release.audience))
+        }
+        return effects
+    }
+
+    /// Chooses the target and downloads it: first the release that is due, then each scheduled one.
+    private mutating func retarget(at time: RolloutTime) -> [RolloutEffect] {
+        let floor = floor
+        let open = catalog.releases.reversed().prefix { $0.number >= floor }.filter { release in
+            catalog.isOpen(release, to: server) && (release.number > floor || needsReload(release))
+        }
+        let timeline = ReleaseTimeline(newestFirst: open, at: time.local)
+        let missing: Release? = timeline.upcoming.first { !stored.contains($0.manifest) }
+        let next: Release? = timeline.current ?? missing ?? timeline.upcoming.first
+        if next != target?.release {
+            target = next.map { Target(release: $0, isDue: false) }
+            failure = nil
+        }
+        target?.isDue = timeline.current != nil
+        if let next, stored.contains(next.manifest), target?.readySince == nil {
+            target?.readySince = time.monotonic
+        }
+
+        var effects: [RolloutEffect] = []
+        let needed: Release? = next.flatMap { stored.contains($0.manifest) ? nil : $0 }
+        // One download at a time: partial files take space that the needed release may require.
+        if let running = download?.manifest, running != (needed ?? missing)?.manifest {
+            download = nil
+            if !uploads.contains(running) { effects.append(.cancelDownload(running)) }
+        }
+        if let needed, download == nil, failure?.manifest != needed.manifest {
+            download = Download(manifest: needed.manifest)
+            effects.append(.download(needed, base: serving.manifest))
+        }
+        return effects
+    }
+
+    /// Whether the active release's files are missing, or are those of a duplicate that lost.
+    private func needsReload(_ release: Release) -> Bool {
+        release.number == serving.active && !serving.servesRefused
+            && (release.manifest != serving.manifest || !stored.contains(release.manifest))
+    }
+
+    /// Keeps the releases that may be served later or again, and the files that they roll back to.
+    private mutating func prune(keepsPartial: Bool) -> RolloutEffect {
+        let active = serving.active ?? .zero
+        let past = catalog.releases.filter { $0.number <= active && stored.contains($0.manifest) }
+        var kept: [Release] = catalog.releases.filter { $0.number >= active }
+        kept += past.suffix(settings.keep)
+        if let fallback = release(serving.fallback) { kept.append(fallback) }
+        var manifests = uploads.union(kept.map(\.manifest))
+        manifests.formUnion(kept.compactMap { catalog[$0.number]?.back?.release.manifest })
+        manifests.formUnion([serving.manifest, download?.manifest].compactMap { $0 })
+        let dropped = stored.union(catalog.releases.map(\.manifest)).subtracting(manifests)
+        stored.formIntersection(manifests)
+        offered = offered.filter { manifests.contains($0.key) }
+        let retention = RolloutEffect.Retention(
+            releases: Set(kept.map(\.number)), manifests: manifests, dropped: dropped,
+            keepsPartial: keepsPartial)
+        return .prune(channel: name, retention)
+    }
+
+    // MARK: Status
+
+    /// What this server reports about the channel; nil until it knows a release.
+    package var progress: ChannelProgress? {
+        guard let latest = catalog.releases.last else { return nil }
+        let floor = floor
+        // Nobody may rely on a release before its probe has passed.
+        if let active, let probe = serving.probe {
+            let reason =
+                "the probe for release \(active) could not be started; check the server's process and memory limits"
+            return line(active, .ready, reason: probe.isPostponed ? reason : "")
+        }
+        if let refused = serving.refused, refused == floor {
+            let reason =
+                "the probe failed after release \(refused) was activated; publish a corrected release"
+            guard let target, target.isDue else { return line(refused, .refused, reason: reason) }
+            if serving.servesRefused { return line(target.release.number, .failed, reason: reason) }
+        }
+        if let failure {
+            let number = target?.release.number ?? active ?? latest.number
+            return line(number, .failed, reason: failure.reason)
+        }
+        if let release = target?.release {
+            guard let download, download.manifest == release.manifest else {
+                return line(release.number, .ready)
+            }
+            return line(
+                release.number, .fetching, bytes: download.bytes, reason: download.stall ?? "")
+        }
+        if let active, latest.number <= floor { return line(active, .active) }
+        return line(latest.number, .held)
+    }
+
+    private func line(
+        _ number: ReleaseNumber, _ phase: ChannelProgress.Phase, bytes: UInt64 = 0,
+        reason: String = ""
+    ) -> ChannelProgress {
+        let release = release(number)
+        let total: UInt64 = release?.totalBytes ?? 0
+        let isStored = release.map { stored.contains($0.manifest) } ?? false
+        return ChannelProgress(
+            channel: name, active: active, target: number, phase: phase,
+            bytesHere: isStored ? total : bytes, bytesAll: total, reason: reason)
+    }
+}

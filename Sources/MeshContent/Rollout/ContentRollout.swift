@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Decides which content a server downloads, serves, reverts and deletes, and what it reports.
+///
+/// A pure state machine: the node performs its effects on disk and on the network, and the
+/// simulator performs them in virtual time. Specified in the article `ContentProtocol`.
+package struct ContentRollout: Sendable {
+    /// The server that it decides for.
+    package let server: RolloutMember
+    private let settings: RolloutSettings
+    /// By name.
+    package private(set) var channels: [String: ChannelRollout]
+    /// The latest status of each server.
+    package private(set) var statuses: [NodeID: [ChannelProgress]] = [:]
+    private var sitePeers: [NodeID] = []
+    private var coordinator = StageCoordinator()
+    private var reporter = StatusReporter()
+
+    /// Starts from what is on disk. The first input must be all records that the server holds.
+    package init(server: RolloutMember, settings: RolloutSettings, disk: [String: StoredChannel]) {
+        self.server = server
+        self.settings = settings
+        channels = [:]
+        for (name, stored) in disk {
+            channels[name] = ChannelRollout(name, stored, server: server, settings: settings)
+        }
+    }
+
+    /// Whether an activation or a probe is imminent, so ticks should be frequent.
+    package var isBusy: Bool { channels.values.contains { $0.isBusy } }
+
+    /// Whether the next tick must list the fleet, because this server has a stage to open.
+    package func needsFleet(at time: RolloutTime) -> Bool { !pendingStages(at: time).isEmpty }
+
+    /// The newest known release with these files.
+    package func release(with manifest: Digest) -> Release? {
+        for name in channels.keys.sorted() {
+            let releases: [Release] = channels[name]?.catalog.releases ?? []
+            if let release = releases.last(where: { $0.manifest == manifest }) { return release }
+        }
+        return nil
+    }
+
+    /// Applies one input and returns the effects to perform, in order.
+    package mutating func step(_ input: RolloutInput, at time: RolloutTime) -> [RolloutEffect] {
+        var effects = apply(input, at: time)
+        let names = channels.keys.sorted()
+        for name in names {
+            let peers: [ChannelProgress?] = sitePeers.map { peer in
+                statuses[peer]?.first { $0.channel == name }
+            }
+            effects += self[name].advance(at: time, peers: peers)
+        }
+        // The result of an activation follows at once, so the state in between is not reported.
+        guard !channels.values.contains(where: { $0.isSwitching }) else { return effects }
+        let lines: [ChannelProgress] = names.compactMap { channels[$0]?.progress }
+        if reporter.shouldReport(lines, at: time.monotonic) { effects.append(.report(lines)) }
+        return effects
+    }
+
+    private mutating func apply(_ input: RolloutInput, at time: RolloutTime) -> [RolloutEffect] {
+        let now = time.monotonic
+        switch input {
+        case .records(let records):
+            var effects: [RolloutEffect] = []
+            for record in records { effects += apply(record) }
+            return effects
+        case .tick(let peers, let fleet):
+            sitePeers = peers
+            let pending = pendingStages(at: time)
+            let decisions = coordinator.decide(pending, fleet: fleet, statuses: statuses, at: now)
+            return decisions.map { .decide($0) }
+        case .uploads(let name, let manifests): self[name].uploads = manifests
+        case .downloadProgress(let name, let manifest, let bytes, let stall):
+            self[name].downloadProgressed(manifest, bytes: bytes, stall: stall)
+        case .stored(let name, let manifest): self[name].filesStored(manifest)
+        case .downloadFailed(let name, let manifest, let reason):
+            self[name].fail(manifest, reason: reason, at: now)
+        case .activated(let name, let error): return self[name].activated(error: error, at: now)
+        case .probed(let name, let run, let outcome):
+            return self[name].probed(run: run, outcome, at: now)
+        case .reportFailed: reporter.failed(at: now)
+        }
+        return []
+    }
+
+    private mutating func apply(_ record: RolloutRecord) -> [RolloutEffect] {
+        switch record {
+        case .release(let signed):
+            let (name, number) = (signed.release.channel, signed.release.number)
+            if self[name].catalog.insert(signed) {
+                return [.notice(channel: name, number, .duplicateNumber)]
+            }
+        case .retired(let name, let number): self[name].catalog.retire(number)
+        case .decision(let decision): self[decision.channel].catalog.decisions.insert(decision)
+        case .status(let node, let lines): statuses[node] = lines
+        case .reset:
+            statuses = [:]
+            for name in Array(channels.keys) { self[name].catalog.decisions = [] }
+        }
+        return []
+    }
+
+    private func pendingStages(at time: RolloutTime) -> [(release: Release, stage: Int)] {
+        guard server.isCoordinator else { return [] }
+        return channels.keys.sorted().flatMap { self[$0].catalog.pendingStages(at: time.local) }
+    }
+
+    /// A channel, created on first use.
+    private subscript(name: String) -> ChannelRollout {
+        get {
+            channels[name]
+                ?? ChannelRollout(name, StoredChannel(), server: server, settings: settings)
+        }
+        set { channels[name] = newValue }
+    }
+}
+
+/// Limits status writes: a change of state is reported at once, download progress every few
+/// seconds, and the same status never twice.
+private struct StatusReporter: Sendable {
+    private static let interval = Duration.seconds(5)
+
+    private var reported: [ChannelProgress] = []
+    private var notBefore: Instant?
+    private var hasFailed = false
+
+    init() {}
+
+    mutating func shouldReport(_ lines: [ChannelProgress], at now: Instant) -> Bool {
+        guard !lines.isEmpty, hasFailed || lines != reported else { return false }
+        let isSameState = lines.elementsEqual(reported) { new, old in
+            (new.channel, new.target, new.phase, new.reason)
+                == (old.channel, old.target, old.phase, old.reason) && new.active == old.active
+        }
+        if isSameState || hasFailed, let notBefore, now < notBefore { return false }
+        (reported, hasFailed) = (lines, false)
+        notBefore = now.advanced(by: Self.interval)
+        return true
+    }
+
+    mutating func failed(at now: Instant) {
+        hasFailed = true
+        notBefore = now.advanced(by: Self.interval)
+    }
+}

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// An event that `ContentRollout` reacts to.
+package enum RolloutInput: Sendable {
+    /// Records arrived. The whole batch is applied before any decision is made.
+    case records([RolloutRecord])
+    /// Time passed.
+    ///
+    /// `sitePeers` are the other live servers of this site. `fleet` lists the current members of
+    /// the mesh, and is read only while `ContentRollout.needsFleet` is true.
+    case tick(sitePeers: [NodeID], fleet: [RolloutMember])
+    /// The manifests that publishers are uploading. Their files are never removed.
+    case uploads(channel: String, manifests: Set<Digest>)
+    /// A download's progress, and the reason if it has stalled.
+    case downloadProgress(channel: String, manifest: Digest, bytes: UInt64, stall: String?)
+    /// All files of a manifest are on disk, after a download, an upload or a repair.
+    case stored(channel: String, manifest: Digest)
+    /// The files of a manifest could not be stored, and the transfer has ended.
+    case downloadFailed(channel: String, manifest: Digest, reason: String)
+    /// The result of `RolloutEffect.activate`; `error` is nil on success.
+    case activated(channel: String, error: String?)
+    /// The result of `RolloutEffect.probe`.
+    case probed(channel: String, run: UInt64, ProbeOutcome)
+    /// The status of a `RolloutEffect.report` could not be written.
+    case reportFailed
+}
+
+/// A replicated record that affects rollouts, decoded and verified.
+package enum RolloutRecord: Sendable {
+    /// A published release.
+    case release(SignedRelease)
+    /// A release that must not be served, because the root keys that authorised it were retired.
+    case retired(channel: String, ReleaseNumber)
+    /// A central server opened a stage or halted a rollout.
+    case decision(StageDecision)
+    /// A server's latest status.
+    case status(NodeID, [ChannelProgress])
+    /// A revocation removed records. All decisions and statuses that remain follow in this batch.
+    case reset
+}
+
+/// The result of running the site's health check once.
+package enum ProbeOutcome: Sendable {
+    case passed
+    case failed
+    /// The command could not be started, which says nothing about the release.
+    case notRun
+}
+
+/// The two clocks that a rollout reads.
+package struct RolloutTime: Sendable {
+    /// For timeouts.
+    package let monotonic: Instant
+    /// The site's wall clock as `yyyy-MM-ddTHH:mm`, for activation times.
+    package let local: String
+
+    package init(monotonic: Instant, local: String) {
+        self.monotonic = monotonic
+        self.local = local
+    }
+}
+
+/// What decides the stage of a server and the releases that it receives.
+package struct RolloutMember: Sendable {
+    package let node: NodeID
+    package let site: String
+    package let groups: [String]
+    /// Whether it may open stages. Such a server also receives the releases of every audience.
+    package let isCoordinator: Bool
+
+    package init(node: NodeID, site: String, groups: [String], isCoordinator: Bool) {
+        self.node = node
+        self.site = site
+        self.groups = groups
+        self.isCoordinator = isCoordinator
+    }
+
+    /// The index of this server's stage; nil if the release is not addressed to it.
+    package func stage(in release: Release) -> Int? {
+        let isAddressed =
+            switch release.audience {
+            case .all: true
+            case .site(let name): name == site
+            case .group(let name): groups.contains(name)
+            }
+        return isAddressed || isCoordinator ? release.stage(of: site, groups: groups) : nil
+    }
+}
+
+/// A server's rollout settings.
+package struct RolloutSettings: Sendable {
+    /// How many past releases of a channel stay on disk, including the active one.
+    package let keep: Int
+    /// How long a server that is ready waits for the other servers of its site.
+    package let peerTimeout: Duration
+    /// Whether the site has a health check for new releases.
+    package let hasProbe: Bool
+
+    package init(keep: Int, peerTimeout: Duration, hasProbe: Bool) {
+        self.keep = keep
+        self.peerTimeout = peerTimeout
+        self.hasProbe = hasProbe
+    }
+}
+
+/// What a server finds on disk for one channel when it starts.
+package struct StoredChannel: Sendable {
+    /// The release that is served.
+    package var active: ReleaseNumber?
+    /// The manifest of the files that are served.
+    package var activeManifest: Digest?
+    /// The manifests whose files are complete.
+    package var manifests: Set<Digest> = []
+    /// The markers that earlier processes wrote.
+    package var markers: [RolloutMarker: ReleaseNumber] = [:]
+
+    /// A channel with nothing on disk.
+    package init() {}
+}

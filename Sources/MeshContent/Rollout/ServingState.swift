@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Which release of a channel is served, whether its probe has passed, and what replaces it if the
+/// probe fails.
+///
+/// Markers are written before the change that they describe, so a crash between any two effects
+/// neither skips a probe nor loses the fallback.
+struct ServingState: Sendable {
+    private let channel: String
+    private let hasProbe: Bool
+    private(set) var active: ReleaseNumber?
+    private(set) var manifest: Digest?
+    /// The latest release that failed its probe.
+    private(set) var refused: ReleaseNumber?
+    /// The last release before the active one that was served and passed its probe.
+    private(set) var fallback: ReleaseNumber?
+    private(set) var probe: ReleaseProbe?
+    /// The activation whose result is awaited.
+    private(set) var switching: (release: Release, isRevert: Bool)?
+    private var probeRuns: UInt64 = 0
+
+    init(_ channel: String, _ stored: StoredChannel, hasProbe: Bool) {
+        self.channel = channel
+        self.hasProbe = hasProbe
+        active = stored.active
+        manifest = stored.activeManifest
+        refused = stored.markers[.refused]
+        guard let active, let unproven = stored.markers[.unproven] else { return }
+        // The marker is ahead of the active release after a crash during an activation. The
+        // fallback then tells whether the active release had passed.
+        let marked = stored.markers[.fallback]
+        guard unproven == active || (unproven > active && marked != nil && marked != active) else {
+            return
+        }
+        fallback = marked
+        if hasProbe { probe = ReleaseProbe() }
+    }
+
+    /// Whether the release that is served has failed its probe.
+    var servesRefused: Bool { active != nil && active == refused }
+
+    /// Whether a probe from a version that wrote no fallback marker is being repeated.
+    var lacksFallbackMarker: Bool { probe != nil && fallback == nil }
+
+    /// Supplies the fallback that such a version would have chosen.
+    mutating func assume(fallback: ReleaseNumber?) { self.fallback = fallback }
+
+    /// Starts serving a newer release.
+    mutating func activate(_ release: Release) -> [RolloutEffect] {
+        if probe == nil, !servesRefused { fallback = active }
+        // A duplicate with the same number replaces its twin, which cannot be served again.
+        if fallback == release.number { fallback = nil }
+        switching = (release, false)
+        guard hasProbe else { return [.activate(release)] }
+        return [
+            .mark(channel: channel, .fallback, fallback ?? .zero),
+            .mark(channel: channel, .unproven, release.number), .activate(release),
+        ]
+    }
+
+    /// Starts serving the fallback again.
+    mutating func revert(to release: Release) -> [RolloutEffect] {
+        switching = (release, true)
+        return [.activate(release)]
+    }
+
+    mutating func finishSwitch(succeeded: Bool) -> [RolloutEffect] {
+        guard let (release, isRevert) = switching else { return [] }
+        switching = nil
+        guard succeeded else { return [] }
+        (active, manifest) = (release.number, release.manifest)
+        probe = hasProbe && !isRevert ? ReleaseProbe() : nil
+        let notice = RolloutEffect.notice(channel: channel, release.number, .activated)
+        return isRevert ? [.mark(channel: channel, .unproven, nil), notice] : [notice]
+    }
+
+    /// Runs the probe if an attempt is due.
+    mutating func runProbe(at now: Instant) -> [RolloutEffect] {
+        guard let active, probe?.start(run: probeRuns, at: now) == true else { return [] }
+        defer { probeRuns &+= 1 }
+        return [.probe(channel: channel, active, run: probeRuns)]
+    }
+
+    mutating func probed(run: UInt64, _ outcome: ProbeOutcome, at now: Instant) -> [RolloutEffect] {
+        guard let active, let verdict = probe?.finish(run: run, outcome, at: now) else { return [] }
+        switch verdict {
+        case .undecided: return []
+        case .postponed: return [.notice(channel: channel, active, .probeNotRun)]
+        case .failed:
+            (probe, refused) = (nil, active)
+            return [
+                .mark(channel: channel, .refused, active),
+                .notice(channel: channel, active, .probeFailed),
+            ]
+        case .passed:
+            probe = nil
+            let proven = RolloutEffect.mark(channel: channel, .unproven, nil)
+            guard servesRefused else { return [proven] }
+            refused = nil
+            return [.mark(channel: channel, .refused, nil), proven]
+        }
+    }
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshContent
+internal import MeshCore
+internal import MeshHTTPServer
+internal import NIOCore
+internal import NIOHTTP1
+
+/// The binary routes under `/v1/content`: reading and uploading signed releases, manifests and
+/// chunks.
+struct ReleaseResource {
+    /// The longest request body: a release and its manifest, after a length prefix.
+    static let bodyBytesMax =
+        SignedRelease.byteCountMax + ContentSpecification.manifestBytesMax + 8
+
+    let content: ContentService
+
+    // MARK: Reading
+
+    func latest(_ call: Call) async throws -> Response {
+        guard let signed = try await content.latest(call.name) else {
+            throw Problem.notFound("there is no channel '\(call.name)'")
+        }
+        return Self.binary(signed.encoded)
+    }
+
+    func release(_ call: Call) async throws -> Response {
+        guard let number = ReleaseNumber(call.last) else {
+            throw Problem(.badRelease, "'\(call.last)' is not a release number such as 1.2")
+        }
+        guard let signed = try await content.release(number, of: call.name) else {
+            throw Problem.notFound("this server has no release \(number) of '\(call.name)'")
+        }
+        return Self.binary(signed.encoded)
+    }
+
+    func manifest(_ call: Call) async throws -> Response {
+        guard let id = Self.digest(call.name), let bytes = try await content.manifest(id) else {
+            throw Problem.notFound("this server has no manifest \(call.name)")
+        }
+        return Self.binary(bytes)
+    }
+
+    func chunks(_ call: Call) async throws -> Response {
+        let (manifest, indexes) = try Self.chunkSelection(call)
+        guard let bytes = try await content.chunks(manifest, indexes) else {
+            throw Problem.notFound(
+                "this server lacks some of these chunks, or they exceed \(ContentService.transferBytesMax) bytes"
+            )
+        }
+        return Self.binary(bytes)
+    }
+
+    // MARK: Publishing
+
+    func begin(_ call: Call) async throws -> Response {
+        var reader = WireReader(try call.request.body(upTo: Self.bodyBytesMax))
+        let signed: [UInt8]
+        let manifest: [UInt8]
+        do throws(WireError) {
+            signed = try reader.long("release", limit: SignedRelease.byteCountMax)
+            manifest = try reader.take(reader.left)
+        } catch {
+            throw Problem(
+                .badPublication, "the body must be a signed release and its manifest: \(error)")
+        }
+        let missing = try await content.beginPublication(signed, manifest: manifest)
+        return try .json(PublicationView(missing: missing.map { [$0.lowerBound, $0.upperBound] }))
+    }
+
+    func upload(_ call: Call) async throws -> Response {
+        let (manifest, indexes) = try Self.chunkSelection(call)
+        let bytes = try call.request.body(upTo: ContentService.transferBytesMax)
+        try await content.insert(manifest, indexes, bytes: bytes)
+        return Response(status: .noContent)
+    }
+
+    func commit(_ call: Call) async throws -> Response {
+        let bytes = try call.request.body(upTo: SignedRelease.byteCountMax)
+        let number = try await content.commitPublication(bytes)
+        return try .json(PublishedView(release: "\(number)"), status: .created)
+    }
+
+    private static func digest(_ text: String) -> Digest? {
+        Hex.decode(text).flatMap { Digest($0) }
+    }
+
+    /// The manifest in the path, and the ranges of chunk indexes in the query.
+    private static func chunkSelection(_ call: Call) throws -> (Digest, [Range<Int>]) {
+        guard let manifest = digest(call.name) else {
+            throw Problem(.badManifest, "'\(call.name)' is not a manifest hash of 64 hex digits")
+        }
+        let list: String = call.request.parameter("places") ?? ""
+        let ranges = try list.split(separator: ".").map { part -> Range<Int> in
+            let ends = part.split(separator: "-").compactMap { Int($0) }
+            guard ends.count == 2, ends[0] >= 0, ends[0] < ends[1],
+                ends[1] <= ContentSpecification.chunksMax
+            else { throw Problem(.badPlaces, "'\(part)' is not a range of chunks such as 0-16") }
+            return ends[0]..<ends[1]
+        }
+        return (manifest, ranges)
+    }
+
+    private static func binary(_ bytes: [UInt8]) -> Response {
+        Response(
+            status: .ok, headers: [.contentType: "application/octet-stream"],
+            body: .bytes(ByteBuffer(bytes: bytes)))
+    }
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshClient
+import MeshContent
+import MeshCore
+
+/// A channel's releases in relation to the server's clock: which are due, pending or replaced.
+struct ChannelSchedule {
+    /// Oldest first.
+    let releases: [ReleaseView]
+    /// The server's local time, in the format of activation times.
+    let now: String
+
+    init(_ channel: String, in view: ContentView) {
+        releases = view.channels.first { $0.channel == channel }?.releases ?? []
+        // Servers of release 2662e05 do not report their time.
+        now = view.localTime ?? Self.formatter(.current).string(from: Date())
+    }
+
+    private static func formatter(_ zone: TimeZone) -> DateFormatter {
+        let formatter = DateFormatter()
+        formatter.locale = Locale(identifier: "en_US_POSIX")
+        formatter.timeZone = zone
+        formatter.dateFormat = "yyyy-MM-dd'T'HH:mm"
+        return formatter
+    }
+
+    /// Whether an activation time names a minute that exists. `T24:00` is the end of a day.
+    static func isValid(time: String) -> Bool {
+        let text = time.replacingOccurrences(of: "T24:00", with: "T23:59")
+        let formatter = formatter(.gmt)
+        return formatter.date(from: text).map { formatter.string(from: $0) } == text
+    }
+
+    subscript(number: String) -> ReleaseView? { releases.last { $0.release == number } }
+
+    func isFuture(_ release: ReleaseView) -> Bool { release.time > now }
+
+    /// The later release that prevents this one from activating: the highest number that is due
+    /// wins, so it is one for the same sites that is due no later.
+    func replacement(of release: ReleaseView) -> ReleaseView? {
+        releases.drop { $0.release != release.release }.dropFirst().first { later in
+            !later.isHalted && later.time <= max(release.time, now)
+                && [release.audience, "\(Audience.all)"].contains(later.audience)
+        }
+    }
+
+    /// The scheduled releases that will activate, oldest first.
+    var pending: [ReleaseView] {
+        releases.filter { isFuture($0) && !$0.isHalted && replacement(of: $0) == nil }
+    }
+
+    /// The pending releases that a new one would cancel for at least some sites.
+    func displaced(byTime time: String, for audience: Audience) -> [ReleaseView] {
+        pending.filter { time <= $0.time && $0.mayOverlap(audience) }
+    }
+
+    /// The release that the audience is to serve just before a new one activates.
+    func predecessor(ofTime time: String, for audience: Audience) -> ReleaseView? {
+        releases.last {
+            !$0.isHalted && $0.mayOverlap(audience) && (!isFuture($0) || $0.time < time)
+        }
+    }
+
+    /// Whether a server serves what is due, and waits for nothing except an activation time.
+    func isUpToDate(_ server: ServerContentView) -> Bool {
+        if server.phase == .active { return true }
+        guard server.phase == .ready || server.phase == .held, server.target != server.active,
+            let target = self[server.target], isFuture(target)
+        else { return false }
+        let audiences = ["\(Audience.all)", "\(Audience.site(server.site))"]
+        let due = releases.last { !isFuture($0) && audiences.contains($0.audience) }
+        guard let required = due.flatMap({ ReleaseNumber($0.release) }) else { return true }
+        return server.active.flatMap { ReleaseNumber($0) }.map { $0 >= required } ?? false
+    }
+}
+
+extension ReleaseView {
+    /// The activation time; empty, and so earlier than any other, for an immediate release.
+    var time: String { activateAt ?? "" }
+
+    /// False only for two different sites, because the members of groups are not known here.
+    fileprivate func mayOverlap(_ other: Audience) -> Bool {
+        guard case .site(let own) = Audience(audience), case .site(let name) = other else {
+            return true
+        }
+        return own == name
+    }
+}

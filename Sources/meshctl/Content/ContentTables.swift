@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Foundation
+import MeshClient
+
+/// `content list`.
+struct ContentList: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List channels and their releases.",
+        discussion: """
+            STATE is active (served here), scheduled, replaced (cancelled before its time), held \
+            (this site's stage has not opened) or halted (a probe failed in an earlier stage). \
+            STORED tells whether the files are on this server. STAGE counts the opened stages.
+
+            Example:
+              meshctl content list signage
+            """)
+
+    private static let header = [
+        "CHANNEL", "RELEASE", "STATE", "STORED", "FILES", "SIZE", "AUDIENCE", "CREATED",
+        "ACTIVATES", "STAGE", "MESSAGE",
+    ]
+
+    @OptionGroup var look: ContentLook
+
+    func run() async throws {
+        try await look.show { view in
+            var rows: [[String]] = []
+            for channel in view.channels {
+                let schedule = ChannelSchedule(channel.channel, in: view)
+                rows += channel.releases.reversed().map { Self.row($0, of: channel, schedule) }
+            }
+            Console.table(Self.header, rows, noHeaders: look.output.noHeaders)
+        } verdict: { _ in
+            .success
+        }
+    }
+
+    private static func row(
+        _ release: ReleaseView, of channel: ChannelView, _ schedule: ChannelSchedule
+    ) -> [String] {
+        var stage = "-"
+        if let stages = release.stages {
+            let opened: Int = stages.filter { $0.isOpened }.count
+            stage = "\(opened)/\(stages.count)"
+        }
+        let stored: String = release.isHere ? "yes" : "no"
+        let activates: String = release.activateAt ?? "-"
+        return [
+            channel.channel, release.release, state(release, of: channel, schedule), stored,
+            "\(release.files)", Console.size(release.bytes), release.audience,
+            Console.date(release.createdMs), activates, stage, release.message,
+        ]
+    }
+
+    private static func state(
+        _ release: ReleaseView, of channel: ChannelView, _ schedule: ChannelSchedule
+    ) -> String {
+        if release.release == channel.own.active { return "active" }
+        if release.isHalted { return "halted" }
+        if schedule.isFuture(release) {
+            return schedule.replacement(of: release) == nil ? "scheduled" : "replaced"
+        }
+        return !release.isOpen && schedule.replacement(of: release) == nil ? "held" : "-"
+    }
+}
+
+/// `content status`.
+struct ContentStatus: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "status", abstract: "Show each server's progress with each channel.",
+        discussion: """
+            A central server shows every site, and any other server shows its own site. The server \
+            that answers is marked with *.
+
+            Exits with 0 if every server is up to date or only waits for an activation time, 2 \
+            while one is behind, and 3 if one has failed.
+
+            Example:
+              meshctl content status signage --watch
+            """)
+
+    private static let header = [
+        "CHANNEL", "SITE", "NODE", "ACTIVE", "TARGET", "STATE", "DOWNLOADED", "RATE", "ETA",
+        "REPORTED", "WAITING-FOR",
+    ]
+
+    @OptionGroup var look: ContentLook
+
+    func run() async throws {
+        try await look.show(table: show, verdict: Self.verdict)
+    }
+
+    private static func verdict(_ view: ContentView) -> ExitCode {
+        var isBehind = false
+        for channel in view.channels {
+            let schedule = ChannelSchedule(channel.channel, in: view)
+            for server in [channel.own] + channel.servers {
+                if server.phase == .failed { return ExitCode(3) }
+                if !schedule.isUpToDate(server) { isBehind = true }
+            }
+        }
+        return isBehind ? ExitCode(2) : .success
+    }
+
+    private func show(_ view: ContentView) {
+        var rows: [[String]] = []
+        var notes: [String] = []
+        if let age = view.freshSeconds, age > 1800 {
+            notes.append(
+                "! no contact with the centre for \(Console.age(age)); it may have newer releases")
+        } else if view.freshSeconds == nil {
+            notes.append("! no contact with the centre yet; it may have newer releases")
+        }
+        for channel in view.channels {
+            let schedule = ChannelSchedule(channel.channel, in: view)
+            let others = channel.servers.sorted { ($0.site, $0.node) < ($1.site, $1.node) }
+            rows.append(Self.row(channel.own, of: channel, schedule, isOwn: true))
+            rows += others.map { Self.row($0, of: channel, schedule, isOwn: false) }
+            for release in channel.releases {
+                notes += Self.notes(on: release, of: channel.channel, schedule)
+            }
+            for server in [channel.own] + others {
+                guard let reason = server.reason else { continue }
+                notes.append("! \(channel.channel) on \(server.node): \(reason)")
+            }
+        }
+        Console.table(Self.header, rows, noHeaders: look.output.noHeaders)
+        // Without headers the reader is a program, which expects only rows and warnings.
+        for note in notes where !look.output.noHeaders || note.hasPrefix("!") { Console.line(note) }
+    }
+
+    private static func row(
+        _ server: ServerContentView, of channel: ChannelView, _ schedule: ChannelSchedule,
+        isOwn: Bool
+    ) -> [String] {
+        let share: Double =
+            server.bytesAll == 0 ? 1 : Double(server.bytesHere) / Double(server.bytesAll)
+        var rate = "-"
+        if isOwn, channel.bytesPerSecond > 1 {
+            rate = Console.size(UInt64(min(channel.bytesPerSecond, 1e15))) + "/s"
+        }
+        let node: String = isOwn ? "\(server.node)*" : server.node
+        let active: String = server.active ?? "-"
+        let percent: Double = min(share, 1) * 100
+        let remaining: Double? = isOwn ? channel.expectedSeconds : nil
+        return [
+            channel.channel, server.site, node, active, server.target, server.phase.rawValue,
+            String(format: "%.0f%%", percent), rate, Console.age(remaining),
+            Console.age(server.toldSeconds), waitingFor(server, target: schedule[server.target]),
+        ]
+    }
+
+    private static func waitingFor(_ server: ServerContentView, target: ReleaseView?) -> String {
+        if server.phase == .held {
+            if target?.isHalted == true { return "a new release" }
+            return server.stage.map { "stage \($0)" } ?? "its stage"
+        }
+        guard server.phase == .ready else { return "-" }
+        return server.target == server.active ? "probe" : target?.activateAt ?? "site peers"
+    }
+
+    /// What an operator should know about a release that is scheduled, staged or stopped.
+    private static func notes(
+        on release: ReleaseView, of channel: String, _ schedule: ChannelSchedule
+    ) -> [String] {
+        let name = "\(channel) \(release.release)"
+        let isFuture = schedule.isFuture(release)
+        guard isFuture || release.isHalted || release.stages != nil else { return [] }
+        if let replacement = schedule.replacement(of: release) {
+            guard isFuture, !schedule.pending.contains(where: { $0.time == release.time }) else {
+                return []
+            }
+            return [
+                "\(name) will not activate at \(release.time): \(replacement.release) replaced it"
+            ]
+        }
+        if release.isHalted {
+            return [
+                "! \(name) is halted because a probe failed in an early stage; publish a corrected release"
+            ]
+        }
+        var notes =
+            isFuture ? ["\(name) activates at \(release.time), in each site's local time"] : []
+        guard let stages = release.stages, let next = stages.firstIndex(where: { !$0.isOpened }),
+            next > 0
+        else { return notes }
+        let pending = "stage \(next + 1) of \(stages.count) (\(stages[next].sites))"
+        let previous = "stage \(next) (\(stages[next - 1].sites))"
+        if stages[next - 1].servers == 0 {
+            notes.append(
+                "! \(name): \(pending) cannot open because \(previous) has no servers; publish again with other stages"
+            )
+        } else {
+            let hold = Console.age(Double(release.holdSeconds ?? 0))
+            notes.append("\(name): \(pending) opens when \(previous) has been healthy for \(hold)")
+        }
+        return notes
+    }
+}

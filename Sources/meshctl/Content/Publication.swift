@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Foundation
+import MeshClient
+import MeshContent
+import MeshCore
+import MeshCrypto
+import MeshTrust
+
+/// What publishing commands share.
+enum Publication {
+    static var now: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
+
+    static func latest(
+        _ client: NodeClient, _ channel: String, root: RootDocument
+    ) async throws -> SignedRelease? {
+        guard let bytes = try await client.latestRelease(channel) else { return nil }
+        return try verified(bytes, of: channel, root)
+    }
+
+    /// A release as the server has it, if publish keys of this very channel have signed it.
+    static func verified(
+        _ bytes: [UInt8], of channel: String, _ root: RootDocument
+    ) throws -> SignedRelease {
+        let signed: SignedRelease
+        do { signed = try SignedRelease(decoding: bytes, root: root) } catch {
+            throw Failure(
+                "could not verify the server's release of '\(channel)': \(error); check that the keys belong to this mesh"
+            )
+        }
+        guard signed.release.channel == channel else {
+            throw Failure(
+                "requested a release of '\(channel)', but the server returned one of '\(signed.release.channel)'; nothing was published"
+            )
+        }
+        return signed
+    }
+
+    static func check(publishers: Int, threshold: Int) throws {
+        let most = ContentSpecification.publishersMax
+        guard (1...most).contains(publishers), (1...publishers).contains(threshold) else {
+            throw ValidationError(
+                "--publishers must be from 1 to \(most), and --threshold from 1 to --publishers")
+        }
+    }
+
+    static func audience(_ text: String) throws -> Audience {
+        let parts = text.split(separator: ":", maxSplits: 1).map(String.init)
+        switch (parts.first, parts.count) {
+        case ("all", 1): return .all
+        case ("site", 2) where Name.isValid(parts[1]): return .site(parts[1])
+        case ("group", 2) where Name.isValid(parts[1]): return .group(parts[1])
+        default: throw ValidationError("--to must be all, site:NAME or group:NAME")
+        }
+    }
+
+    /// Fetches one release and verifies that it is the one that was requested.
+    static func release(
+        _ number: String, of channel: String, _ client: NodeClient, root: RootDocument
+    ) async throws -> Release {
+        guard let bytes = try await client.release(number, of: channel) else {
+            throw Failure("the server has no release \(number) of '\(channel)'", code: 4)
+        }
+        let release = try verified(bytes, of: channel, root).release
+        guard "\(release.number)" == number else {
+            throw Failure(
+                "requested release \(number), but the server returned \(release.number); nothing was published"
+            )
+        }
+        return release
+    }
+
+    /// Starts an upload, and returns the ranges of chunks that the server lacks.
+    static func begin(
+        _ client: NodeClient, signed: [UInt8], manifest: [UInt8]
+    ) async throws -> [[Int]] {
+        var body = WireWriter()
+        body.long(signed)
+        body.append(manifest)
+        return try await client.beginPublication(body.bytes).missing
+    }
+
+    /// Sends what is missing, then lets the release out.
+    static func send(
+        _ client: NodeClient, _ signed: SignedRelease, manifest: [UInt8], source: ContentFolder
+    ) async throws {
+        let missing = try await begin(client, signed: signed.encoded, manifest: manifest)
+        let places = try places(missing, of: source.layout.chunks.count)
+        let all = places.reduce(0) { $0 + UInt64(source.layout.chunks[$1].byteCount) }
+        let bar = ProgressBar("sending", of: all)
+        var sent: UInt64 = 0
+        var rest = places[...]
+        while !rest.isEmpty {
+            var batch: [Int] = []
+            var bytes: [UInt8] = []
+            while let place = rest.first, bytes.count < 4 << 20 {
+                bytes += try source.chunk(place)
+                batch.append(place)
+                rest = rest.dropFirst()
+            }
+            try await client.sendChunks("\(signed.release.manifest)", ranges(batch), bytes: bytes)
+            sent += UInt64(bytes.count)
+            bar.show(sent)
+        }
+        bar.end()
+        _ = try await client.commitPublication(signed.encoded)
+    }
+
+    /// The chunks that a server asks for, if the release has them.
+    static func places(_ missing: [[Int]], of count: Int) throws -> [Int] {
+        try missing.flatMap { range -> Range<Int> in
+            guard range.count == 2, 0 <= range[0], range[0] < range[1], range[1] <= count else {
+                throw Failure(
+                    "the server requested chunks that are not in the release (\(range)); nothing was published"
+                )
+            }
+            return range[0]..<range[1]
+        }
+    }
+
+    private static func ranges(_ places: [Int]) -> [Range<Int>] {
+        var ranges: [Range<Int>] = []
+        for place in places {
+            if let last = ranges.last, last.upperBound == place {
+                ranges[ranges.count - 1] = last.lowerBound..<(place + 1)
+            } else {
+                ranges.append(place..<(place + 1))
+            }
+        }
+        return ranges
+    }
+}

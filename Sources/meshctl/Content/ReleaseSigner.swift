@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshClient
+import MeshContent
+import MeshCore
+import MeshCrypto
+import MeshTrust
+
+/// Signs new releases of one channel for one server.
+struct ReleaseSigner {
+    /// A scheduled release with a new number, ready to follow the release that displaced it.
+    struct Reissue {
+        let original: ReleaseNumber
+        let signed: SignedRelease
+    }
+
+    let client: NodeClient
+    let keys: KeyFolder
+    let root: RootDocument
+    let charter: Charter
+    let schedule: ChannelSchedule
+
+    /// Signs a release, together with a rollback to the files of its predecessor.
+    func sign(_ release: Release, after predecessor: Release?) throws -> SignedRelease {
+        let signers = try keys.signingKeys("publish-\(charter.channel)-\(charter.epoch)-")
+        let signed = SignedRelease(
+            release, charter: charter, mesh: root.meshID, signers: signers,
+            wayBack: predecessor.flatMap { rollback(from: release, to: $0) })
+        do { _ = try SignedRelease(decoding: signed.encoded, root: root) } catch {
+            throw Failure(
+                "cannot sign for channel '\(charter.channel)': \(error); copy its keys (publish-\(charter.channel)-\(charter.epoch)-*.key) into \(keys.path)"
+            )
+        }
+        return signed
+    }
+
+    /// The release that a rollback of the new one restores.
+    func predecessor(of release: Release) async throws -> Release? {
+        guard let view = schedule.predecessor(ofTime: release.activateAt, for: release.audience)
+        else { return nil }
+        return try await Publication.release(view.release, of: charter.channel, client, root: root)
+    }
+
+    private func rollback(from release: Release, to old: Release) -> Release? {
+        guard old.manifest != release.manifest else { return nil }
+        var back = old
+        back.rollbackOf = old.number.version
+        back.number = ReleaseNumber(
+            epoch: release.number.epoch, version: release.number.version + 1)
+        back.audience = release.audience
+        back.created = Publication.now
+        back.message = "back to \(old.number)"
+        // A rollback must not reveal scheduled files early.
+        if old.activateAt <= schedule.now { back.activateAt = "" }
+        back.stages = []
+        return back
+    }
+
+    /// Signs scheduled releases again to follow a new one, and has the server reserve their files.
+    /// Nothing is published yet, so a failure here changes nothing.
+    func reissue(_ scheduled: [ReleaseView], after new: Release) async throws -> [Reissue] {
+        var reissues: [Reissue] = []
+        var previous = new
+        for view in scheduled {
+            var release = try await Publication.release(
+                view.release, of: charter.channel, client, root: root)
+            guard view.isHere, let manifest = try await client.manifest("\(release.manifest)")
+            else {
+                throw Failure(
+                    "cannot keep release \(release.number): its files are not on this server; publish through the server that it was published on"
+                )
+            }
+            let original = release.number
+            release.number = try keys.nextRelease(
+                of: charter.channel, charter, after: previous.number)
+            let signed = try sign(release, after: previous)
+            _ = try await Publication.begin(client, signed: signed.encoded, manifest: manifest)
+            reissues.append(Reissue(original: original, signed: signed))
+            previous = release
+        }
+        return reissues
+    }
+
+    /// Publishes the reissued releases, once the release that displaced them is published.
+    func publish(_ reissues: [Reissue]) async throws {
+        for (index, reissue) in reissues.enumerated() {
+            do {
+                _ = try await client.commitPublication(reissue.signed.encoded)
+            } catch {
+                let lost = reissues[index...].map { "\($0.original)" }.joined(separator: ", ")
+                let cause = Failure(of: error)?.message ?? "\(error)"
+                throw Failure(
+                    "the new release is published, but the scheduled \(lost) could not be kept: \(cause); check 'meshctl content list' and schedule the files again"
+                )
+            }
+            let release = reissue.signed.release
+            Console.complain(
+                "kept release \(reissue.original) as \(release.number), scheduled for \(release.activateAt); its files are unchanged"
+            )
+        }
+    }
+}

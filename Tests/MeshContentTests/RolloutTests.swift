@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshTesting
+import Testing
+
+@testable import MeshContent
+
+/// Cases that the rollout simulation does not generate.
+@Suite struct `A rollout` {
+    private let channel: Channel
+    private let time = RolloutTime(monotonic: Instant(nanoseconds: 0), local: "2030-01-01T12:00")
+
+    init() throws { channel = Channel(try TestMesh()) }
+
+    private func number(_ version: UInt64) -> ReleaseNumber {
+        ReleaseNumber(epoch: 1, version: version)
+    }
+
+    private func files(_ version: UInt64) -> Digest { TestMesh.bytes(UInt8(version), 0) }
+
+    private func record(_ version: UInt64) -> RolloutRecord {
+        .release(channel.sign(channel.release(version, manifest: files(version))))
+    }
+
+    private func member(_ site: String, isCoordinator: Bool = false) -> RolloutMember {
+        RolloutMember(
+            node: TestMesh.bytes(UInt8(site.count), 1), site: site, groups: [],
+            isCoordinator: isCoordinator)
+    }
+
+    /// A central server that serves version 4, and has the given versions on disk.
+    private func restarted(
+        stored: [UInt64], markers: [RolloutMarker: ReleaseNumber] = [:]
+    ) -> ContentRollout {
+        var disk = StoredChannel()
+        (disk.active, disk.activeManifest) = (number(4), files(4))
+        disk.manifests = Set(stored.map { files($0) })
+        disk.markers = markers
+        return ContentRollout(
+            server: member("hq", isCoordinator: true),
+            settings: RolloutSettings(keep: 2, peerTimeout: .seconds(60), hasProbe: true),
+            disk: ["menu": disk])
+    }
+
+    @Test func `downloads the active release again if its files are gone`() {
+        var rollout = restarted(stored: [])
+        let effects = rollout.step(.records([record(4)]), at: time)
+        #expect(effects.contains(.download(channel.release(4, manifest: files(4)), base: files(4))))
+    }
+
+    @Test func `replaces a release of retired keys even with a lower number`() {
+        var rollout = restarted(stored: [2, 4])
+        let effects = rollout.step(
+            .records([record(2), .retired(channel: "menu", number(4))]), at: time)
+        #expect(effects.contains(.activate(channel.release(2, manifest: files(2)))))
+    }
+
+    @Test func `finds a fallback for a probe that an older version left unfinished`() {
+        var rollout = restarted(stored: [2, 4], markers: [.unproven: number(4)])
+        var effects = rollout.step(.records([record(2), record(4)]), at: time)
+        for run in UInt64(0)..<5 {
+            #expect(effects.contains(.probe(channel: "menu", number(4), run: run)))
+            let later = RolloutTime(
+                monotonic: time.monotonic.advanced(by: .seconds(run + 1)), local: time.local)
+            let failed = RolloutTime(
+                monotonic: time.monotonic.advanced(by: .seconds(run)), local: time.local)
+            effects = rollout.step(.probed(channel: "menu", run: run, .failed), at: failed)
+            effects += rollout.step(.tick(sitePeers: [], fleet: []), at: later)
+        }
+        #expect(effects.contains(.activate(channel.release(2, manifest: files(2)))))
+    }
+
+    @Test func `does not wait for servers outside the audience before the next stage`() {
+        var rollout = restarted(stored: [4])
+        let (shop, outsider) = (member("shop"), member("other"))
+        let release = channel.release(
+            6, audience: .site("shop"), stages: [.sites(["shop", "other"]), .all])
+        let status = ChannelProgress(
+            channel: "menu", active: number(6), target: number(6), phase: .active, bytesHere: 1,
+            bytesAll: 1)
+        _ = rollout.step(
+            .records([.release(channel.sign(release)), .status(shop.node, [status])]), at: time)
+        let effects = rollout.step(.tick(sitePeers: [], fleet: [shop, outsider]), at: time)
+        let opening = StageDecision(channel: "menu", release: number(6), stage: 1)
+        #expect(effects.contains(.decide(opening)))
+    }
+
+    @Test func `reads only exact keys as stage decisions`() {
+        #expect(StageDecision(key: "stage/menu/1/6/2")?.stage == 2)
+        #expect(StageDecision(key: "stage/menu/1/6/halt")?.key == "stage/menu/1/6/halt")
+        for key in ["stage/menu/1/6/stop", "stage/menu/1/06/2", "other/menu/1/6/2", "stage/menu"] {
+            #expect(StageDecision(key: key) == nil)
+        }
+    }
+}
