@@ -145,12 +145,10 @@ let package = Package(
         .target(
             name: "MeshHTTP",
             dependencies: [
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication",
-                "MeshMembership",
-                "MeshContent", "MeshEngine", "MeshStore", "MeshQuery", "Mesh",
-                "MeshAPI", "MeshTLS", "MeshHTTPServer",
+                "Mesh", "MeshAPI", "MeshHTTPServer", "MeshTLS",
+                // For the value types that requests name.
+                "MeshCore", "MeshTrust", "MeshReplication", "MeshContent", "MeshQuery",
                 .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "Logging", package: "swift-log"),
             ], resources: [.embedInCode("client.js")], swiftSettings: settings),

@@ -47,7 +47,10 @@ FORBIDDEN = {
     "MeshSimulator": {"NIOCore", "NIOPosix", "MeshTransport", "Foundation"},
     "MeshSetup": {"NIOCore", "GRDB", "Mesh", "MeshStore", "ArgumentParser"},
     "MeshAPI": {"NIOCore", "GRDB", "Mesh", "MeshCore"},
-    "MeshHTTP": {"GRDB", "ArgumentParser", "MeshTransport", "MeshLink"},
+    "MeshHTTP": DATABASE | {
+        "MeshStore", "MeshRules", "MeshEngine", "MeshIndex", "MeshContentStore", "MeshIdentity",
+        "MeshTransport", "MeshLink", "ArgumentParser",
+    },
     "MeshClient": {"Mesh", "MeshCore", "MeshStore", "GRDB", "Glibc"},
     "meshd": {"GRDB", "MeshEngine", "MeshTransport"},
     "meshctl": {"GRDB", "Mesh", "MeshEngine", "MeshTransport"},

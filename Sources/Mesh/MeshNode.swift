@@ -33,7 +33,7 @@ public final class MeshNode: Sendable {
     /// How it runs.
     package let configuration: MeshConfiguration
     /// The records on disk.
-    package let store: Store
+    let store: Store
     let storage: any NodeStorage
     /// Where the node tells what it does.
     package let logger: Logger

@@ -19,7 +19,7 @@ struct APIHandler: RequestHandler {
     let configuration: APIConfiguration
     let limits: APILimits
     let meter: RequestMeter
-    let resources: Routes
+    let resources: Resources
 
     func admit(_ request: Request, mayBlock: Bool) -> Admission? {
         mayBlock ? admit(request) : try? node.withoutBlocking { admit(request) }

@@ -187,7 +187,7 @@ public struct APIServer: Sendable {
         _ endpoint: Endpoint, _ face: APIHandler.Audience, tls: ServerTLS?,
         ready: @escaping @Sendable () async -> Void
     ) async throws {
-        let resources = Routes(
+        let resources = Resources(
             node: node, feeds: limits.feeds, meter: meter,
             isLegacy: configuration.isLegacy)
         let handler = APIHandler(

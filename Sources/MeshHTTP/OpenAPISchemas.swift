@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Mesh
 internal import MeshAPI
 internal import MeshReplication
-internal import MeshRules
 
 extension OpenAPI {
     /// The shapes of what apps read and write.
@@ -157,7 +157,7 @@ extension OpenAPI {
                 ],
                 "site": ["type": ["string", "null"]],
                 "writes": list(write, "In their order.").merging([
-                    "minItems": 1, "maxItems": RuleLimits.batchWrites,
+                    "minItems": 1, "maxItems": RecordWriter.batchWritesMax,
                 ]) { $1 },
             ], required: ["writes"], isClosed: true)
     }

@@ -2,6 +2,8 @@
 
 internal import MeshAPI
 internal import MeshHTTPServer
+internal import MeshReplication
+internal import MeshTrust
 internal import NIOHTTP1
 
 /// One thing that the API does: where, by which method, for whom, and with which parameters.
@@ -37,7 +39,7 @@ struct Route: Sendable {
 
     /// Starts on an event loop, where services answer from memory alone. If they cannot, it runs
     /// again on a reader thread, so it must have no side effect before its first read.
-    typealias Act = @Sendable (Routes, Call) throws -> Answer
+    typealias Act = @Sendable (Resources, Call) throws -> Answer
 
     let method: HTTPMethod
     /// As documents show it: `{name}` for one segment, `{name*}` for all that is left, but for the
@@ -74,10 +76,10 @@ struct Route: Sendable {
     static func later(
         _ method: HTTPMethod, _ template: String, query parameters: [String] = [],
         for need: Need = .access, body: BodyLimit = .document,
-        answer: @escaping @Sendable (Routes, Call) async throws -> Response
+        answer: @escaping @Sendable (Resources, Call) async throws -> Response
     ) -> Route {
-        Route(method, template, query: parameters, for: need, body: body) { routes, call in
-            .later { try await answer(routes, call) }
+        Route(method, template, query: parameters, for: need, body: body) { api, call in
+            .later { try await answer(api, call) }
         }
     }
 
@@ -154,4 +156,18 @@ struct MethodRefused: Error {
         Problem(
             .methodRefused, "\(path) takes \(allow), not \(method.rawValue)")
     }
+}
+
+extension BodyLimit {
+    /// A document that is signed elsewhere, or what an operator sends.
+    static let document = Self(
+        bytes: max(
+            65_536, RootDocument.carriedBytesMax, Revocation.byteCountMax,
+            Certificate.byteCountMax, PolicyDocument.byteCountMax), seconds: 10)
+    /// The value of a record.
+    static let record = Self(bytes: Record.bodyBytesMax, seconds: 10)
+    /// Text may stand escaped, and base64 is longer than its bytes.
+    static let batch = Self(bytes: 4 * CommitHeader.recordBytesMax, seconds: 10)
+    /// A part of what is published.
+    static let publication = Self(bytes: ReleaseResource.bodyBytesMax, seconds: 120)
 }

@@ -3,6 +3,7 @@
 internal import Mesh
 internal import MeshAPI
 internal import MeshContent
+internal import MeshHTTPServer
 internal import MeshReplication
 internal import MeshTrust
 internal import NIOHTTP1
@@ -111,19 +112,19 @@ enum RouteTable {
         .later(.GET, "/v1/conflicts", query: ["namespace", "site", "after", "limit"]) {
             try $0.records.conflicts($1)
         },
-        Route(.GET, "/v1/digest") { routes, call in .read { try routes.fleet.digests(call) } },
-        Route(.GET, "/v1/digest/{scope}") { routes, call in
-            .read { try routes.fleet.digests(call) }
+        Route(.GET, "/v1/digest") { api, call in .read { try api.fleet.digests(call) } },
+        Route(.GET, "/v1/digest/{scope}") { api, call in
+            .read { try api.fleet.digests(call) }
         },
-        Route(.GET, "/v1/namespaces") { routes, call in
-            .read { try routes.namespaces.list(call) }
+        Route(.GET, "/v1/namespaces") { api, call in
+            .read { try api.namespaces.list(call) }
         },
         .later(
             .PUT, "/v1/namespaces/{namespace}", for: .writes(NamespacePolicy.meshNamespace)
         ) { try await $0.namespaces.define($1) },
-        Route(.GET, "/v1/openapi.json") { _, _ in .now(Routes.json(bytes: OpenAPI.document)) },
-        Route(.GET, "/v1/export/{namespace}", for: .operators) { routes, call in
-            .read { try routes.namespaces.export(call) }
+        Route(.GET, "/v1/openapi.json") { _, _ in .now(.json(bytes: OpenAPI.document)) },
+        Route(.GET, "/v1/export/{namespace}", for: .operators) { api, call in
+            .read { try api.namespaces.export(call) }
         },
     ]
 
@@ -132,23 +133,23 @@ enum RouteTable {
     private static let mesh = Route.Need.reads(NamespacePolicy.meshNamespace)
 
     private static let ofServers: [Route] = [
-        .later(.GET, "/metrics", for: mesh) { routes, _ in try await routes.metrics.scrape() },
+        .later(.GET, "/metrics", for: mesh) { api, _ in try await api.metrics.scrape() },
         .later(.GET, "/v1/peers", query: ["site"], for: mesh) { try await $0.fleet.peers($1) },
         .later(.POST, "/v1/ask/{server*}", query: ["question", "subject"], for: .operators) {
             try await $0.fleet.ask($1)
         },
-        .later(.GET, "/v1/sites", for: mesh) { routes, _ in try await routes.fleet.sites() },
-        .later(.GET, "/v1/status", for: mesh) { routes, _ in try await routes.fleet.status() },
-        .later(.GET, "/v1/discovery", for: .operators) { routes, _ in
-            try await routes.fleet.discovery()
+        .later(.GET, "/v1/sites", for: mesh) { api, _ in try await api.fleet.sites() },
+        .later(.GET, "/v1/status", for: mesh) { api, _ in try await api.fleet.status() },
+        .later(.GET, "/v1/discovery", for: .operators) { api, _ in
+            try await api.fleet.discovery()
         },
         .later(.GET, "/v1/why/{subject*}", for: .operators) { try await $0.fleet.why($1) },
         .later(.POST, "/v1/leave", query: ["force"], for: .operators) {
             try await $0.fleet.leave($1)
         },
-        Route(.POST, "/v1/sync", for: .operators) { routes, _ in .now(routes.fleet.sync()) },
-        .later(.POST, "/v1/unlock/{server*}", query: ["from"], for: .operators) { routes, call in
-            try await routes.enrolments.unlock(try await routes.fleet.server(call), call)
+        Route(.POST, "/v1/sync", for: .operators) { api, _ in .now(api.fleet.sync()) },
+        .later(.POST, "/v1/unlock/{server*}", query: ["from"], for: .operators) { api, call in
+            try await api.enrolments.unlock(try await api.fleet.server(call), call)
         },
     ]
 

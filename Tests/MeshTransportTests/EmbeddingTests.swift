@@ -33,8 +33,7 @@ import Testing
         let node = try MeshNode(configuration, logger: Logger(label: "test"))
         let running = Task { try await node.run() }
         let policy = try mesh.define("menu", .menu)
-        _ = try await node.store.write(
-            WriteRequest(scope: NamespacePolicy.scope, writes: [policy]))
+        _ = try await node.namespaces.define("menu", document: policy.body)
 
         let first = try await node.put([1, 2], for: "soup", in: "menu", contentType: "x/y")
         let value = try #require(try node.value(for: "soup", in: "menu"))

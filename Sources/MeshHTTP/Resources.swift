@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshHTTPServer
+internal import MeshTrust
+
+/// The resources of the API, one property each. An entry of `RouteTable` receives this value and
+/// calls its resource: `{ try $0.tokens.list($1) }`.
+struct Resources: Sendable {
+    let node: MeshNode
+    let feeds: Allowance
+    let meter: RequestMeter
+    /// Whether `http.legacy` is set.
+    let isLegacy: Bool
+
+    var fleet: FleetResource { FleetResource(node: node) }
+    var namespaces: NamespaceResource { NamespaceResource(service: node.namespaces) }
+    var metrics: MetricsResource { MetricsResource(fleet: node.fleet, meter: meter) }
+    var records: RecordResource { RecordResource(records: node.records, changes: node.changes) }
+    var writes: WriteResource {
+        WriteResource(
+            writer: node.records.writer, acknowledgements: acknowledgements, isLegacy: isLegacy)
+    }
+    var acknowledgements: AcknowledgementResource {
+        AcknowledgementResource(
+            acknowledger: node.records.acknowledger, node: node.certificate.node, isLegacy: isLegacy
+        )
+    }
+    var changes: ChangeResource {
+        ChangeResource(changes: node.changes, feeds: feeds, isLegacy: isLegacy)
+    }
+    var queries: QueryResource { QueryResource(queries: node.queries, feeds: feeds) }
+    var sql: SQLResource { SQLResource(statements: node.queries.sql) }
+    var schemas: SchemaResource { SchemaResource(schemas: node.records.schemas) }
+    var indexes: IndexResource { IndexResource(indexes: node.queries.indexes) }
+    var tokens: TokenResource { TokenResource(tokens: node.trust.tokens) }
+    var enrolments: EnrolmentResource { EnrolmentResource(enrolments: node.trust.enrolments) }
+    var revocations: RevocationResource { RevocationResource(revocations: node.trust.revocations) }
+    var root: RootResource { RootResource(root: node.trust.root) }
+    var channels: ChannelResource { ChannelResource(content: node.content) }
+    var releases: ReleaseResource { ReleaseResource(content: node.content) }
+    var servers: ServerResource { ServerResource(node: node) }
+}
