@@ -55,7 +55,7 @@ extension MeshNode {
                 phase = .asks(nil)
                 return nil
             case .asks:
-                return "somebody has asked this server to leave already; wait for the answer"
+                return "this server is already leaving; wait for that request to finish"
             case .left: return "this server has left the mesh"
             }
         }
@@ -79,7 +79,7 @@ extension MeshNode {
         case .refused:
             throw MeshError(
                 .notHandedOver,
-                "no linked peer was proven to hold everything that this node holds; what is only here would be lost (run: meshctl peers; or leave with --force)"
+                "no linked peer is known to have all of this server's data, so leaving could lose records (run: meshctl peers, or leave with --force)"
             )
         }
     }
@@ -94,7 +94,7 @@ extension MeshNode {
         guard absent.isEmpty else {
             throw MeshError(
                 .notHandedOver,
-                "this server keeps the keys of sealed records of \(absent.count) servers that are not linked now (\(absent.map { "\($0.description.prefix(8))" }.sorted().joined(separator: ", "))); start them first, or leave with --force"
+                "this server holds the escrowed encryption keys of \(absent.count) servers that are not linked (\(absent.map { "\($0.description.prefix(8))" }.sorted().joined(separator: ", "))); start them first, or leave with --force"
             )
         }
     }

@@ -94,7 +94,7 @@ public final class MeshNode: Sendable {
         try directory.keepToOwner()
         if directory.hasLeft {
             throw StoreError.unusable(
-                "this server has left the mesh; to begin anew, remove \(directory.path) and join with a new ticket"
+                "this server has left the mesh; to rejoin, remove \(directory.path) and join with a new ticket"
             )
         }
         if !configuration.allowVolatile { try directory.checkFileSystem() }
@@ -255,7 +255,7 @@ public final class MeshNode: Sendable {
         let all = Set(configuration.seeds + identity.seeds).sorted()
         for text in all where Address(text) == nil {
             logger.log(
-                .seedWrong, "A seed is not HOST:PORT and is not dialled",
+                .seedWrong, "Ignoring a seed that is not HOST:PORT",
                 metadata: ["seed": "\(text)"])
         }
         return all.compactMap { Address($0) }
@@ -364,7 +364,8 @@ public final class MeshNode: Sendable {
         case .datagram(let address, let bytes): send(bytes, to: address)
         case .correctClock(let duration):
             logger.log(
-                .clockCorrected, "Peers agree on another time",
+                .clockCorrected,
+                "The system clock disagrees with the peers; compensating for the offset",
                 metadata: ["seconds": "\(duration.seconds)"])
             store.correctClock(by: duration.nanoseconds / 1_000_000)
         case .adopt(let bytes): writeFile { self.take(secret: bytes) }

@@ -23,7 +23,7 @@ extension MeshNode {
             closed: { connection, error, reason in self.closed(connection, error, reason: reason) },
             newRoot: { root in
                 do { _ = try self.adopt(root) } catch {
-                    self.logger.log(.rootNotKept, "A root document cannot be kept: \(error)")
+                    self.logger.log(.rootNotKept, "Cannot save the root document: \(error)")
                 }
             })
         callbacks.progress = { connection in
@@ -112,7 +112,8 @@ extension MeshNode {
                 }
             }
             logger.log(
-                .connectionFailed, "A connection came to nothing", metadata: ["reason": "\(reason)"]
+                .connectionFailed, "A connection failed before the link was established",
+                metadata: ["reason": "\(reason)"]
             )
         }
     }
@@ -209,7 +210,9 @@ extension MeshNode {
                 discoveryLog.withLock {
                     $0.refuse(
                         HostPort.host(arrival.source) ?? "?", "interfaces_differ",
-                        reason: "its beacons arrive, but it is in no network of this host", at: now)
+                        reason:
+                            "its beacons arrive, but its address is outside this host's networks",
+                        at: now)
                 }
                 throw .badSource
             }

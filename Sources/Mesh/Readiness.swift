@@ -15,13 +15,13 @@ extension MeshNode {
 
     /// Why apps had better use another server now; nil if nothing speaks against this one.
     package func obstacle() async -> String? {
-        if store.isRevoked(certificate) { return "this server was revoked: it refuses writes" }
+        if store.isRevoked(certificate) { return "this server was revoked and accepts no writes" }
         if let corruption = storage.corruption {
             return "the database is corrupt: \(corruption.cause)"
         }
         if let refusal = store.writeRefusal { return "\(refusal)" }
         if store.statistics.isDiskFull.load(ordering: .relaxed) {
-            return "the disk is full: nothing can be written"
+            return "the disk is full, so writes fail"
         }
         let neighbours = await neighbours().linked
         guard uptime < Self.patience || storage.journal.awaitsRefill, !neighbours.isEmpty else {
@@ -30,7 +30,7 @@ extension MeshNode {
         let exchanges = await snapshot().exchanges
         let hasCaughtUp = neighbours.contains { exchanges[$0]?.inStep != nil }
         return hasCaughtUp
-            ? nil : "it has started, and does not have all yet that its neighbours have"
+            ? nil : "the server is still catching up with the other servers of its site"
     }
 
     /// Rebuilds of the database that are unfinished or lost writes.

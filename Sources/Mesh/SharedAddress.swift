@@ -93,18 +93,18 @@ struct SharedAddress {
     private mutating func hold() -> Bool {
         let interface = held ?? InterfaceAddress(address)
         guard let interface else {
-            return cannotHold("no interface of this host is in its network")
+            return cannotHold("no interface of this host is in that network")
         }
         if held == nil || looks.isMultiple(of: Self.renewal) {
             do throws(InterfaceAddress.Refused) { try interface.renew() } catch {
                 let why = String(cString: strerror(error.code))
-                return cannotHold("\(why) (it takes CAP_NET_ADMIN and CAP_NET_RAW)")
+                return cannotHold("\(why) (CAP_NET_ADMIN and CAP_NET_RAW are required)")
             }
         }
         if held == nil {
             (held, looks, complaint) = (interface, 0, nil)
             node.logger.log(
-                .addressTaken, "This server has the site's address",
+                .addressTaken, "Acquired the site's shared address",
                 metadata: ["address": "\(text)"])
         }
         if looks < Self.tellings || looks.isMultiple(of: Self.seldom) { interface.announce() }
@@ -122,7 +122,7 @@ struct SharedAddress {
         guard let interface = held else { return }
         held = nil
         node.logger.log(
-            .addressGiven, "This server has the site's address no more",
+            .addressGiven, "Released the site's shared address",
             metadata: ["address": "\(text)"])
         // Without this it goes a second later.
         try? interface.drop()

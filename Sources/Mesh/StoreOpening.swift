@@ -18,14 +18,14 @@ extension StorageBackend {
         try MeshNode.check(configuration)
         if try directory.sealing() != key.map({ .under($0.seal.name) }) ?? .none {
             throw StoreError.unusable(
-                "the records in \(directory.path) are sealed: their key comes first")
+                "the records in \(directory.path) are encrypted; the server must be unlocked first")
         }
         let lock = try directory.lock()
         let machine = configuration.runtimeDirectory.flatMap { RuntimeFolder($0) }
         if let folder = configuration.runtimeDirectory, machine == nil {
             logger.log(
                 .folderUnused,
-                "The runtime directory is not in memory, not this server's alone, or in use",
+                "The runtime directory is not in memory, not private to this server, or already in use",
                 metadata: ["folder": "\(folder)"])
         }
         let request = StorageRequest(

@@ -34,7 +34,7 @@ extension MeshNode {
             guard try changingFiles({ try $0.adopt(root) }) else { return false }
             renewal = .now
             logger.log(
-                .rootChanged, "The mesh's keys have changed; this server begins anew",
+                .rootChanged, "The mesh's keys changed; restarting",
                 metadata: ["root.version": "\(root.version)"])
             return true
         }
@@ -53,7 +53,7 @@ extension MeshNode {
             }
             if renewal != .now { renewal = when }
             logger.log(
-                .secretChanged, "The mesh's secret has changed; this server begins anew",
+                .secretChanged, "The mesh secret changed; restarting",
                 metadata: ["secret.epoch": "\(change.secret.epoch)"])
             return true
         }
@@ -73,9 +73,9 @@ extension MeshNode {
             if try !adopt(change, .inTime) { count(.secretKnown) }
         } catch let error as TrustError {
             count(.secretRefused)
-            logger.log(.secretRefused, "A change of the secret is refused: \(error)")
+            logger.log(.secretRefused, "Rejected a new mesh secret: \(error)")
         } catch {
-            logger.log(.secretNotKept, "A change of the secret cannot be kept: \(error)")
+            logger.log(.secretNotKept, "Cannot save the new mesh secret: \(error)")
         }
     }
 
@@ -88,13 +88,13 @@ extension MeshNode {
                     return count(.approvalRefused)
                 }
                 renewal = .now
-                logger.log(.approved, "An operator has approved this server; it begins anew")
+                logger.log(.approved, "An operator approved this server; restarting")
             }
         } catch let error as TrustError {
             count(.approvalRefused)
-            logger.log(.approvalRefused, "An approval is refused: \(error)")
+            logger.log(.approvalRefused, "Rejected an approval: \(error)")
         } catch {
-            logger.log(.approvalNotKept, "An approval cannot be kept: \(error)")
+            logger.log(.approvalNotKept, "Cannot save the approval: \(error)")
         }
     }
 
@@ -126,7 +126,7 @@ extension MeshNode {
     /// Ends the node soon, so that it begins again with new settings.
     public func beginAnew() {
         renewal.withLock { $0 = .now }
-        logger.log(.settingsRead, "The settings are read anew; this server begins anew")
+        logger.log(.settingsRead, "Reloaded the settings; restarting")
     }
 
     /// Whether the node ends, or has ended, because the mesh's keys or its settings have changed:

@@ -82,11 +82,11 @@ public final class Unlocking: Sendable {
         case .new:
             guard !FileManager.default.fileExists(atPath: directory.database) else {
                 throw StoreError.unusable(
-                    "\(directory.path)/sealed says that there are no records yet, and \(directory.database) is there"
+                    "\(directory.path)/sealed records no encryption key, but the database \(directory.database) exists; restore that file from a backup, or replace this server"
                 )
             }
             guard let key = Bytes32(Sodium.random(32)) else {
-                throw StoreError.unusable("no random bytes")
+                throw StoreError.unusable("the random number generator failed")
             }
             want = .keeper(of: key)
         }
@@ -163,7 +163,7 @@ public final class Unlocking: Sendable {
         feed: AsyncStream<Item>.Continuation
     ) throws {
         guard try configuration.directory.adopt(card, instead: identity.certificate) else { return }
-        logger.log(.approved, "An operator has approved this server")
+        logger.log(.approved, "An operator approved this server")
         feed.yield(.anew)
     }
 
@@ -189,7 +189,8 @@ public final class Unlocking: Sendable {
                 let known = HostPort.address(address.bareHost, port: Int(address.port))
                 do { try await port.dial(address, known: known) } catch {
                     logger.log(
-                        .dialFailed, "A dial came to nothing", metadata: ["address": "\(address)"])
+                        .dialFailed, "Cannot connect to a peer", metadata: ["address": "\(address)"]
+                    )
                 }
             }
         case .send(let id, let message): connections[id]?.send([message.encoded])
@@ -197,15 +198,16 @@ public final class Unlocking: Sendable {
         case .note(.refused(.operatorsWord, let peer)):
             let name = "\(own.ticket.site)/\(own.ticket.node)"
             logger.log(
-                .locked, "This server is locked: an operator has to allow that it gets its key",
+                .locked, "This server is locked until an operator releases its encryption key",
                 metadata: ["keeper": "\(peer)", "run": "meshctl unlock \(name)"])
         case .note(.refused(.notKept, let peer)):
             logger.log(
-                .locked, "This server is locked, and its key is not with a peer",
+                .locked,
+                "This server is locked, and a peer that it asked does not hold its encryption key",
                 metadata: ["peer": "\(peer)"])
         case .note(.revoked(let reason)):
             logger.log(
-                .revoked, "This server was revoked: nobody gives it the key of its records",
+                .revoked, "This server was revoked, so no peer will release its encryption key",
                 metadata: ["reason": "\(reason)"])
         case .found, .enrol: break
         }
@@ -232,7 +234,7 @@ public final class Unlocking: Sendable {
                 do {
                     if try directory.adopt(root) { feed.yield(.anew) }
                 } catch {
-                    logger.log(.rootNotKept, "A root document cannot be kept: \(error)")
+                    logger.log(.rootNotKept, "Cannot save the root document: \(error)")
                 }
             })
         return LinkPort(

@@ -51,10 +51,10 @@ public struct APIConfiguration: Sendable {
     /// Why the configuration is refused; nil if it is not.
     public var refusal: String? {
         for origin in origins where !Self.isOrigin(origin) {
-            return "http.origins: '\(origin)' is not like https://HOST or http://HOST:PORT"
+            return "http.origins: expected https://HOST or http://HOST:PORT, not '\(origin)'"
         }
         for url in urls where AppAddresses([url]).urls.isEmpty {
-            return "http.urls: '\(url)' is not like http://HOST:PORT"
+            return "http.urls: expected http://HOST:PORT, not '\(url)'"
         }
         let isSafe = allowPlaintext || tls != nil
         return Self.refusal(of: listen, "http.listen", isOpen: isSafe)
@@ -69,8 +69,8 @@ public struct APIConfiguration: Sendable {
         }
         if host == "localhost" || host == "::1" || host.hasPrefix("127.") || isOpen { return nil }
         return """
-            \(name): \(host) is not loopback, and tokens would cross the network in the clear \
-            (set http.tls.certificate and http.tls.key, or http.plaintext: true to accept that)
+            \(name): \(host) is not loopback, so tokens would cross the network unencrypted (set \
+            http.tls.certificate and http.tls.key, or accept the risk with http.plaintext: true)
             """
     }
 
@@ -152,7 +152,8 @@ public struct APIServer: Sendable {
         while !Task.isCancelled {
             let days = (tls.end - Int(Date().timeIntervalSince1970)) / 86_400
             if days < Self.daysOfWarning {
-                let what = days < 0 ? "has ended: apps refuse it" : "ends in \(days) days"
+                let what =
+                    days < 0 ? "has expired, so clients reject it" : "expires in \(days) days"
                 logger.log(.certificateEnds, "http.tls.certificate: the certificate \(what)")
             }
             try? await Task.sleep(for: .seconds(86_400), tolerance: .seconds(600))

@@ -31,7 +31,7 @@ extension Problem {
     static let unauthorised = Problem(
         .unauthorised, "a valid token is required (Authorization: Bearer …)")
     static let originRefused = Problem(
-        .originRefused, "the request came from a page of another origin")
+        .originRefused, "the request's origin is not listed in http.origins")
 
     static let badIfNoneMatch = Problem(.badIfNoneMatch, "If-None-Match must be entity tags or *")
 

@@ -30,7 +30,7 @@ enum OpenAPI {
         }
         let info: Object = [
             "title": "Holdfast", "version": meshVersion,
-            "description": "Records of a site's servers, over the site's own network.",
+            "description": "The HTTP API of a Holdfast server.",
             "license": ["name": "Apache-2.0", "identifier": "Apache-2.0"],
         ]
         let components: Object = [
@@ -54,7 +54,7 @@ enum OpenAPI {
             answers["\(answer.status)"] = answer.object
         }
         answers["default"] = [
-            "description": "The request cannot be carried out.",
+            "description": "An error. See `code` and `detail`.",
             "content": ["application/problem+json": ["schema": reference("Problem")]],
         ]
         var operation: Object = [
@@ -95,21 +95,22 @@ enum OpenAPI {
                 ["type": "string", "pattern": "^[a-z0-9_][a-z0-9_-]*$", "maxLength": 63]
             ),
             "key": (
-                "The key: UTF-8 without NUL; a slash in it may stand as it is.", keySchema
+                "The key: UTF-8 without NUL. Slashes need no escaping.", keySchema
             ),
             "manifest": (
-                "The manifest's name, a hash.", ["type": "string", "pattern": "^[0-9a-f]{64}$"]
+                "The hash that identifies the manifest.",
+                ["type": "string", "pattern": "^[0-9a-f]{64}$"]
             ),
             "release": (
                 "`EPOCH.VERSION`.",
                 ["type": "string", "pattern": "^[0-9]{1,9}\\.[0-9]{1,9}$"]
             ),
             "place": (
-                "The place of a write, as its answer told it.",
+                "The sequence number of a write, from its response.",
                 ["type": "string", "pattern": "^[0-9a-f]{1,16}-[1-9][0-9]{0,17}$"]
             ),
             "scope": (
-                "A namespace and whom it is for: `menu@all`, `orders@site/s12`.",
+                "A namespace and its audience, such as `menu@all` or `orders@site/s12`.",
                 [
                     "type": "string",
                     "pattern":
@@ -141,37 +142,42 @@ enum OpenAPI {
     private static var queryAbout: [String: (text: String, schema: Object)] {
         [
             "site": (
-                "Another site than the server's own.",
+                "The site. Default: the server's own site.",
                 ["type": "string", "pattern": "^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$"]
             ),
-            "prefix": ("What the keys begin with.", ["type": "string"]),
-            "after": ("The key after which to go on.", ["type": "string", "minLength": 1]),
+            "prefix": ("Only keys with this prefix.", ["type": "string"]),
+            "after": ("Start after this key.", ["type": "string", "minLength": 1]),
             "limit": (
-                "How many records at most.", ["type": "integer", "minimum": 1, "maximum": 1000]
+                "The maximum number of records.",
+                ["type": "integer", "minimum": 1, "maximum": 1000]
             ),
             "question": (
-                "What is asked.",
+                "The kind of report to request.",
                 [
                     "type": "string", "default": "status",
                     "enum": Inquiry.Topic.allCases.map(\.name),
                 ]
             ),
-            "subject": ("What `why` is about.", ["type": "string", "maxLength": 60]),
-            "order": ("Fields by which to sort: `price.desc,name`.", ["type": "string"]),
-            "select": ("The fields that are wanted, with commas between.", ["type": "string"]),
-            "text": ("Words that the text holds, as they were typed.", ["type": "string"]),
-            "facets": ("Fields of which each value is counted.", ["type": "string"]),
-            "total": ("Whether to count all.", ["type": "string", "enum": ["true", "false"]]),
+            "subject": ("The subject of `why`.", ["type": "string", "maxLength": 60]),
+            "order": ("Fields to sort by, such as `price.desc,name`.", ["type": "string"]),
+            "select": ("Fields to return, comma-separated.", ["type": "string"]),
+            "text": ("Words to find with full-text search.", ["type": "string"]),
+            "facets": ("Fields to count distinct values of.", ["type": "string"]),
+            "total": (
+                "Whether to count all matches.", ["type": "string", "enum": ["true", "false"]]
+            ),
             "page": (
-                "The `page` of the answer before.", ["type": "string", "pattern": "^p[0-9]{1,5}$"]
+                "The `page` of the previous response.",
+                ["type": "string", "pattern": "^p[0-9]{1,5}$"]
             ),
             "siblings": (
-                "Whether to show all live versions.", ["type": "string", "enum": ["shown", "all"]]
+                "Whether to include all concurrent versions.",
+                ["type": "string", "enum": ["shown", "all"]]
             ),
             "ack": (
                 """
-                Where a write is to be durable before it is acknowledged: on the server that takes it, on so many \
-                servers of its site, or also on one of the centre. The write stands in any case.
+                The acknowledgement level: on this server's disk, on K servers of its site, or \
+                also on a central server. The write takes effect even if the level is not reached.
                 """,
                 [
                     "type": "string", "pattern": "^(local|central|site:([1-9]|1[0-6]))$",
@@ -179,7 +185,7 @@ enum OpenAPI {
                 ]
             ),
             "wait": (
-                "How long to wait for that; then the answer is 202, with what was reached.",
+                "How long to wait for the acknowledgement level. After that the response is 202 and lists the servers that have the write.",
                 [
                     "type": "string",
                     "pattern": "^([0-9]{1,4}|[12][0-9]{4}|30000)ms$|^([12]?[0-9]|30)s$",
@@ -187,7 +193,7 @@ enum OpenAPI {
                 ]
             ),
             "also": (
-                "Other places of the request, as its answer told them.",
+                "Further sequence numbers of the request, from its response.",
                 [
                     "type": "string",
                     "pattern":
@@ -195,21 +201,21 @@ enum OpenAPI {
                 ]
             ),
             "namespace": (
-                "Of these namespaces alone, 64 at most, with commas between.",
+                "Only these namespaces, comma-separated (at most 64).",
                 [
                     "type": "string",
                     "pattern": "^[a-z0-9_][a-z0-9_-]{0,62}(,[a-z0-9_][a-z0-9_-]{0,62}){0,63}$",
                 ]
             ),
             "since": (
-                "The cursor of a change, a checkpoint or a list, or `now`: what comes after it.",
+                "Resume after this cursor, which comes from a change, a checkpoint or a list. `now` skips existing changes.",
                 ["type": "string", "pattern": "^(now|\(cursor))$"]
             ),
             "values": (
-                "Whether values come along.", ["type": "string", "enum": ["true", "false"]]
+                "Whether to include values.", ["type": "string", "enum": ["true", "false"]]
             ),
             "place after": (
-                "The `next` of the answer before.",
+                "The `next` of the previous response.",
                 [
                     "type": "string",
                     "pattern":
@@ -220,14 +226,16 @@ enum OpenAPI {
                 "Milliseconds since 1970.", ["type": "string", "pattern": "^[0-9]{1,15}$"]
             ),
             "follow": (
-                "Whether to wait for more.", ["type": "string", "enum": ["true", "false"]]
+                "Whether to keep the stream open for new changes.",
+                ["type": "string", "enum": ["true", "false"]]
             ),
             "force": (
-                "Whether to leave all the same.", ["type": "string", "enum": ["true", "false"]]
+                "Whether to leave even if data could be lost.",
+                ["type": "string", "enum": ["true", "false"]]
             ),
-            "from": ("The host that the call came from.", ["type": "string", "minLength": 1]),
+            "from": ("The host that may receive the key.", ["type": "string", "minLength": 1]),
             "places": (
-                "Chunks: `FROM-TO`, with dots between.",
+                "Ranges of chunk indexes, as `FROM-TO`, separated by dots.",
                 [
                     "type": "string",
                     "pattern": "^([0-9]{1,6}-[0-9]{1,6}(\\.[0-9]{1,6}-[0-9]{1,6})*)?$",
@@ -252,7 +260,7 @@ enum OpenAPI {
         case .GET where isRecord:
             return [
                 header(
-                    "If-None-Match", "Entity tags; one that fits is answered with 304.",
+                    "If-None-Match", "Entity tags. If one matches, the response is 304.",
                     pattern: tags)
             ]
         case .PUT where isRecord, .PATCH where isRecord, .DELETE where isRecord:
@@ -263,12 +271,14 @@ enum OpenAPI {
         case .POST where route.template == "/v1/batch":
             return [
                 idempotency,
-                header("Prefer", "No word on each write.", pattern: "^return=minimal$"),
+                header(
+                    "Prefer", "Omit the per-write results from the response.",
+                    pattern: "^return=minimal$"),
             ]
         case .GET where route.template == "/v1/changes":
             return [
                 header(
-                    "Last-Event-ID", "As `since`, by a browser that connects again.",
+                    "Last-Event-ID", "The same as `since`. Browsers send it when they reconnect.",
                     pattern: "^(|\(cursor))$")
             ]
         default: return []
@@ -278,7 +288,8 @@ enum OpenAPI {
     private static var idempotency: Object {
         [
             "name": "Idempotency-Key", "in": "header", "required": false,
-            "description": "A name under which the same request has the same answer again.",
+            "description":
+                "A unique ID for the request. A retry with the same ID is applied only once.",
             "schema": ["type": "string", "minLength": 1, "maxLength": 128],
         ]
     }
@@ -287,11 +298,12 @@ enum OpenAPI {
     private static func conditions(_ pattern: String) -> [Object] {
         [
             header(
-                "If-Match", "Entity tags of states that the writer has seen, or *.",
+                "If-Match",
+                "Write only if the key's current entity tag is one of these. `*` matches any value.",
                 pattern: pattern),
             header(
                 "If-None-Match",
-                "`*`: only if the key holds no value; entity tags: only if its state is none of these.",
+                "`*`: write only if the key has no value. Entity tags: write only if none of them is current.",
                 pattern: pattern),
         ]
     }

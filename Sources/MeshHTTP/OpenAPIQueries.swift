@@ -14,25 +14,29 @@ extension OpenAPI {
     private static var found: Object {
         let record = object(
             [
-                "key": text("Its key."), "site": text("The site that it belongs to."),
-                "etag": text("The state of the key, for If-Match."),
-                "siblings": number("Other live versions of the key."),
-                "value": ["description": "The value, where it is JSON."],
-                "text": text("The value, where it is other text."),
-                "base64": text("The value, where it is neither."),
-                "joined": list(["type": "object"], "Records of the other namespace."),
+                "key": text("The key."), "site": text("The site that the record belongs to."),
+                "etag": text("The entity tag of the key, for If-Match."),
+                "siblings": number("The number of other concurrent versions of the key."),
+                "value": ["description": "The value, if it is JSON."],
+                "text": text("The value, if it is other text."),
+                "base64": text("The value in Base64, if it is neither JSON nor text."),
+                "joined": list(["type": "object"], "The joined records of the other namespace."),
             ], required: ["key", "etag"])
         let count = object(
-            ["value": [:] as Object, "count": number("In so many.")], required: ["count"])
+            ["value": [:] as Object, "count": number("The number of records with this value.")],
+            required: ["count"])
         let facet = object(
-            ["field": text("The field."), "counts": list(count, "The most frequent first.")],
+            [
+                "field": text("The field."),
+                "counts": list(count, "The values, most frequent first."),
+            ],
             required: ["field", "counts"])
         return object(
             [
                 "v": number("The version of the API."),
-                "records": list(record, "In the order that was asked for."),
-                "page": text("What to give as `page` for more; not there at the end."),
-                "total": number("How many there are in all."),
+                "records": list(record, "The records, in the requested order."),
+                "page": text("Pass this as `page` to get the next page. Absent on the last page."),
+                "total": number("The total number of matches."),
                 "facets": list(facet, "How often each value occurs."),
             ], required: ["v", "records"])
     }
@@ -45,22 +49,26 @@ extension OpenAPI {
     }
 
     private static var question: Object {
-        let selector: Object = ["type": "object", "description": "What the records have to be."]
+        let selector: Object = [
+            "type": "object", "description": "The conditions that records must match.",
+        ]
         let join = object(
             [
-                "namespace": text("The other namespace."), "key": text("As {sku}."),
+                "namespace": text("The other namespace."),
+                "key": text("A key template, such as {sku}."),
                 "selector": selector,
             ],
             required: ["namespace", "key"], isClosed: true)
         let order: Object = ["type": ["string", "object"]]
         return object(
             [
-                "selector": selector, "text": text("Words, as they were typed."), "join": join,
+                "selector": selector, "text": text("Words to find with full-text search."),
+                "join": join,
                 "sort": ["type": "array", "items": order, "maxItems": Query.ordersMax] as Object,
-                "fields": words(Query.fieldsMax, "The members of the value that are wanted."),
-                "facets": words(Query.facetsMax, "The fields of which each value is counted."),
+                "fields": words(Query.fieldsMax, "The members of the value to return."),
+                "facets": words(Query.facetsMax, "Fields to count distinct values of."),
                 "limit": ["type": "integer", "minimum": 1, "maximum": Query.limitMax] as Object,
-                "page": text("The `page` of the answer before."),
+                "page": text("The `page` of the previous response."),
                 "total": ["type": "boolean"] as Object, "site": text("A site, or * for all."),
             ], required: [], isClosed: true)
     }
@@ -80,15 +88,17 @@ extension OpenAPI {
         object(
             [
                 "sql": text("One SELECT."),
-                "parameters": words(32, "What fills the places marked ?, in their order."),
+                "parameters": words(32, "The names of the ? placeholders, in order."),
             ], required: ["sql"], isClosed: true)
     }
 
     private static var index: Object {
         object(
             [
-                "fields": words(IndexDefinition.fieldsMax, "As price:number, variants[].colour."),
-                "text": words(IndexDefinition.textsMax, "The fields whose words are searched."),
+                "fields": words(
+                    IndexDefinition.fieldsMax,
+                    "The indexed fields, such as price:number or variants[].colour."),
+                "text": words(IndexDefinition.textsMax, "The fields indexed for full-text search."),
                 "parts": ["type": "string", "enum": ["words", "trigrams"]] as Object,
             ], required: [], isClosed: true)
     }

@@ -46,27 +46,29 @@ extension OpenAPI {
                     "description": ErrorCode.allCases
                         .map { "`\($0.rawValue)`: \($0.entry.meaning)" }.joined(separator: "\n\n"),
                 ],
-                "title": text("What is wrong, in general."),
-                "status": number("The status of HTTP."),
-                "detail": text("What is wrong here, for people."),
+                "title": text("A short summary of the kind of error."),
+                "status": number("The HTTP status code."),
+                "detail": text("A human-readable explanation of this error."),
             ], required: ["code", "title", "status", "detail"])
     }
 
     private static var record: Object {
         object(
             [
-                "scope": text("Where it is held."), "key": text("Its key."),
-                "content_type": text("The type that it was written with."),
-                "text": text("The value, where it is UTF-8."),
-                "base64": text("The value, where it is not."),
-                "etag": text("The state of the key, for If-Match."),
+                "scope": text("The scope that holds the record."), "key": text("The key."),
+                "content_type": text("The media type that the value was written with."),
+                "text": text("The value, if it is valid UTF-8."),
+                "base64": text("The value in Base64, if it is not valid UTF-8."),
+                "etag": text("The entity tag of the key, for If-Match."),
                 "deleted": ["type": "boolean"], "author": text("The server that wrote it."),
-                "sequence": number("Its place in that server's log."),
-                "written_ms": number("When, in milliseconds since 1970, by that server's clock."),
-                "siblings": number("Other live versions of the key."),
+                "sequence": number("The sequence number in that server's log."),
+                "written_ms": number(
+                    "The time of the write by that server's clock, in milliseconds since 1970."),
+                "siblings": number("The number of other concurrent versions of the key."),
                 "twin": ["type": "boolean"],
-                "field": text("Of which field it is, where several versions of one live."),
-                "cursor": text("Where the feed tells of it, for `since`."),
+                "field": text(
+                    "The field that this version belongs to, if a field has concurrent versions."),
+                "cursor": text("The position of this change in the feed, for `since`."),
             ],
             required: [
                 "scope", "key", "content_type", "etag", "deleted", "author", "sequence",
@@ -78,24 +80,28 @@ extension OpenAPI {
         object(
             [
                 "v": number("The version of the API."),
-                "records": list(reference("Record"), "In the order of their keys."),
-                "next": text("The key to give as `after` for more; not there at the end."),
-                "cursor": text("From where to follow the namespace; that of the first page."),
+                "records": list(reference("Record"), "The records, in key order."),
+                "next": text("Pass this as `after` to get the next page. Absent on the last page."),
+                "cursor": text(
+                    "The cursor for following the namespace. Use the one from the first page."),
             ], required: ["v", "records"])
     }
 
     private static var conflicts: Object {
         let conflict = object(
             [
-                "scope": text("Where it is held."), "key": text("Its key."),
-                "etag": text("The state of the key, for If-Match."),
-                "versions": list(reference("Record"), "All values, the one that is shown first."),
+                "scope": text("The scope that holds the record."), "key": text("The key."),
+                "etag": text("The entity tag of the key, for If-Match."),
+                "versions": list(
+                    reference("Record"),
+                    "All concurrent versions, starting with the one that reads return."),
             ], required: ["scope", "key", "etag", "versions"])
         return object(
             [
                 "v": number("The version of the API."),
-                "conflicts": list(conflict, "Some of them; maybe none, though more follow."),
-                "next": text("What to give as `after` to look further; not there at the end."),
+                "conflicts": list(
+                    conflict, "One page of conflicts. It may be empty even if more pages follow."),
+                "next": text("Pass this as `after` to get the next page. Absent on the last page."),
             ], required: ["v", "conflicts"])
     }
 
@@ -103,23 +109,24 @@ extension OpenAPI {
         object(
             [
                 "v": number("The version of the API."),
-                "etags": list(["type": "string"], "The state of each key now."),
+                "etags": list(["type": "string"], "The new entity tag of each key."),
                 "sequences": list(
-                    number("0 where nothing had to be written."), "The place of each write."),
+                    number("0 if nothing had to be written."), "The sequence number of each write."),
                 "values": list(
                     ["type": ["integer", "null"]],
-                    "The value of each counter that was written, as this server knows it."),
-                "ask": text("Where to ask later; not there where it is reached."),
+                    "The value of each incremented counter on this server."),
+                "ask": text(
+                    "A URL to poll for the acknowledgement. Absent once the level is reached."),
             ].merging(durability) { $1 },
             required: ["v", "etags", "sequences", "ack", "reached", "durable_on"])
     }
 
     private static var durability: [String: Object] {
         [
-            "ack": text("How durable they were to be."),
-            "reached": ["type": "boolean", "description": "Whether they are."],
+            "ack": text("The requested acknowledgement level."),
+            "reached": ["type": "boolean", "description": "Whether the level was reached."],
             "durable_on": list(
-                ["type": "string"], "Servers that hold them on their disks, `SITE/SERVER`."),
+                ["type": "string"], "The servers that have the writes on disk, as `SITE/SERVER`."),
         ]
     }
 
@@ -153,10 +160,10 @@ extension OpenAPI {
             [
                 "namespace": [
                     "type": ["string", "null"], "minLength": 1,
-                    "description": "Of the writes that name none.",
+                    "description": "The default for writes that have no namespace.",
                 ],
                 "site": ["type": ["string", "null"]],
-                "writes": list(write, "In their order.").merging([
+                "writes": list(write, "The writes, applied in order.").merging([
                     "minItems": 1, "maxItems": RecordWriter.batchWritesMax,
                 ]) { $1 },
             ], required: ["writes"], isClosed: true)
@@ -177,14 +184,14 @@ extension OpenAPI {
         let most = CounterSpecification.amountMax
         return [
             "type": "integer", "minimum": -most, "maximum": most, "not": ["const": 0],
-            "description": "By how much; not 0.",
+            "description": "The amount to add. It must not be 0.",
         ]
     }
 
     private static var increment: Object {
         let floor: Object = [
             "const": 0,
-            "description": "The counter is not to fall below it, whoever else takes from it.",
+            "description": "Reject the increment if it could take the counter below this value.",
         ]
         return object(["by": amount, "floor": floor], required: ["by"], isClosed: true)
     }
@@ -192,7 +199,7 @@ extension OpenAPI {
     private static func put(_ name: String, _ value: Object) -> Object {
         let type: Object = [
             "type": ["string", "null"], "maxLength": 127, "pattern": "^[ -~]*$",
-            "description": "Where none is given, that of how the value is.",
+            "description": "The media type. The default depends on how the value is given.",
         ]
         return change(
             ["op": ["const": "put"], name: value, "content_type": type], required: [name])
@@ -204,7 +211,7 @@ extension OpenAPI {
             "key": keySchema,
             "namespace": [
                 "type": ["string", "null"], "minLength": 1,
-                "description": "Where it is another than that of the batch.",
+                "description": "Overrides the namespace of the batch.",
             ],
             "if_match": ["type": ["string", "null"]], "if_absent": ["type": ["boolean", "null"]],
         ]
@@ -218,27 +225,30 @@ extension OpenAPI {
     private static var token: Object {
         object(
             [
-                "name": text("Its name."),
+                "name": text("The name of the token."),
                 "allow": list(
-                    ["type": "string"], "Grants: `menu:r`, `orders:a`, `desk:w:till-4/`."),
-                "expires_ms": number("From when on it counts no more, in ms since 1970."),
-                "made_at": text("The server where it was made."),
-                "secret": text("What an app sends, told once."),
+                    ["type": "string"],
+                    "Permissions, such as `menu:r`, `orders:a` or `desk:w:till-4/`."),
+                "expires_ms": number("The expiry time, in milliseconds since 1970."),
+                "made_at": text("The server that created the token."),
+                "secret": text("The bearer token. It is returned only once."),
             ], required: ["name", "allow"])
     }
 
     private static var servers: Object {
         let server = object(
             [
-                "server": text("Its name."),
+                "server": text("The name of the token."),
                 "state": ["type": "string", "enum": ["alive", "suspect", "away"]],
-                "urls": list(["type": "string"], "Where apps reach it."),
-                "here": ["type": "boolean", "description": "Whether it is the one that answers."],
+                "urls": list(["type": "string"], "The URLs of the server's API."),
+                "here": [
+                    "type": "boolean", "description": "Whether this is the responding server.",
+                ],
             ], required: ["server", "state", "urls", "here"])
         return object(
             [
                 "v": number("The version of the API."), "site": text("The site."),
-                "servers": list(server, "The one that answers first, then those that are there."),
+                "servers": list(server, "The responding server, followed by the reachable ones."),
             ], required: ["v", "site", "servers"])
     }
 }

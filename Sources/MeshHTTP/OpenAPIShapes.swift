@@ -44,7 +44,7 @@ extension OpenAPI {
 
     private static func json(_ summary: String, _ schema: Object? = nil) -> Description {
         Description(
-            summary: summary, answers: [json(200, "It is there.", schema: schema ?? anything)])
+            summary: summary, answers: [json(200, "Success.", schema: schema ?? anything)])
     }
 
     private static func bytes(_ summary: String) -> Description {
@@ -52,7 +52,8 @@ extension OpenAPI {
             summary: summary,
             answers: [
                 Success(
-                    status: 200, text: "The bytes.", content: ["application/octet-stream": octets])
+                    status: 200, text: "The binary content.",
+                    content: ["application/octet-stream": octets])
             ])
     }
 
@@ -67,13 +68,13 @@ extension OpenAPI {
             ],
             answers: answers.isEmpty
                 ? [
-                    json(200, "It was here.", schema: anything),
-                    json(new, "It is new.", schema: anything),
+                    json(200, "The document was already known.", schema: anything),
+                    json(new, "The document was accepted.", schema: anything),
                 ]
                 : answers)
     }
 
-    private static var done: Success { Success(status: 204, text: "It is done.") }
+    private static var done: Success { Success(status: 204, text: "Done.") }
 
     static var descriptions: [String: Description] {
         [ofServers, ofApps, ofTrust, ofContent].reduce(ofRecords) { all, more in
@@ -84,18 +85,19 @@ extension OpenAPI {
     private static var ofRecords: [String: Description] {
         let written = reference("Written")
         let pending = json(
-            202, "It stands, and is not known to be as durable as asked.", schema: written)
-        let lines: Object = ["type": "string", "description": "A `Record` a line."]
+            202, "The write took effect, but the acknowledgement level was not reached in time.",
+            schema: written)
+        let lines: Object = ["type": "string", "description": "One `Record` per line."]
         let events: Object = [
-            "type": "string", "description": "A `Record` or a checkpoint a line.",
+            "type": "string", "description": "One `Record` or checkpoint per line.",
         ]
         return [
             "GET /v1/records/{namespace}": Description(
                 summary:
-                    "A page of values in the order of their keys; or those that filters find, as price=lt.4000.",
+                    "List records in key order, or find them with filters such as price=lt.4000.",
                 answers: [
                     Success(
-                        status: 200, text: "The page; as NDJSON, all of them.",
+                        status: 200, text: "One page of records, or all of them as NDJSON.",
                         content: [
                             "application/json": [
                                 "anyOf": [reference("Records"), reference("Found")]
@@ -104,14 +106,14 @@ extension OpenAPI {
                         ])
                 ]),
             "POST /v1/query/{namespace}": Description(
-                summary: "The records that a selector finds.",
+                summary: "Find records with a selector.",
                 body: [
                     "required": true,
                     "content": ["application/json": ["schema": reference("Question")]],
                 ],
                 answers: [
                     json(200, "The records.", schema: reference("Found")),
-                    Success(status: 304, text: "It is what the client has."),
+                    Success(status: 304, text: "The client's copy is current."),
                 ]),
             "POST /v1/sql": Description(
                 summary: "The rows that a SELECT gives over the fields of all indexes.",
@@ -124,157 +126,163 @@ extension OpenAPI {
                         status: 200, text: "The rows.",
                         content: ["application/json": anything, "text/csv": ["type": "string"]])
                 ]),
-            "GET /v1/statements": json("The statements that may be run."),
+            "GET /v1/statements": json("List the saved statements that the caller may run."),
             "GET /v1/statements/{name}": Description(
-                summary: "The rows of a statement; the URL gives values to its parameters.",
+                summary: "Run a saved statement with parameters from the query string.",
                 answers: [
                     Success(
                         status: 200, text: "The rows.",
                         content: ["application/json": anything, "text/csv": ["type": "string"]])
                 ]),
             "PUT /v1/statements/{name}": Description(
-                summary: "Writes a statement that others may run.",
+                summary: "Create or replace a saved statement.",
                 body: [
                     "required": true,
                     "content": ["application/json": ["schema": reference("NamedStatement")]],
                 ], answers: [done]),
             "DELETE /v1/statements/{name}": Description(
-                summary: "Takes a statement away.", answers: [done]),
+                summary: "Remove a saved statement.", answers: [done]),
             "GET /v1/schemas/{namespace}": Description(
-                summary: "What the values of a namespace have to be.",
+                summary: "Get the JSON Schema of a namespace.",
                 answers: [
                     Success(
                         status: 200, text: "JSON Schema.",
                         content: ["application/schema+json": anything])
                 ]),
             "PUT /v1/schemas/{namespace}": Description(
-                summary: "Says what the values of a namespace have to be.",
+                summary: "Set the JSON Schema of a namespace.",
                 body: ["required": true, "content": ["application/json": ["schema": anything]]],
                 answers: [done]),
             "DELETE /v1/schemas/{namespace}": Description(
-                summary: "Takes a schema away.", answers: [done]),
-            "GET /v1/indexes": json("By which fields records are found."),
+                summary: "Remove the JSON Schema of a namespace.", answers: [done]),
+            "GET /v1/indexes": json("List index definitions."),
             "PUT /v1/indexes/{namespace}": Description(
-                summary: "Says by which fields records are found.",
+                summary: "Create or replace the index of a namespace.",
                 body: [
                     "required": true,
                     "content": ["application/json": ["schema": reference("Index")]],
                 ],
-                answers: [json(200, "It is defined.", schema: anything)]),
+                answers: [json(200, "The index is defined.", schema: anything)]),
             "DELETE /v1/indexes/{namespace}": Description(
-                summary: "Takes an index away.", answers: [done]),
+                summary: "Remove the index of a namespace.", answers: [done]),
             "GET /v1/records/{namespace}/{key*}": Description(
-                summary: "The value of a key.",
+                summary: "Get the value of a key.",
                 answers: [
                     Success(
-                        status: 200, text: "The value, under the type that it was written with.",
+                        status: 200,
+                        text: "The value, with the media type that it was written with.",
                         content: [
                             "application/octet-stream": ["type": "string", "format": "binary"],
                             "*/*": octets,
                         ]),
-                    Success(status: 304, text: "It is what the client has."),
+                    Success(status: 304, text: "The client's copy is current."),
                 ]),
             "PUT /v1/records/{namespace}/{key*}": Description(
                 summary:
-                    "Writes the value of a key; durable here once it is answered. Any other media type is kept, too.",
+                    "Write the value of a key, with any media type. It is durable on this server when the response arrives.",
                 body: ["required": true, "content": values.mapValues { ["schema": $0] }],
                 answers: [
-                    json(200, "It replaces a value.", schema: written),
-                    json(201, "Nothing was there.", schema: written), pending,
+                    json(200, "An existing value was replaced.", schema: written),
+                    json(201, "The key was created.", schema: written), pending,
                 ]),
             "DELETE /v1/records/{namespace}/{key*}": Description(
-                summary: "Deletes a key.",
-                answers: [json(200, "Nothing is there any more.", schema: written), pending]),
+                summary: "Delete a key.",
+                answers: [json(200, "The key has no value now.", schema: written), pending]),
             "PATCH /v1/records/{namespace}/{key*}": Description(
-                summary: "Changes fields of an object, in a namespace that merges by fields.",
+                summary: "Update some fields of an object in a `fields` namespace.",
                 body: [
                     "required": true,
                     "content": ["application/merge-patch+json": ["schema": fields]],
                 ],
-                answers: [json(200, "They are as the patch says.", schema: written), pending]),
+                answers: [json(200, "The patch was applied.", schema: written), pending]),
             "POST /v1/records/{namespace}/{key*}/increment": Description(
-                summary: "Adds to a counter, in a namespace that merges as a counter.",
+                summary: "Add to a counter in a `counter` namespace.",
                 body: [
                     "required": true,
                     "content": ["application/json": ["schema": reference("Increment")]],
                 ],
                 answers: [
                     json(
-                        200, "It is added; `values` has the value that this server knows.",
+                        200,
+                        "The increment was applied. `values` has the counter's value on this server.",
                         schema: written),
                     pending,
                 ]),
             "POST /v1/batch": Description(
-                summary: "Writes of one site, in one namespace or several, all or none.",
+                summary: "Apply several writes of one site atomically, in one or more namespaces.",
                 body: [
                     "required": true,
                     "content": ["application/json": ["schema": reference("Batch")]],
                 ],
                 answers: [
-                    json(200, "All are durable here.", schema: written),
+                    json(200, "All writes are durable on this server.", schema: written),
                     Success(status: 204, text: "The same, for `Prefer: return=minimal`."),
                     pending,
                 ]),
             "GET /v1/acknowledgements/{scope}/{place}": Description(
-                summary: "How durable an earlier write of this server is now.",
+                summary: "Check the acknowledgement level of an earlier write to this server.",
                 answers: [
-                    json(200, "As durable as is asked for.", schema: reference("Acknowledgement")),
                     json(
-                        202, "Not as durable, as far as is known.",
+                        200, "The requested level is reached.", schema: reference("Acknowledgement")
+                    ),
+                    json(
+                        202, "The requested level is not known to be reached.",
                         schema: reference("Acknowledgement")),
                 ]),
             "GET /v1/changes": Description(
-                summary: "What changed, and what changes from now on.",
+                summary: "Stream past and future changes.",
                 answers: [
                     Success(
-                        status: 200, text: "Changes, and now and then from where to go on.",
+                        status: 200, text: "Changes, with periodic checkpoints to resume from.",
                         content: ["text/event-stream": octets, "application/x-ndjson": events])
                 ]),
             "GET /v1/conflicts": json(
-                "Keys whose values contradict each other.", reference("Conflicts")),
-            "GET /v1/digest": json("The digest of every scope.", reference("Digests")),
-            "GET /v1/digest/{scope}": json("The digest of one scope.", reference("Digests")),
-            "GET /v1/namespaces": json("The namespaces.", reference("Namespaces")),
+                "List keys with conflicting concurrent writes.", reference("Conflicts")),
+            "GET /v1/digest": json("Get the digest of every scope.", reference("Digests")),
+            "GET /v1/digest/{scope}": json("Get the digest of one scope.", reference("Digests")),
+            "GET /v1/namespaces": json("List namespaces.", reference("Namespaces")),
             "PUT /v1/namespaces/{namespace}": brought(
-                "Brings the signed policy of a namespace in."),
+                "Submit the signed policy of a namespace."),
             "GET /v1/export/{namespace}": Description(
-                summary: "All of a namespace with its proofs.",
+                summary: "Export a namespace with its signatures and proofs.",
                 answers: [
                     Success(
-                        status: 200, text: "A line of JSON each.",
+                        status: 200, text: "One JSON object per line.",
                         content: ["application/x-ndjson": ["type": "string"]])
                 ]),
-            "GET /v1/openapi.json": json("This description."),
+            "GET /v1/openapi.json": json("Get this OpenAPI description."),
         ]
     }
 
     private static var ofServers: [String: Description] {
         [
             "GET /metrics": Description(
-                summary: "Figures for Prometheus.",
+                summary: "Get metrics in the Prometheus text format.",
                 answers: [
                     Success(
-                        status: 200, text: "The figures.",
+                        status: 200, text: "The metrics.",
                         content: ["text/plain": ["type": "string"]])
                 ]),
-            "GET /v1/peers": json("The servers of the mesh.", reference("Peers")),
-            "GET /v1/sites": json("The sites of the mesh, the worst first.", reference("Sites")),
-            "GET /v1/status": json("The state and health of this server.", reference("Status")),
+            "GET /v1/peers": json("List the servers of the mesh.", reference("Peers")),
+            "GET /v1/sites": json("List the sites, the least healthy first.", reference("Sites")),
+            "GET /v1/status": json("Get the state and health of this server.", reference("Status")),
             "POST /v1/ask/{server*}": json(
-                "The diagnostics of another server.",
+                "Get the diagnostics of another server.",
                 ["anyOf": ["Status", "Why", "Discovery", "LogLines"].map(reference)]),
-            "GET /v1/discovery": json("The state of peer discovery.", reference("Discovery")),
+            "GET /v1/discovery": json("Get the state of peer discovery.", reference("Discovery")),
             "GET /v1/why/{subject*}": json(
-                "Why a server, scope or address is not in sync.", reference("Why")),
+                "Explain why a server, scope or address is not in sync.", reference("Why")),
             "POST /v1/leave": Description(
-                summary: "Leaves the mesh, once another server holds all.",
+                summary: "Leave the mesh once another server has all of this server's data.",
                 answers: [json(200, "The server has left.", schema: reference("Left"))]),
             "POST /v1/sync": Description(
-                summary: "Compares with every peer now.",
-                answers: [Success(status: 202, text: "It begins.")]),
+                summary: "Start an anti-entropy round with every peer now.",
+                answers: [Success(status: 202, text: "The rounds have started.")]),
             "POST /v1/unlock/{server*}": Description(
-                summary: "Allows a locked server its key.",
-                answers: [json(202, "It gets it when it asks.", schema: anything)]),
+                summary: "Release the escrowed key of a locked server.",
+                answers: [
+                    json(202, "The server receives the key at its next request.", schema: anything)
+                ]),
         ]
     }
 
@@ -283,7 +291,7 @@ extension OpenAPI {
         return Description(
             summary: summary,
             answers: [
-                Success(status: 200, text: "It is well.", content: text),
+                Success(status: 200, text: "The check passed.", content: text),
                 Success(status: 503, text: bad, content: text),
             ])
     }
@@ -291,67 +299,75 @@ extension OpenAPI {
     private static var ofApps: [String: Description] {
         [
             "GET /livez": state(
-                "Whether the server works at all.", "It is to be started again; the text says why."),
+                "Check whether the server is alive.",
+                "The server should be restarted. The body says why."),
             "GET /readyz": state(
-                "Whether apps had better use this server.", "Another is better; the text says why."),
+                "Check whether the server is ready for clients.",
+                "Clients should use another server. The body says why."),
             "GET /v1/servers": json(
-                "The servers of the site, with the addresses at which apps reach them.",
+                "List the servers of the site and their API addresses.",
                 reference("Servers")),
             "GET /client.js": Description(
                 summary:
-                    "A module for pages: records, live lists, and writes that wait for a server.",
+                    "Get the browser client: a JavaScript module with failover, live lists and an offline write queue.",
                 answers: [
                     Success(
                         status: 200, text: "The module.",
                         content: ["text/javascript": ["type": "string"]])
                 ]),
             "POST /v1/session": Description(
-                summary: "Has a browser bring the token by itself from now on.", answers: [done]),
+                summary: "Store the token in a session cookie.", answers: [done]),
             "DELETE /v1/session": Description(
-                summary: "Has a browser forget the token.", answers: [done]),
-            "GET /v1/tokens": json("The tokens of a site, without their secrets."),
+                summary: "Clear the session cookie.", answers: [done]),
+            "GET /v1/tokens": json("List the tokens of a site, without their secrets."),
             "POST /v1/tokens": Description(
-                summary: "Makes a token.",
+                summary: "Create a token.",
                 body: [
                     "required": true,
                     "content": ["application/json": ["schema": reference("Token")]],
                 ],
-                answers: [json(201, "With its secret, once.", schema: reference("Token"))]),
+                answers: [
+                    json(
+                        201, "The token with its secret, which is returned only once.",
+                        schema: reference("Token"))
+                ]),
             "DELETE /v1/tokens/{name}": Description(
-                summary: "Takes a token back, at all servers of the site.", answers: [done]),
+                summary: "Revoke a token on all servers of its site.", answers: [done]),
         ]
     }
 
     private static var ofTrust: [String: Description] {
         [
-            "GET /v1/certificates": json("Every certificate that is known."),
-            "GET /v1/certificates/{server*}": json("The certificates of a server."),
-            "GET /v1/enrolments": json("Servers that wait to be approved."),
-            "POST /v1/enrolments": brought("Brings an approval in."),
-            "GET /v1/root": json("The root document."),
-            "PUT /v1/root": brought("Brings the next root document in.", new: 202),
-            "PUT /v1/secret": brought("Brings a change of the mesh's secret in.", new: 202),
-            "GET /v1/revocations": json("The revocations."),
-            "GET /v1/revocations/{server*}": json("What a revocation of a server would mean."),
-            "POST /v1/revocations": brought("Brings a revocation in."),
+            "GET /v1/certificates": json("List all known certificates."),
+            "GET /v1/certificates/{server*}": json("Get the certificates of a server."),
+            "GET /v1/enrolments": json("List servers that are waiting for approval."),
+            "POST /v1/enrolments": brought("Submit a signed approval."),
+            "GET /v1/root": json("Get the root document."),
+            "PUT /v1/root": brought("Submit the next version of the root document.", new: 202),
+            "PUT /v1/secret": brought("Submit a new mesh secret.", new: 202),
+            "GET /v1/revocations": json("List revocations."),
+            "GET /v1/revocations/{server*}": json(
+                "Preview which writes a revocation of a server would keep."),
+            "POST /v1/revocations": brought("Submit a signed revocation."),
         ]
     }
 
     private static var ofContent: [String: Description] {
-        let made = [json(201, "It is published.", schema: anything)]
+        let made = [json(201, "The release is published.", schema: anything)]
         return [
-            "GET /v1/content": json("The channels."),
-            "GET /v1/content/manifests/{manifest}": bytes("A manifest."),
-            "GET /v1/content/latest/{channel}": bytes("The newest release of a channel."),
-            "GET /v1/content/releases/{channel}/{release}": bytes("A release."),
-            "GET /v1/content/chunks/{manifest}": bytes("Chunks."),
+            "GET /v1/content": json("List content channels."),
+            "GET /v1/content/manifests/{manifest}": bytes("Get a manifest."),
+            "GET /v1/content/latest/{channel}": bytes("Get the latest release of a channel."),
+            "GET /v1/content/releases/{channel}/{release}": bytes("Get a release."),
+            "GET /v1/content/chunks/{manifest}": bytes("Download chunks."),
             "POST /v1/content/begin": brought(
-                "Begins to publish.", [json(200, "What is missing.", schema: anything)]),
-            "POST /v1/content/chunks/{manifest}": brought("Brings chunks in.", [done]),
-            "POST /v1/content/commit": brought("Publishes.", made),
+                "Start publishing a release.",
+                [json(200, "The chunks that the server lacks.", schema: anything)]),
+            "POST /v1/content/chunks/{manifest}": brought("Upload chunks.", [done]),
+            "POST /v1/content/commit": brought("Publish an uploaded release.", made),
             "POST /v1/content/rollback/{channel}": Description(
-                summary: "Goes back to the release before.", answers: made),
-            "POST /v1/content/verify/{channel}": json("Reads every chunk."),
+                summary: "Roll back to the previous release.", answers: made),
+            "POST /v1/content/verify/{channel}": json("Verify every chunk of a channel."),
         ]
     }
 }

@@ -154,7 +154,7 @@ struct MethodRefused: Error {
 
     var problem: Problem {
         Problem(
-            .methodRefused, "\(path) takes \(allow), not \(method.rawValue)")
+            .methodRefused, "\(path) allows \(allow), not \(method.rawValue)")
     }
 }
 

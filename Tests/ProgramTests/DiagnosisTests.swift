@@ -92,7 +92,7 @@ private func namespace(_ name: String, at node: Node) throws {
         let centre = try Node()
         let left = try Programs.ctl(centre, "leave")
         #expect(left.code == 1)
-        #expect(left.errors.contains("what is only here would be lost"))
+        #expect(left.errors.contains("leaving could lose records"))
         #expect(try Programs.ctl(centre, "status").code != 69)
     }
 }

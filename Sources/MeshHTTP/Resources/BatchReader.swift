@@ -59,7 +59,7 @@ struct BatchReader {
                 guard let name = one.namespace ?? namespace else {
                     throw Problem(
                         .unknownNamespace,
-                        "write \(index) names no namespace, and neither does the batch")
+                        "write \(index) has no namespace; set one on the write or on the batch")
                 }
                 var write = MeshWrite(try operation(one, at: index), key: one.key ?? [], in: name)
                 write.conditions = try conditions(one, at: index)
