@@ -148,7 +148,7 @@ def metrics(sandbox: Sandbox) -> str:
 
     text = eventually(scrape, "the metrics of two linked servers")
     rows = []
-    for name, description, kind in sorted(re.findall(r"^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)", text, re.MULTILINE)):
+    for name, description, kind in re.findall(r"^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)", text, re.MULTILINE):
         samples = " ".join(re.findall(rf"^{name}\{{(.*)\}}", text, re.MULTILINE))
         labels = ", ".join(f"`{label}`" for label in sorted(set(re.findall(r'(\w+)="', samples))))
         rows.append((f"`{name}`", kind, labels, _plain(description)))
