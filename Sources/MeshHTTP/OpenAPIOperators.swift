@@ -161,6 +161,7 @@ enum OperatorSchemas {
     private static var digests: Object {
         let log = object([
             "node": text("The author."), "life": text("Its writer generation."),
+            "incarnation": text("Deprecated; the same as `life`."),
             "frontier": count("Every sequence number up to this one is known."),
         ])
         let digest = object([
