@@ -32,7 +32,8 @@ extension MeshNode {
         _ body: [UInt8], for key: String, in namespace: String, site: String? = nil,
         contentType: String = "application/octet-stream", ifVersion version: String? = nil
     ) async throws(MeshError) -> String {
-        let write = MeshWrite.put(body, for: key, in: namespace, contentType: contentType)
+        var write = MeshWrite.put(body, for: key, in: namespace, contentType: contentType)
+        write.allowsAmbiguousKey = true
         return try await writeLocally(write, site: site, ifVersion: version)
     }
 

@@ -53,8 +53,7 @@ struct HTTPConnection: Sendable {
         let first = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
         let why = (first as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(first)"
         guard case .socket(let path) = endpoint else { return why }
-        return
-            "\(path): \(why) (is meshd running? A locked server opens no socket; check its log)"
+        return "\(path): \(why); a locked server opens no socket"
     }
 
     /// Sends a call and gives the parts of its answer as they come, over a connection of its own.
@@ -134,11 +133,14 @@ struct HTTPConnection: Sendable {
             case .bytes(let bytes):
                 body += bytes
                 guard body.count <= Self.answerBytesMax else {
-                    throw ClientError.unexpected("the response exceeds \(Self.answerBytesMax) bytes")
+                    throw ClientError.unexpected(
+                        "the response exceeds \(Self.answerBytesMax) bytes")
                 }
             }
         }
-        guard status != 0 else { throw ClientError.unreachable("the connection closed before the response was complete") }
+        guard status != 0 else {
+            throw ClientError.unreachable("the connection closed before the response was complete")
+        }
         let answer = Answer(status: status, headers: headers, body: body)
         if status >= 400 { throw answer.problem }
         return answer

@@ -149,7 +149,8 @@ import Testing
                         try await node.put(body, for: key, in: namespace, contentType: type)
                     },
                 ]
-                #expect(single == [code, code, code], "\(name)")
+                // Released programs may use keys with percent escapes.
+                #expect(single == [code, code, key == "a%20b" ? nil : code], "\(name)")
                 let batch = BatchRequest(
                     namespace: namespace,
                     writes: [BatchWrite(op: "put", key: key, contentType: type, text: text)])

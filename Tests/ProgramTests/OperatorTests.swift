@@ -15,7 +15,7 @@ import Testing
         }
         for (table, message) in [
             ("site,node\ns1,a\ns1,a\n", "fleet.csv:3: s1/a is already listed on line 2"),
-            ("site,node\ns1,a b\n", "fleet.csv:2: 'a b' is not a name"),
+            ("site,node\ns1,a b\n", "fleet.csv:2: 'a b' is not a valid name"),
             ("site,node,seed\ns1,a,x\n", "fleet.csv:1: unknown column 'seed'"),
             ("site,node,central\ns1,a,maybe\n", "fleet.csv:2: expected yes or no, not 'maybe'"),
             ("site,node,seeds\ns1,a,hq\n", "fleet.csv:2: 'hq' is not HOST:PORT"),

@@ -28,6 +28,8 @@ public struct MeshWrite: Sendable {
     public var conditions: [Condition] = []
     /// Set by an adapter that has already parsed the body as JSON, to avoid a second pass.
     package var isParsedJSON = false
+    /// Set by `MeshNode.put`, which has always accepted keys with percent escapes.
+    var allowsAmbiguousKey = false
 
     package init(_ operation: Operation, key: [UInt8], in namespace: String) {
         self.operation = operation

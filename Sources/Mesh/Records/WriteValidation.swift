@@ -33,10 +33,11 @@ extension MeshWrite {
             effect = .put(contentType: type, body: body)
         case .increment(let amount, let hasFloor): effect = .increment(amount, hasFloor: hasFloor)
         case .patch(let body): effect = .patch(body)
-        // Earlier releases let embedding programs create ambiguous keys, which must be removable.
+        // `MeshNode.put` can create ambiguous keys, which must be removable.
         case .delete: return Write(.delete, try RecordKey(validating: key), condition: condition)
         }
-        return Write(effect, try .unambiguous(key), condition: condition)
+        let name = allowsAmbiguousKey ? try RecordKey(validating: key) : try .unambiguous(key)
+        return Write(effect, name, condition: condition)
     }
 
     private var condition: Write.Condition {

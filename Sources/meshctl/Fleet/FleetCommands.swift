@@ -134,7 +134,9 @@ struct Check: AsyncParsableCommand {
             return (.ok, "\(status.site)/\(status.node) is healthy | \(figures)")
         }
         let more = status.trouble.count > 1 ? " (and \(status.trouble.count - 1) more)" : ""
-        return (.warning, "\(status.site)/\(status.node): \(first)\(more) | \(figures)")
+        let name = "\(status.site)/\(status.node)"
+        let prefix = first.hasPrefix(name + " ") ? "" : name + ": "
+        return (.warning, "\(prefix)\(first)\(more) | \(figures)")
     }
 
     private func wholeSeconds(_ seconds: Double?) -> Int {
