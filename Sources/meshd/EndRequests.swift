@@ -1,28 +1,57 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Glibc
+import Foundation
 import Synchronization
-import UnixSignals
 
-/// Hears of signals that ask the process to end, beside those who shut it down by them: a process
-/// that was asked does not begin anew.
-final class EndRequests: Sendable {
-    private let count = Atomic(0)
+/// Receives SIGTERM and SIGINT.
+///
+/// It uses a plain handler. A Dispatch signal source ignores the signal until its registration
+/// completes, which loses a request that arrives while the server starts.
+enum EndRequests {
+    private static let signals = [SIGTERM, SIGINT]
+    private static let received = Atomic(false)
+    /// The end of the pipe through which the handler wakes the waiting thread.
+    private static let wakeUp = Atomic<Int32>(-1)
 
-    /// Hears from now on, for as long as the process lives.
-    func hear() async {
-        let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
-        Task { for await _ in signals { count.add(1, ordering: .relaxed) } }
+    /// Whether a signal has arrived since `listen`.
+    static var hasCome: Bool { received.load(ordering: .sequentiallyConsistent) }
+
+    /// Makes the signals end the process at once.
+    static func exitImmediately() {
+        for number in signals { signal(number) { _ in _exit(0) } }
     }
 
-    /// Whether one has come.
-    var hasCome: Bool { count.load(ordering: .relaxed) > 0 }
+    /// Handles the signals from now on. The stream finishes at the first one.
+    static func listen() throws -> AsyncStream<Void> {
+        var ends: [Int32] = [-1, -1]
+        guard pipe(&ends) == 0 else { throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EMFILE) }
+        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+        wakeUp.store(ends[1], ordering: .sequentiallyConsistent)
+        for number in signals { signal(number) { _ in EndRequests.handle() } }
+        let (stream, continuation) = AsyncStream.makeStream(of: Void.self)
+        Thread.detachNewThread { [reader = ends[0]] in
+            // After a reload, every other thread has the signals blocked.
+            mask(SIG_UNBLOCK, signals)
+            var byte: UInt8 = 0
+            while read(reader, &byte, 1) < 0, errno == EINTR {}
+            continuation.finish()
+        }
+        return stream
+    }
 
-    /// Lets what comes to this thread wait.
-    func holdBack() {
+    /// Keeps the signals and SIGHUP pending across an exec from this thread.
+    static func holdBack() { mask(SIG_BLOCK, signals + [SIGHUP]) }
+
+    private static func handle() {
+        guard !received.exchange(true, ordering: .sequentiallyConsistent) else { return }
+        var byte: UInt8 = 0
+        _ = write(wakeUp.load(ordering: .sequentiallyConsistent), &byte, 1)
+    }
+
+    private static func mask(_ how: Int32, _ numbers: [Int32]) {
         var set = sigset_t()
         sigemptyset(&set)
-        for number in [SIGTERM, SIGINT, SIGHUP] { sigaddset(&set, number) }
-        pthread_sigmask(SIG_BLOCK, &set, nil)
+        for number in numbers { sigaddset(&set, number) }
+        pthread_sigmask(how, &set, nil)
     }
 }

@@ -9,6 +9,7 @@ struct NodeService: Service {
     let node: MeshNode
     let api: APIServer
     let readiness: Readiness
+    let endRequests: AsyncStream<Void>
 
     func run() async throws {
         let (api, node, readiness) = (api, node, readiness)
@@ -16,6 +17,7 @@ struct NodeService: Service {
             try await withThrowingTaskGroup(of: Void.self) { tasks in
                 tasks.addTask { try await api.run { await readiness.reach() } }
                 tasks.addTask { try await node.run { _ in await readiness.reach() } }
+                tasks.addTask { [endRequests] in for await _ in endRequests {} }
                 defer { tasks.cancelAll() }
                 // The node ends last, so that what was acknowledged is on disk.
                 do { try await tasks.next() } catch is CancellationError {}

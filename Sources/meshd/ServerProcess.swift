@@ -26,7 +26,7 @@ struct ServerProcess {
         raiseFileLimit()
         // Until the services handle signals. PID 1 of a container ignores one without a handler,
         // and a locked server may wait here for days.
-        for number in [SIGTERM, SIGINT] { signal(number) { _ in _exit(0) } }
+        EndRequests.exitImmediately()
         if let ticket = settings.joinTicket {
             try FirstJoin.joinIfNew(settings.mesh.directory, ticket: ticket)
         }
@@ -64,15 +64,14 @@ struct ServerProcess {
             report("ready")
             Supervisor.tellReady()
         }
-        let service = NodeService(node: node, api: api, readiness: readiness)
+        let service = NodeService(
+            node: node, api: api, readiness: readiness, endRequests: try EndRequests.listen())
         // A node that leaves its mesh ends by itself.
         let services = ServiceGroup(
             configuration: .init(
                 services: [
                     .init(service: service, successTerminationBehavior: .gracefullyShutdownGroup)
-                ], gracefulShutdownSignals: [.sigterm, .sigint], logger: logger))
-        let endings = EndRequests()
-        await endings.hear()
+                ], logger: logger))
         let watch = Supervisor.watch { _ = await node.neighbours() }
         let reloading =
             Self.isReloadable
@@ -82,7 +81,7 @@ struct ServerProcess {
             reloading?.cancel()
         }
         try await services.run()
-        if node.wantsToBeginAnew { Self.beginAnew(with: node.key, unless: endings) }
+        if node.wantsToBeginAnew { Self.beginAnew(with: node.key) }
     }
 
     /// Has the node begin anew when it is told to, unless the settings have become wrong.
@@ -103,10 +102,11 @@ struct ServerProcess {
     }
 
     /// Becomes a new process under the same number: whatever judged by the old keys is gone.
-    private static func beginAnew(with key: UnlockedKey?, unless endings: EndRequests) {
-        // What comes from here on waits for the new process.
-        endings.holdBack()
-        guard !endings.hasCome else { return }
+    private static func beginAnew(with key: UnlockedKey?) {
+        // From here on a signal ends this process or waits for the new one.
+        EndRequests.exitImmediately()
+        EndRequests.holdBack()
+        guard !EndRequests.hasCome else { return }
         if let key { KeyHandover.leave(key) }
         let words = CommandLine.arguments.map { strdup($0) } + [nil]
         execv("/proc/self/exe", words)
