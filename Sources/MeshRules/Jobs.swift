@@ -202,7 +202,7 @@ struct RequestPart: Sendable {
         guard let naming else { return .none }
         let name = RequestName(
             name: naming.name, index: start + index, count: count, isNew: isNew)
-        return Extensions(withFingerprint ? [name.field, naming.fingerprint.field] : [name.field])
+        return Extensions(withFingerprint ? [name.field, naming.fingerprintField] : [name.field])
     }
 }
 
@@ -324,7 +324,9 @@ extension FloorShortage: CustomStringConvertible {
     package var description: String {
         let left = "'\(lacking.key)' has \(value) left"
         return holders.isEmpty
-            ? left : left + "; this server holds the rights to \(own) and could not obtain more from its peers"
+            ? left
+            : left
+                + "; this server holds the rights to \(own) and could not obtain more from its peers"
     }
 }
 

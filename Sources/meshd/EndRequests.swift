@@ -5,8 +5,8 @@ import Synchronization
 
 /// Receives SIGTERM and SIGINT.
 ///
-/// It uses a plain handler. A Dispatch signal source ignores the signal until its registration
-/// completes, which loses a request that arrives while the server starts.
+/// One plain handler keeps the request until the server can act on it. A service group misses a
+/// signal that arrives before it has registered its own source.
 enum EndRequests {
     private static let signals = [SIGTERM, SIGINT]
     private static let received = Atomic(false)

@@ -1,25 +1,40 @@
 # SPDX-License-Identifier: Apache-2.0
 """A server never loses a request to stop."""
 
+import os
 import signal
 import time
 import unittest
+from contextlib import suppress
 
 from harness import Mesh, Sandbox
 
 
+def has_signal_source(pid):
+    with suppress(FileNotFoundError):
+        return any("signalfd" in os.readlink(entry.path) for entry in list(os.scandir(f"/proc/{pid}/fd")))
+    return False
+
+
 class SignalTests(unittest.TestCase):
-    def test_sigterm_ends_a_server_at_any_moment_of_a_start_or_reload(self):
-        server = Mesh(self.enterContext(Sandbox())).join("centre")
-        began = time.monotonic()
-        server.start()
-        start_seconds = time.monotonic() - began
-        server.stop()
-        for step in range(40):
-            is_reload = step % 4 == 0
-            server.start(wait=is_reload)
-            if is_reload:
-                server.process.send_signal(signal.SIGHUP)
-            time.sleep(start_seconds * step / 40 * (2 if is_reload else 1))
-            server.process.terminate()
-            self.assertIn(server.process.wait(20), (0, -signal.SIGTERM))
+    def setUp(self):
+        self.server = Mesh(self.enterContext(Sandbox())).join("centre")
+
+    def assert_sigterm_ends_it(self):
+        self.server.process.terminate()
+        self.assertIn(self.server.process.wait(20), (0, -signal.SIGTERM))
+
+    def test_sigterm_ends_a_server_that_is_setting_up_its_signal_handling(self):
+        for _ in range(20):
+            self.server.start(wait=False)
+            process = self.server.process
+            while not has_signal_source(process.pid) and process.poll() is None:
+                pass
+            self.assert_sigterm_ends_it()
+
+    def test_sigterm_ends_a_server_at_any_moment_of_a_reload(self):
+        for step in range(10):
+            self.server.start()
+            self.server.process.send_signal(signal.SIGHUP)
+            time.sleep(step * 0.02)
+            self.assert_sigterm_ends_it()

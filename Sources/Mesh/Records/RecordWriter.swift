@@ -35,6 +35,7 @@ package struct RecordWriter: Sendable {
         }
         var part = try emptyPart(of: write.namespace, site: options.site, access: access)
         try add(checked, to: &part, access)
+        try checkSchema(&part)
         var request = WriteRequest(part)
         if let key = options.idempotencyKey {
             let (verb, content) = write.operation.fingerprint
@@ -69,6 +70,7 @@ package struct RecordWriter: Sendable {
             places.append((part, parts[part].writes.count))
             try add(checked, to: &parts[part], access)
         }
+        for index in parts.indices { try checkSchema(&parts[index]) }
         guard let first = parts.first else { throw MeshError(.limit, "the batch has no writes") }
         var request = WriteRequest(first, Array(parts.dropFirst()))
         if let key = options.idempotencyKey {
@@ -125,7 +127,7 @@ package struct RecordWriter: Sendable {
         return WriteRequest.Part(scope: scope, writes: [])
     }
 
-    /// Authorizes a write and checks it against the namespace's schema.
+    /// Authorizes a write.
     private func add(_ write: Write, to part: inout WriteRequest.Part, _ access: Access) throws {
         var write = write
         let namespace = part.scope.namespace
@@ -139,10 +141,12 @@ package struct RecordWriter: Sendable {
         case .read, nil: throw Self.denied(namespace)
         }
         part.writes.append(write)
-        // The rules reject a violation unless this is a retry of a write that was accepted.
-        if part.objection == nil {
-            part.objection = try node.records.schemas.violation(by: write, in: namespace)
-        }
+    }
+
+    /// The rules reject a violation unless this is a retry of a write that was accepted.
+    private func checkSchema(_ part: inout WriteRequest.Part) throws {
+        part.objection = try node.records.schemas.violation(
+            by: part.writes, in: part.scope.namespace)
     }
 
     private static func denied(_ namespace: String) -> MeshError {

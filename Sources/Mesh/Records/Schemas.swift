@@ -36,16 +36,28 @@ package struct Schemas: Sendable {
     }
 
     /// Describes how a write violates the namespace's schema; nil if it does not.
-    func violation(by write: Write, in namespace: String) throws -> String? {
+    func violation(by writes: [Write], in namespace: String) throws -> String? {
+        // Deletions and increments need no schema, which saves the lookup.
+        let hasValue = writes.contains {
+            if case .increment = $0.effect { false } else { $0.effect != .delete }
+        }
+        guard hasValue, let state = try definitions.state(of: namespace),
+            let schema = node.schemaCache.schema(of: namespace, in: state)
+        else { return nil }
+        for write in writes {
+            if let found = violation(of: schema, by: write, in: namespace) { return found }
+        }
+        return nil
+    }
+
+    private func violation(of schema: ValueSchema, by write: Write, in namespace: String) -> String?
+    {
         let isPatch: Bool
         switch write.effect {
         case .put: isPatch = false
         case .patch: isPatch = true
         case .delete, .increment: return nil
         }
-        guard let state = try definitions.state(of: namespace),
-            let schema = node.schemaCache.schema(of: namespace, in: state)
-        else { return nil }
         guard isPatch || ValueSchema.isJSON(write.contentType) else {
             return
                 "'\(write.key)': \(namespace) has a schema and takes JSON, not '\(write.contentType)'"

@@ -9,11 +9,14 @@ struct RequestNaming: Sendable {
     let name: [UInt8]
     let hash: Digest
     let fingerprint: RequestFingerprint
+    /// Encoded once for all records of the request.
+    let fingerprintField: Extensions.Field
 
     init(_ idempotency: (name: String, request: Digest)) {
         name = RequestName.name(of: idempotency.name)
         hash = idempotency.request
         fingerprint = RequestFingerprint(of: hash)
+        fingerprintField = fingerprint.field
     }
 
     /// Under which name this server remembers what it answered.

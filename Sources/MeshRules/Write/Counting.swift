@@ -24,9 +24,14 @@ extension RecordTransaction {
     ///
     /// - Returns: nil for one that is new, as also if its author was revoked with a cut before it.
     func known(_ increment: Increment, of key: RecordKey, in scope: Scope) -> Receipt? {
+        known(increment, of: key, in: scope, among: entries(for: increment, of: key, in: scope))
+    }
+
+    func known(
+        _ increment: Increment, of key: RecordKey, in scope: Scope, among entries: [StoredAnswer]
+    ) -> Receipt? {
         let versions = live(key, in: scope)
-        let hash = IncrementMemory.hash(increment)
-        let remembered = entries(for: increment, of: key, in: scope).first { $0.request == hash }
+        let remembered = entries.first { $0.request == IncrementMemory.hash(increment) }
         let listed = versions.first { $0.cell?.names(increment) ?? false }
         return (listed?.dot ?? remembered?.receipts.first?.dot).map {
             counted(at: $0, among: versions)
@@ -146,11 +151,14 @@ extension RecordTransaction {
     /// Writes this node's next cell. If a duplicate has left its recent list, it may be time to
     /// cancel that.
     mutating func append(_ cell: CounterCell, of key: RecordKey, at dot: Dot, to scope: Scope) {
-        let before = live(key, in: scope).filter { $0.dot.author.node == context.node }
-            .compactMap(\.cell).flatMap(\.entries)
         let hasNewShared = cell.entries.contains { entry in
             !entry.shared.isEmpty
-                && !before.contains { $0.life == entry.life && $0.shared == entry.shared }
+                && !live(key, in: scope).contains { version in
+                    version.dot.author.node == context.node
+                        && version.cell?.entries.contains {
+                            $0.life == entry.life && $0.shared == entry.shared
+                        } == true
+                }
         }
         if hasNewShared { retries.counters.insert(KeyName(scope: scope, key: key)) }
         append(cell.record(key, stamp: nextStamp()), at: dot, .counter, to: scope)

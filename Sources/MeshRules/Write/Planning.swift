@@ -94,7 +94,8 @@ extension RecordTransaction {
         }
         guard plan.recordCount <= CommitHeader.recordsMax else {
             throw .limit(
-                "the batch writes \(plan.recordCount) fields; the limit is \(CommitHeader.recordsMax)")
+                "the batch writes \(plan.recordCount) fields; the limit is \(CommitHeader.recordsMax)"
+            )
         }
         return plan
     }
@@ -150,10 +151,11 @@ extension RecordTransaction {
         if case .increment(let amount, let hasFloor) = write.effect {
             let increment = try increment(write, amount, at: index, of: request)
             // What was counted before has its answer, whatever became of the key since.
-            if known(increment, of: write.key, in: scope) != nil { return .known(increment) }
-            guard entries(for: increment, of: write.key, in: scope).isEmpty else {
-                throw .idempotencyMismatch
+            let stored = entries(for: increment, of: write.key, in: scope)
+            if known(increment, of: write.key, in: scope, among: stored) != nil {
+                return .known(increment)
             }
+            guard stored.isEmpty else { throw .idempotencyMismatch }
             try check(write, key, in: scope, merge: merge)
             if hasFloor { try checkFloor(increment, key, key: write.key, in: scope) }
             try add(increment, to: &key, write.key, in: scope)

@@ -22,6 +22,7 @@ package protocol RawFile: Sendable {
 final class LocalFile: RawFile {
     let path: String
     private let descriptor: Int32
+    private let identity: (device: dev_t, inode: ino_t)
 
     /// Returns nil if the file does not exist.
     init?(_ path: String) throws(StoreError) {
@@ -30,8 +31,15 @@ final class LocalFile: RawFile {
             if errno == ENOENT || errno == ENOTDIR { return nil }
             throw .system("read", path)
         }
+        var opened = stat()
+        guard fstat(descriptor, &opened) == 0 else {
+            let error = StoreError.system("read", path)
+            close(descriptor)
+            throw error
+        }
         self.path = path
         self.descriptor = descriptor
+        identity = (opened.st_dev, opened.st_ino)
     }
 
     deinit { close(descriptor) }
@@ -39,9 +47,8 @@ final class LocalFile: RawFile {
     var size: Int { max(0, lseek(descriptor, 0, SEEK_END)) }
 
     var isAtPath: Bool {
-        var (opened, named) = (stat(), stat())
-        guard fstat(descriptor, &opened) == 0, stat(path, &named) == 0 else { return false }
-        return (opened.st_dev, opened.st_ino) == (named.st_dev, named.st_ino)
+        var named = stat()
+        return stat(path, &named) == 0 && identity == (named.st_dev, named.st_ino)
     }
 
     func read(_ count: Int, at offset: Int) throws(StoreError) -> [UInt8] {
