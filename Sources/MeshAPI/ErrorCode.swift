@@ -146,12 +146,14 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         .badHost: Entry(
             400, "Bad request", meaning: "The `Host` header is missing or repeated."),
         .badPath: Entry(400, "Bad request", meaning: "A path segment is malformed."),
-        .badQuery: Entry(400, "Bad request", meaning: "A query parameter is not percent-encoded UTF-8."),
+        .badQuery: Entry(
+            400, "Bad request", meaning: "A query parameter is not percent-encoded UTF-8."),
         .unknownParameter: Entry(
             400, "Bad request",
             meaning: "A query parameter is unknown; `detail` lists the valid ones."),
         .repeatedParameter: Entry(400, "Bad request", meaning: "A query parameter is repeated."),
-        .badLength: Entry(400, "Bad request", meaning: "The declared length of the body is invalid."),
+        .badLength: Entry(
+            400, "Bad request", meaning: "The declared length of the body is invalid."),
         .badJSON: Entry(
             400, "Bad request",
             meaning:
@@ -190,23 +192,28 @@ public enum ErrorCode: String, CaseIterable, Sendable {
             meaning: "`ack` must be `local`, `central`, or `site:1` to `site:16`."),
         .badWait: Entry(
             400, "Bad request", meaning: "`wait` must be `0ms` to `30000ms`, or `0s` to `30s`."),
-        .badPlace: Entry(400, "Bad request", meaning: "The path does not identify a write of this server."),
+        .badPlace: Entry(
+            400, "Bad request", meaning: "The path does not identify a write of this server."),
         .badAfter: Entry(400, "Bad request", meaning: "`after` is not a valid key."),
         .badLimit: Entry(400, "Bad request", meaning: "`limit` must be 1 to 1000."),
         .badSiblings: Entry(
             400, "Bad request", meaning: "`siblings` must be `shown` or `all`."),
         .badFollow: Entry(400, "Bad request", meaning: "`follow` must be `true` or `false`."),
         .badValues: Entry(400, "Bad request", meaning: "`values` must be `true` or `false`."),
-        .badCursor: Entry(400, "Bad request", meaning: "`since` or `Last-Event-ID` is not a valid cursor."),
+        .badCursor: Entry(
+            400, "Bad request", meaning: "`since` or `Last-Event-ID` is not a valid cursor."),
         .badSince: Entry(400, "Bad request", meaning: "`since` is not a valid time."),
         .badSite: Entry(400, "Bad request", meaning: "`site` is not a valid site name."),
         .badScope: Entry(
-            400, "Bad request", meaning: "The scope is invalid; a valid example is `orders@site/s12`."),
+            400, "Bad request",
+            meaning: "The scope is invalid; a valid example is `orders@site/s12`."),
         .badNamespace: Entry(400, "Bad request", meaning: "The namespace name is invalid."),
         .badSubject: Entry(400, "Bad request", meaning: "The server name or ID is invalid."),
-        .badToken: Entry(400, "Bad request", meaning: "The token's name or permissions are missing or invalid."),
+        .badToken: Entry(
+            400, "Bad request", meaning: "The token's name or permissions are missing or invalid."),
         .badManifest: Entry(400, "Bad request", meaning: "The manifest ID is invalid."),
-        .badPlaces: Entry(400, "Bad request", meaning: "`places` is not a valid list of chunk indexes."),
+        .badPlaces: Entry(
+            400, "Bad request", meaning: "`places` is not a valid list of chunk indexes."),
         .badRelease: Entry(400, "Bad request", meaning: "The release number is invalid."),
         .badPublication: Entry(
             400, "Bad request", meaning: "The body is not a release followed by its manifest."),
@@ -217,7 +224,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
             403, "Not allowed",
             meaning: "The token or the client's address does not permit this request."),
         .hostRefused: Entry(
-            403, "Host refused", meaning: "The `Host` header is not a name of this server; see `http.hosts`."),
+            403, "Host refused",
+            meaning: "The `Host` header is not a name of this server; see `http.hosts`."),
         .originRefused: Entry(
             403, "Origin refused",
             meaning: "The request's origin is not listed in `http.origins`."),
@@ -233,7 +241,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
             remains: .nothing,
             again: .later),
         .unknownNamespace: Entry(
-            404, "Unknown namespace", meaning: "The namespace does not exist, or its policy has not reached this server yet.",
+            404, "Unknown namespace",
+            meaning: "The namespace does not exist, or its policy has not reached this server yet.",
             remains: .nothing,
             again: .later),
         .unknownContent: Entry(
@@ -244,7 +253,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
             meaning: "The path does not support this method; `Allow` lists the supported ones."
         ),
         .tooSlow: Entry(
-            408, "Request timeout", meaning: "The request body did not arrive in time.", remains: .nothing,
+            408, "Request timeout", meaning: "The request body did not arrive in time.",
+            remains: .nothing,
             again: .same),
         .exists: Entry(
             409, "Already exists",
@@ -266,7 +276,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         .ambiguous: Entry(
             409, "Ambiguous", meaning: "Several servers have this name; `detail` lists them."),
         .notHandedOver: Entry(
-            409, "Handoff incomplete", meaning: "No other server has all of this server's data yet.",
+            409, "Handoff incomplete",
+            meaning: "No other server has all of this server's data yet.",
             remains: .nothing,
             again: .later),
         .notNewer: Entry(
@@ -281,22 +292,29 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         .preconditionFailed: Entry(
             412, "Precondition failed",
             meaning:
-                "The key's current version does not match the condition. Read it again before retrying."),
-        .tooLarge: Entry(413, "Too large", meaning: "The body exceeds the size limit of the route."),
-        .limit: Entry(413, "Limit exceeded", meaning: "The request exceeds a limit on records or batches."),
-        .targetTooLong: Entry(414, "URI too long", meaning: "The path and query string are too long."),
+                "The key's current version does not match the condition. Read it again before retrying."
+        ),
+        .tooLarge: Entry(
+            413, "Too large", meaning: "The body exceeds the size limit of the route."),
+        .limit: Entry(
+            413, "Limit exceeded", meaning: "The request exceeds a limit on records or batches."),
+        .targetTooLong: Entry(
+            414, "URI too long", meaning: "The path and query string are too long."),
         .encodingRefused: Entry(
             415, "Unsupported encoding", meaning: "Compressed request bodies are not supported."),
         .patchTypeRefused: Entry(
-            415, "Unsupported media type", meaning: "A patch must have the type `application/merge-patch+json`."),
+            415, "Unsupported media type",
+            meaning: "A patch must have the type `application/merge-patch+json`."),
         .idempotencyMismatch: Entry(
-            422, "Idempotency key reused", meaning: "The `Idempotency-Key` was already used for a different request."),
+            422, "Idempotency key reused",
+            meaning: "The `Idempotency-Key` was already used for a different request."),
         .policyRefused: Entry(
             422, "Policy refused", meaning: "The server could not verify the signed policy."),
         .approvalRefused: Entry(
             422, "Approval refused", meaning: "The server could not verify the signed approval."),
         .revocationRefused: Entry(
-            422, "Revocation refused", meaning: "The server could not verify the signed revocation."),
+            422, "Revocation refused", meaning: "The server could not verify the signed revocation."
+        ),
         .rootRefused: Entry(
             422, "Root document refused",
             meaning: "The server could not verify the root document."),
@@ -308,11 +326,13 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         .headTooLarge: Entry(
             431, "Headers too large", meaning: "The request headers are too large."),
         .internalError: Entry(
-            500, "Internal error", meaning: "The server failed to handle the request; check its log.",
+            500, "Internal error",
+            meaning: "The server failed to handle the request; check its log.",
             remains: .unknown,
             again: .same),
         .busy: Entry(
-            503, "Too busy", meaning: "The server has too many requests in progress.", remains: .nothing,
+            503, "Too busy", meaning: "The server has too many requests in progress.",
+            remains: .nothing,
             again: .same),
         .tooManyFeeds: Entry(
             503, "Too many feeds", meaning: "Too many change feeds are open.", remains: .nothing,
@@ -332,7 +352,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         .schemaViolated: Entry(
             422, "Schema violation", meaning: "The value does not match the namespace's schema."),
         .indexIncomplete: Entry(
-            503, "Index incomplete", meaning: "The index that the query needs is still being built.",
+            503, "Index incomplete",
+            meaning: "The index that the query needs is still being built.",
             remains: .nothing, again: .same),
         .unanswered: Entry(
             504, "Peer timeout", meaning: "Another server did not respond in time.",
@@ -344,7 +365,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
                 "The server is leaving the mesh and accepts no writes. Use another server of the site.",
             remains: .nothing, again: .operators),
         .damaged: Entry(
-            503, "Repair in progress", meaning: "The data is corrupt on this server and is being fetched again from a peer.",
+            503, "Repair in progress",
+            meaning: "The data is corrupt on this server and is being fetched again from a peer.",
             remains: .nothing,
             again: .same),
         .storage: Entry(

@@ -81,7 +81,9 @@ final class ExchangeHandler: ChannelDuplexHandler {
             // Where the reader is slow it is not the server that is silent.
             if !exchange.flow.isOpen { return handler.watch(context, patience, after: patience) }
             if rest > .nanoseconds(0) { return handler.watch(context, patience, after: rest) }
-            handler.end(context, ClientError.unreachable("timed out waiting for the server"), isSilent: true)
+            handler.end(
+                context, ClientError.unreachable("timed out waiting for the server"), isSilent: true
+            )
         }
     }
 
@@ -109,7 +111,9 @@ final class ExchangeHandler: ChannelDuplexHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        end(context, ClientError.unreachable("the connection closed before the response was complete"))
+        end(
+            context,
+            ClientError.unreachable("the connection closed before the response was complete"))
         context.fireChannelInactive()
     }
 

@@ -77,7 +77,8 @@ extension KeyError: CustomStringConvertible {
     public var description: String {
         switch self {
         case .empty: "the key is empty"
-        case .tooLong(let count): "the key has \(count) bytes; the limit is \(RecordKey.byteCountMax)"
+        case .tooLong(let count):
+            "the key has \(count) bytes; the limit is \(RecordKey.byteCountMax)"
         case .containsNUL: "the key contains a NUL byte"
         case .invalidUTF8: "the key is not valid UTF-8"
         case .tooManyComponents(let count):

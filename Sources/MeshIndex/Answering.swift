@@ -47,7 +47,8 @@ extension FieldIndex {
         if query.text.map({ QuerySQL.words(of: $0).isEmpty }) ?? false { query.text = nil }
         do { return try find(query, patience) } catch let error as DatabaseError {
             switch error.resultCode {
-            case .SQLITE_INTERRUPT: throw QueryRefusal("the query exceeded its time limit; add filters to narrow it")
+            case .SQLITE_INTERRUPT:
+                throw QueryRefusal("the query exceeded its time limit; add filters to narrow it")
             case .SQLITE_CORRUPT, .SQLITE_NOTADB:
                 discard()
                 throw IndexIncomplete(namespace: query.namespace, count: 0)

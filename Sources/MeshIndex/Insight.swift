@@ -307,7 +307,9 @@ extension FieldIndex {
     ) throws -> InsightRows {
         guard let path else {
             throw InsightRefusal(
-                reason: "SQL is not available on a server with encryption at rest, which keeps its indexes in memory; use another server")
+                reason:
+                    "SQL is not available on a server with encryption at rest, which keeps its indexes in memory; use another server"
+            )
         }
         // The others are built when somebody asks for them.
         let text = sql.lowercased()

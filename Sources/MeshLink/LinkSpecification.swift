@@ -69,7 +69,8 @@ extension LinkError: CustomStringConvertible {
         case .notAPeer: "the remote end does not speak the mesh protocol"
         case .noCommonVersion(let low, let high):
             "no common protocol version: the peer supports \(low) to \(high)"
-        case .unknownEpoch(let epoch): "the peer uses mesh secret epoch \(epoch), which this server does not accept"
+        case .unknownEpoch(let epoch):
+            "the peer uses mesh secret epoch \(epoch), which this server does not accept"
         case .handshake(.notAuthentic):
             "the handshake failed: the peer belongs to another mesh or has a different secret"
         case .handshake(let error): "the handshake failed: \(error)"
@@ -80,7 +81,8 @@ extension LinkError: CustomStringConvertible {
         case .selfConnect: "the address belongs to this server"
         case .rootIsOlder(let version):
             "the peer had version \(version) of the root document and was sent the newer one"
-        case .rootWasTaken(let version): "received version \(version) of the root document from the peer"
+        case .rootWasTaken(let version):
+            "received version \(version) of the root document from the peer"
         case .root(let reason): "the peer's root document was refused: \(reason)"
         case .badLength(let count): "invalid length \(count)"
         case .badFrame: "a frame was corrupt, replayed or out of order"

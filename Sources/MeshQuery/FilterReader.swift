@@ -13,7 +13,9 @@ package enum FilterReader {
     package static func condition(
         _ name: String, _ text: String, kind: (FieldPath) -> IndexDefinition.Kind?
     ) throws(QueryRefusal) -> Condition {
-        guard let path = FieldPath(name) else { throw QueryRefusal("'\(name)' is not a valid field path") }
+        guard let path = FieldPath(name) else {
+            throw QueryRefusal("'\(name)' is not a valid field path")
+        }
         return try condition(path, text, kind: kind(path) ?? .any)
     }
 
@@ -22,7 +24,8 @@ package enum FilterReader {
     ) throws(QueryRefusal) -> Condition {
         let parts = text.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2 else {
-            throw QueryRefusal("\(path)=\(text): the operator is missing; for equality, use \(path)=eq.\(text)")
+            throw QueryRefusal(
+                "\(path)=\(text): the operator is missing; for equality, use \(path)=eq.\(text)")
         }
         let (word, operand) = (parts[0], String(parts[1]))
         func value() -> Scalar { scalars(operand, kind)[0] }
@@ -74,7 +77,9 @@ package enum FilterReader {
         }
         guard !isQuoted else { throw QueryRefusal("'\(text)': unterminated quote") }
         all.append(item)
-        guard all.count <= valuesMax else { throw QueryRefusal("a list can have at most \(valuesMax) values") }
+        guard all.count <= valuesMax else {
+            throw QueryRefusal("a list can have at most \(valuesMax) values")
+        }
         return all
     }
 
@@ -97,7 +102,9 @@ package enum FilterReader {
             let words = part.split(separator: ".", omittingEmptySubsequences: false)
             let isDirected = ["asc", "desc"].contains(words.last)
             let name = (isDirected ? words.dropLast() : words[...]).joined(separator: ".")
-            guard let path = FieldPath(name) else { throw QueryRefusal("'\(part)' is not a valid field path") }
+            guard let path = FieldPath(name) else {
+                throw QueryRefusal("'\(part)' is not a valid field path")
+            }
             orders.append(
                 try QueryReader.order(path, isDirected ? words.last.map(String.init) : nil))
         }
@@ -113,9 +120,13 @@ package enum FilterReader {
     ) throws(QueryRefusal) -> [FieldPath] {
         var paths: [FieldPath] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            guard let path = FieldPath(part) else { throw QueryRefusal("'\(part)' is not a valid field path") }
+            guard let path = FieldPath(part) else {
+                throw QueryRefusal("'\(part)' is not a valid field path")
+            }
             if !paths.contains(path) { paths.append(path) }
-            guard paths.count <= most else { throw QueryRefusal("too many fields; the limit is \(most)") }
+            guard paths.count <= most else {
+                throw QueryRefusal("too many fields; the limit is \(most)")
+            }
         }
         return paths
     }

@@ -62,7 +62,8 @@ package struct Pattern: Hashable, Sendable {
             let all = max(least, most ?? (least + 1))
             weight += all * max(characters.ranges.count, 1)
             guard weight <= Self.weightMax else {
-                throw QueryRefusal("'\(text)' is too complex; use smaller repeat counts or fewer ranges")
+                throw QueryRefusal(
+                    "'\(text)' is too complex; use smaller repeat counts or fewer ranges")
             }
             for number in 1...max(all, 1) where number <= all {
                 steps.append(
@@ -80,7 +81,8 @@ package struct Pattern: Hashable, Sendable {
         case ".": return .any
         case "\\": return try escaped(&rest)
         case "[": return try characterClass(&rest)
-        case "(", ")", "|": throw QueryRefusal("'\(text)': groups and alternation are not supported")
+        case "(", ")", "|":
+            throw QueryRefusal("'\(text)': groups and alternation are not supported")
         case "*", "+", "?", "{", "}", "]", "^", "$":
             throw QueryRefusal("'\(text)': '\(first)' must be escaped with '\\' here")
         default: return Characters(ranges: [first.value...first.value])
@@ -125,7 +127,8 @@ package struct Pattern: Hashable, Sendable {
             if first == "\\" {
                 let some = try escaped(&rest)
                 guard !some.isInverted else {
-                    throw QueryRefusal("'\(text)': a negated class is not supported inside brackets")
+                    throw QueryRefusal(
+                        "'\(text)': a negated class is not supported inside brackets")
                 }
                 all.ranges += some.ranges
                 continue
@@ -135,7 +138,9 @@ package struct Pattern: Hashable, Sendable {
                 rest.removeFirst(2)
                 last = end == "\\" ? try escapedEnd(&rest) : end
             }
-            guard first <= last else { throw QueryRefusal("'\(text)': a character range is out of order") }
+            guard first <= last else {
+                throw QueryRefusal("'\(text)': a character range is out of order")
+            }
             all.ranges.append(first.value...last.value)
         }
         throw QueryRefusal("'\(text)': missing ']'")

@@ -88,7 +88,9 @@ package struct QueryReader {
     private mutating func path() throws -> FieldPath { try Self.path(try json.text()) }
 
     private static func path(_ text: String) throws(QueryRefusal) -> FieldPath {
-        guard let path = FieldPath(text) else { throw QueryRefusal("'\(text)' is not a valid field path") }
+        guard let path = FieldPath(text) else {
+            throw QueryRefusal("'\(text)' is not a valid field path")
+        }
         return path
     }
 
@@ -96,7 +98,9 @@ package struct QueryReader {
     private mutating func order() throws -> Query.Order {
         guard json.kind == .object else { return try Self.order(try path(), nil) }
         var members = try json.beginObject()
-        guard let name = try json.nextMember(&members) else { throw QueryRefusal("sort: an object must name a field") }
+        guard let name = try json.nextMember(&members) else {
+            throw QueryRefusal("sort: an object must name a field")
+        }
         let order = try Self.order(try Self.path(name), try json.text())
         guard try json.nextMember(&members) == nil else {
             throw QueryRefusal("sort: each object must have exactly one field")
@@ -109,12 +113,14 @@ package struct QueryReader {
         _ path: FieldPath, _ direction: String?
     ) throws(QueryRefusal) -> Query.Order {
         guard path.list == nil else {
-            throw QueryRefusal("sort: cannot sort by '\(path)', because it has several values per record")
+            throw QueryRefusal(
+                "sort: cannot sort by '\(path)', because it has several values per record")
         }
         switch direction {
         case nil, "asc": return Query.Order(path)
         case "desc": return Query.Order(path, descends: true)
-        case .some(let other): throw QueryRefusal("sort: the direction must be asc or desc, not '\(other)'")
+        case .some(let other):
+            throw QueryRefusal("sort: the direction must be asc or desc, not '\(other)'")
         }
     }
 
@@ -129,7 +135,9 @@ package struct QueryReader {
             case "key":
                 let text = try json.text()
                 key = Query.KeyTemplate(text)
-                if key == nil { throw QueryRefusal("join: '\(text)' is not a key template such as {sku}") }
+                if key == nil {
+                    throw QueryRefusal("join: '\(text)' is not a key template such as {sku}")
+                }
             case "selector": condition = try selector()
             default: throw QueryRefusal("join: unknown member '\(name)'")
             }
@@ -189,7 +197,9 @@ package struct QueryReader {
             case "$regex": parts.append(.field(path, .contains(try Pattern(try json.text()))))
             case "$not": parts.append(.not(try field(path, depth: depth + 1)))
             case "$elemMatch":
-                guard path.list == nil else { throw QueryRefusal("$elemMatch cannot be nested inside an array") }
+                guard path.list == nil else {
+                    throw QueryRefusal("$elemMatch cannot be nested inside an array")
+                }
                 let inner =
                     try isOfElements()
                     ? try field(FieldPath(list: nil, names: []), depth: depth + 1)
@@ -241,7 +251,8 @@ package struct QueryReader {
             }
             return .number(number)
         case .object, .array:
-            throw QueryRefusal("a field can be compared only with a string, a number, true, false or null")
+            throw QueryRefusal(
+                "a field can be compared only with a string, a number, true, false or null")
         }
     }
 }

@@ -103,7 +103,9 @@ struct SchemaReader {
         from known: ClosedRange<Int>, _ name: String
     ) throws -> ClosedRange<Int> {
         let least = try count(name)
-        guard least <= known.upperBound else { throw QueryRefusal("\(name) is greater than the maximum") }
+        guard least <= known.upperBound else {
+            throw QueryRefusal("\(name) is greater than the maximum")
+        }
         return least...known.upperBound
     }
 
@@ -111,7 +113,9 @@ struct SchemaReader {
         to known: ClosedRange<Int>, _ name: String
     ) throws -> ClosedRange<Int> {
         let most = try count(name)
-        guard most >= known.lowerBound else { throw QueryRefusal("\(name) is less than the minimum") }
+        guard most >= known.lowerBound else {
+            throw QueryRefusal("\(name) is less than the minimum")
+        }
         return known.lowerBound...most
     }
 }

@@ -114,12 +114,14 @@ package struct ValueSchema: Sendable {
             }
         case .text(let text):
             guard node.lengths.contains(text.unicodeScalars.count) else {
-                throw refuse("has \(text.unicodeScalars.count) characters, outside the allowed range")
+                throw refuse(
+                    "has \(text.unicodeScalars.count) characters, outside the allowed range")
             }
             guard let pattern = node.pattern else { break }
             guard text.unicodeScalars.count <= Pattern.textLengthMax else {
                 throw refuse(
-                    "is too long to match against a pattern; the limit is \(Pattern.textLengthMax) characters")
+                    "is too long to match against a pattern; the limit is \(Pattern.textLengthMax) characters"
+                )
             }
             if !pattern.isFound(in: text) {
                 throw refuse("does not match \(pattern.text)")
@@ -136,7 +138,8 @@ package struct ValueSchema: Sendable {
         while let name = try json.nextMember(&members) {
             if isPatch, json.kind == .null {
                 guard !node.required.contains(name) else {
-                    throw Violation(description: "\(prefix)\(name) is required and cannot be removed")
+                    throw Violation(
+                        description: "\(prefix)\(name) is required and cannot be removed")
                 }
                 _ = try json.isNull()
                 continue
@@ -164,7 +167,8 @@ package struct ValueSchema: Sendable {
             count += 1
         }
         guard node.itemCounts.contains(count) else {
-            throw Violation(description: "\(place) has \(count) elements, outside the allowed range")
+            throw Violation(
+                description: "\(place) has \(count) elements, outside the allowed range")
         }
     }
 

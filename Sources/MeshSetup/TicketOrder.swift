@@ -29,7 +29,8 @@ package struct TicketOrder {
             return "'\(name)' is not a valid name: use letters, digits, '.', '_' and '-'"
         }
         guard groups.count <= Ticket.groupsMax, seeds.count <= TicketFile.seedsMax else {
-            return "a ticket can have at most \(Ticket.groupsMax) groups and \(TicketFile.seedsMax) seeds"
+            return
+                "a ticket can have at most \(Ticket.groupsMax) groups and \(TicketFile.seedsMax) seeds"
         }
         if let address = seeds.first(where: { Address($0) == nil }) {
             return "'\(address)' is not HOST:PORT"

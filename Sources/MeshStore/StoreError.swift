@@ -108,7 +108,8 @@ extension StoreError: CustomStringConvertible {
         case .otherNode: "the database belongs to a different server than the key in this directory"
         case .inUse(let pid): DirectoryError.inUse(pid: pid).description
         case .unusable(let why): why
-        case .unknownNamespace(let name): "unknown namespace '\(name)' (run: meshctl namespace list)"
+        case .unknownNamespace(let name):
+            "unknown namespace '\(name)' (run: meshctl namespace list)"
         case .notGranted(let scope):
             "this server may not write to \(scope)"
                 + (scope.isOfMesh ? "; write to a central server instead" : "")

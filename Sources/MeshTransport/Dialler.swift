@@ -83,7 +83,9 @@ final class Dialler: Sendable {
             }
             let prepared = channel.eventLoop.flatSubmit { initializer(channel) }
             try await prepared.flatMapThrowing { () -> EventLoopFuture<Void> in
-                guard channel.isActive else { throw DialError("the remote end closed the connection") }
+                guard channel.isActive else {
+                    throw DialError("the remote end closed the connection")
+                }
                 let opened = channel.eventLoop.makePromise(of: Void.self)
                 try channel.pipeline.syncOperations.addHandler(
                     ProxyHandler(handshake, opened: opened), position: .first)

@@ -29,7 +29,8 @@ package struct Honours: Hashable, Sendable {
     package init(decoding bytes: [UInt8]) throws(TrustError) {
         guard bytes.count <= Self.countMax * 32 else {
             throw .malformed(
-                "list of retained signatures", .tooLong("entries", bytes.count / 32, limit: Self.countMax))
+                "list of retained signatures",
+                .tooLong("entries", bytes.count / 32, limit: Self.countMax))
         }
         var list: Set<Digest> = []
         do throws(WireError) {

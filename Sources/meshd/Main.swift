@@ -61,8 +61,10 @@ struct Main: AsyncParsableCommand {
             learned from peers. Seeds, beacon senders and this host's own networks are always \
             allowed. Default: all private networks.
             """) var discoveryNetworks: String?
-    @Option(help: "The IPv4 multicast group for discovery beacons. Default: 239.255.73.74.") var discoveryGroup: String?
-    @Option(help: "The IPv6 multicast group for discovery beacons. Default: ff15::7374.") var discoveryGroup6: String?
+    @Option(help: "The IPv4 multicast group for discovery beacons. Default: 239.255.73.74.")
+    var discoveryGroup: String?
+    @Option(help: "The IPv6 multicast group for discovery beacons. Default: ff15::7374.")
+    var discoveryGroup6: String?
     @Option(help: "The UDP port for discovery beacons. Default: 7375.") var discoveryPort: String?
     @Option(help: "The multicast TTL of discovery beacons (1 to 255). Default: 1.")
     var discoveryTtl: String?
@@ -75,7 +77,8 @@ struct Main: AsyncParsableCommand {
     var siteAddress: String?
     @Option(help: "The directory for content releases. Default: content in the data directory.")
     var contentDirectory: String?
-    @Option(help: "The number of releases to keep per channel (2 to 100). Default: 3.") var contentKeep: String?
+    @Option(help: "The number of releases to keep per channel (2 to 100). Default: 3.")
+    var contentKeep: String?
     @Option(
         name: [.long, .customLong("content-activation-timeout")],
         help:

@@ -92,7 +92,8 @@ extension CloseReason: CustomStringConvertible {
         case .turnsTooMany: "too many concurrent sync messages"
         case .sync(let refusal): "the peer violated the sync protocol: \(refusal)"
         case .transport(let words): words
-        case .strikes(let forgery): "the peer keeps sending \(forgery.rawValue) that fail verification"
+        case .strikes(let forgery):
+            "the peer keeps sending \(forgery.rawValue) that fail verification"
         }
     }
 }

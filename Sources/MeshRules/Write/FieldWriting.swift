@@ -88,7 +88,8 @@ struct FieldDraft {
         let members: [FieldObject.Member]
         do throws(StrictJSON.Failure) { members = try FieldObject.members(of: body) } catch {
             throw .notFields(
-                "the value of '\(key)' must be a JSON object: byte \(error.offset): \(error.reason)")
+                "the value of '\(key)' must be a JSON object: byte \(error.offset): \(error.reason)"
+            )
         }
         for (name, _) in members {
             guard (1...FieldSpecification.nameBytesMax).contains(name.count) else {

@@ -25,7 +25,9 @@ struct RowSeal: Sendable {
             try $0.rows("SELECT bytes FROM record LIMIT 64") { $0.bytes(0) }
         }
         guard known == nil, let seal, some.isEmpty || some.contains(where: { seal.open($0) != nil })
-        else { throw StoreError.unusable("the records in \(path) are encrypted with a different key") }
+        else {
+            throw StoreError.unusable("the records in \(path) are encrypted with a different key")
+        }
         try pool.write { try Meta.set($0, "seal", value: seal.name.array) }
     }
 

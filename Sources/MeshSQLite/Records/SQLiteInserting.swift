@@ -44,7 +44,8 @@ extension SQLiteChanges {
             try discard(arrivals[index], db)
             guard try write(Self.insertOne, row, db: db) == 1 else {
                 throw StoreError.database(
-                    code: SQLITE_CORRUPT, message: "a record conflicts with a row that cannot be removed")
+                    code: SQLITE_CORRUPT,
+                    message: "a record conflicts with a row that cannot be removed")
             }
         }
     }
