@@ -85,14 +85,14 @@ struct VersionRepair {
 
     /// Whether a version is later than a write of which `copy` is one of several copies.
     private func outranks(_ version: TracedVersion, _ copy: TracedVersion) -> Bool {
-        // A reassertion's context covers more than its client had seen.
-        guard !version.isSameWrite(as: copy), let original = original(of: version) else {
-            return false
-        }
+        if version.isSameWrite(as: copy) { return false }
+        // A reassertion's context covers more than its client had seen. It stands in only when the
+        // original is no longer retained.
+        let seen = (original(of: version) ?? version.held).record.context
         let marks =
             (copy.attempts?.marks ?? []) + (copy.reassertion.map { [$0.original.dot] } ?? [])
         let follows = marks.contains {
-            lives.isBehind($0, original.dot) || original.record.context.covers($0, lives: lives)
+            lives.isBehind($0, version.write.dot) || seen.covers($0, lives: lives)
         }
         guard follows else { return false }
         // A late attempt may have seen writes that its client made afterwards.

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshReplication
+import Testing
+
+@testable import MeshRules
+
+@Suite struct `A reassertion whose original is no longer retained` {
+    private func dot(_ node: UInt8, _ sequence: UInt64) throws -> Dot {
+        let id = try #require(NodeID([UInt8](repeating: node, count: 32)))
+        return Dot(author: Author(node: id, life: Life(1)), sequence: sequence)
+    }
+
+    private func version(
+        at dot: Dot, stamp: UInt64, seen: [Dot], _ field: Extensions.Field
+    ) throws -> HeldVersion {
+        let record = Record(
+            kind: .put, stamp: HybridTime(stamp), key: try RecordKey("k"), context: Context(seen),
+            contentType: "", body: [], extensions: Extensions([field]))
+        return HeldVersion(dot: dot, id: .zero, record: record, merge: .register)
+    }
+
+    @Test func `overrules a third attempt`() throws {
+        let (first, second, original) = (try dot(1, 1), try dot(2, 1), try dot(3, 2))
+        let fingerprint = RequestFingerprint(bits: 7)
+        let mark = Reassertion(
+            of: .init(dot: original, origin: HybridTime(30)), generation: 1,
+            overruling: [.init(dot: second, origin: HybridTime(20))])
+        let paid = try version(at: try dot(3, 9), stamp: 30, seen: [second, original], mark.field)
+        let open = try version(at: first, stamp: 10, seen: [], fingerprint.field)
+        let attempts = RequestTrace(
+            fingerprint: fingerprint, origin: HybridTime(10), marks: [first, second])
+        let repair = VersionRepair(
+            versions: [
+                TracedVersion(paid, isLive: true, attempts: nil),
+                TracedVersion(open, isLive: true, attempts: attempts),
+            ], lives: ScopeLives(), node: original.author.node, wall: 0)
+        #expect(repair.corrections.map(\.supersedes) == [[paid.dot, first]])
+    }
+}
