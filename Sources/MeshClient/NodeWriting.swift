@@ -18,6 +18,8 @@ extension NodeClient {
         public var wait: String?
         /// A name under which a retry finds the first answer and writes nothing.
         public var idempotencyKey: String?
+        /// Marks the write in the change feed, so that a connector can skip its own writes.
+        public var origin: String?
 
         /// Asks for nothing more.
         public init() {}
@@ -102,6 +104,7 @@ extension NodeClient {
         call.wait = options.wait.flatMap { Duration(wait: $0) } ?? .zero
         if let type { call.headers.append(("Content-Type", type)) }
         if let tag = options.ifMatch { call.headers.append(("If-Match", "\"\(tag)\"")) }
+        if let origin = options.origin { call.headers.append(("Mesh-Origin", origin)) }
         if options.ifAbsent { call.headers.append(("If-None-Match", "*")) }
         if let name = options.idempotencyKey ?? requestName {
             call.headers.append(("Idempotency-Key", name))
@@ -121,6 +124,13 @@ extension NodeClient {
             call.headers.append(("Idempotency-Key", name))
         }
         return try Self.decode(try await connection.answer(call))
+    }
+
+    /// Writes a batch atomically. Conditions belong to its writes, not to `options`.
+    public func batch(_ batch: BatchRequest, options: WriteOptions) async throws -> WriteView {
+        try await write(
+            "POST", "/v1/batch" + (options.site.map { "?site=\(Self.escape($0))" } ?? ""),
+            body: Array(try MeshJSON.encode(batch)), type: "application/json", options: options)
     }
 
     /// Takes a batch whose JSON is written already; says nothing of its writes but that they are
