@@ -32,6 +32,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case badFollow = "bad_follow"
     case badValues = "bad_values"
     case badCursor = "bad_cursor"
+    case badOrigin = "bad_origin"
     case badSince = "bad_since"
     case badSite = "bad_site"
     case badScope = "bad_scope"
@@ -201,7 +202,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         .badFollow: Entry(400, "Bad request", meaning: "`follow` must be `true` or `false`."),
         .badValues: Entry(400, "Bad request", meaning: "`values` must be `true` or `false`."),
         .badCursor: Entry(
-            400, "Bad request", meaning: "`since` or `Last-Event-ID` is not a valid cursor."),
+            400, "Bad request", meaning: "`since`, `Last-Event-ID` or `progress` is malformed."),
+        .badOrigin: Entry(400, "Bad request", meaning: "`Mesh-Origin` is not a valid name."),
         .badSince: Entry(400, "Bad request", meaning: "`since` is not a valid time."),
         .badSite: Entry(400, "Bad request", meaning: "`site` is not a valid site name."),
         .badScope: Entry(

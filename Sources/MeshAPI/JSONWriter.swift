@@ -49,6 +49,10 @@ public struct JSONWriter: Sendable {
         _ name: StaticString, _ items: [String: T], item: (inout JSONWriter, T) -> Void
     ) {
         begin(name)
+        dictionary(items, item: item)
+    }
+
+    mutating func dictionary<T>(_ items: [String: T], item: (inout JSONWriter, T) -> Void) {
         object { writer in
             for (key, value) in items.sorted(by: { $0.key < $1.key }) {
                 writer.separate()
@@ -86,6 +90,15 @@ public struct JSONWriter: Sendable {
         bytes += Array((value ? "true" : "false").utf8)
     }
 
+    /// Embeds valid JSON on one line. Line breaks can only be white space between its tokens.
+    mutating func member(_ name: StaticString, json: String?) {
+        guard var json else { return }
+        begin(name)
+        let start = bytes.count
+        json.withUTF8 { bytes += $0 }
+        for index in start..<bytes.count where bytes[index] < 0x20 { bytes[index] = 0x20 }
+    }
+
     mutating func number(_ value: some BinaryInteger) { bytes += Array(String(value).utf8) }
 
     mutating func null() { bytes += Array("null".utf8) }
@@ -115,17 +128,23 @@ extension RecordView {
         writer.object { writer in
             writer.member("author", author)
             writer.member("base64", base64)
+            writer.member("cause", cause)
             writer.member("content_type", contentType)
             writer.member("cursor", cursor)
             writer.member("deleted", deleted)
             writer.member("etag", etag)
             writer.member("field", field)
+            writer.member("id", id)
             writer.member("key", key)
+            writer.member("life", life)
+            writer.member("merge", merge)
+            writer.member("origin", origin)
             writer.member("scope", scope)
             writer.member("sequence", sequence)
             writer.member("siblings", siblings)
             writer.member("text", text)
             writer.member("twin", twin)
+            if isJSON { writer.member("value", json: text) }
             writer.member("written_ms", writtenMs)
         }
     }

@@ -50,8 +50,7 @@ public struct NamespacesView: Codable, Sendable {
 
 /// One version of a key.
 ///
-/// A body that is valid JSON under a JSON media type stands as `value`, other text as `text`, other
-/// bytes as `base64`.
+/// A body is in `text` if it is UTF-8, and otherwise in `base64`. Responses repeat JSON in `value`.
 public struct RecordView: Codable, Sendable {
     /// The scope.
     public var scope: String
@@ -81,6 +80,23 @@ public struct RecordView: Codable, Sendable {
     public var field: String?
     /// The position in this node's change feed, for `since`.
     public var cursor: String?
+    /// In the feed: identifies the log entry, or the state of the key, on every server.
+    public var id: String?
+    /// In the feed: the incarnation of `author`, as decimal digits.
+    public var life: String?
+    /// In the feed: `log`, `register`, `fields` or `counter`.
+    public var merge: String?
+    /// In the feed: the `Mesh-Origin` of the write, if no other write contributes to the record.
+    public var origin: String?
+    /// In the feed: the record whose arrival caused the change, as `AUTHOR/LIFE/SEQUENCE`.
+    public var cause: String?
+    /// Has `write(to:)` repeat `text`, which must be valid JSON, as `value`.
+    package var isJSON = false
+
+    private enum CodingKeys: String, CodingKey {
+        case scope, key, contentType, text, base64, etag, deleted, author, sequence, writtenMs
+        case siblings, twin, field, cursor, id, life, merge, origin, cause
+    }
 
     /// Fills in a version.
     public init(

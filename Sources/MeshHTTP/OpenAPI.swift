@@ -264,13 +264,13 @@ enum OpenAPI {
                     pattern: tags)
             ]
         case .PUT where isRecord, .PATCH where isRecord, .DELETE where isRecord:
-            return conditions(tags) + [idempotency]
+            return conditions(tags) + [idempotency, origin]
         case .POST where route.template.hasSuffix("/increment"):
             return conditions(tags)
                 + [idempotency.merging(["required": true]) { $1 }]
         case .POST where route.template == "/v1/batch":
             return [
-                idempotency,
+                idempotency, origin,
                 header(
                     "Prefer", "Omit the per-write results from the response.",
                     pattern: "^return=minimal$"),
@@ -283,6 +283,12 @@ enum OpenAPI {
             ]
         default: return []
         }
+    }
+
+    private static var origin: Object {
+        header(
+            "Mesh-Origin", "Marks the write in the change feed.",
+            pattern: "^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$")
     }
 
     private static var idempotency: Object {

@@ -14,6 +14,7 @@ extension OpenAPI {
             "Batch": batch, "Increment": increment, "Token": token,
             "Servers": servers,
         ].merging(ofQueries) { $1 }.merging(OperatorSchemas.all) { $1 }
+            .merging(feedSchemas) { $1 }
     }
 
     static func text(_ description: String) -> Object {
@@ -69,6 +70,12 @@ extension OpenAPI {
                 "field": text(
                     "The field that this version belongs to, if a field has concurrent versions."),
                 "cursor": text("The position of this change in the feed, for `since`."),
+                "value": ["description": "The value, if it is JSON."],
+                "id": text("In the feed: identifies the log entry or the state on every server."),
+                "life": text("In the feed: the incarnation of the author, in decimal digits."),
+                "merge": text("In the feed: the merge kind."),
+                "origin": text("In the feed: the `Mesh-Origin` of the write."),
+                "cause": text("In the feed: the record that arrived, as AUTHOR/LIFE/SEQUENCE."),
             ],
             required: [
                 "scope", "key", "content_type", "etag", "deleted", "author", "sequence",

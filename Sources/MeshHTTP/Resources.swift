@@ -26,6 +26,7 @@ struct Resources: Sendable {
             acknowledger: node.records.acknowledger, node: node.certificate.node, isLegacy: isLegacy
         )
     }
+    var feedPages: FeedPageResource { FeedPageResource(changes: node.changes, feeds: feeds) }
     var changes: ChangeResource {
         ChangeResource(changes: node.changes, feeds: feeds, isLegacy: isLegacy)
     }

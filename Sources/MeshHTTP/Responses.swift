@@ -12,6 +12,7 @@ extension FieldName {
     static let cursor = FieldName("Mesh-Cursor")
     static let release = FieldName("Mesh-Release")
     static let siblings = FieldName("Mesh-Siblings")
+    static let writeOrigin = FieldName("Mesh-Origin")
 }
 
 extension Response {

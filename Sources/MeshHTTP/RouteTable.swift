@@ -109,6 +109,8 @@ enum RouteTable {
             .GET, "/v1/changes",
             query: ["namespace", "site", "prefix", "since", "follow", "values"]
         ) { try $0.changes.get($1) },
+        .later(.POST, "/v1/changes", body: .progress) { try $0.feedPages.post($1) },
+        .later(.POST, "/v1/changes/backlog", body: .progress) { try $0.feedPages.backlog($1) },
         .later(.GET, "/v1/conflicts", query: ["namespace", "site", "after", "limit"]) {
             try $0.records.conflicts($1)
         },

@@ -139,6 +139,8 @@ package struct WriteRequest: Sendable {
     }
     /// The same as records and stores have it.
     private(set) var naming: RequestNaming?
+    /// Marks the records, except those of counters.
+    package var origin: WriteOrigin?
 
     /// Names a request.
     package init(
@@ -171,7 +173,7 @@ package struct WriteRequest: Sendable {
             defer { start += part.writes.count }
             return RequestPart(
                 scope: part.scope, writes: part.writes, objection: part.objection, start: start,
-                count: count, naming: naming)
+                count: count, naming: naming, origin: origin)
         }
     }
 }
@@ -186,6 +188,7 @@ struct RequestPart: Sendable {
     /// How many writes the request has.
     let count: Int
     let naming: RequestNaming?
+    var origin: WriteOrigin?
 
     /// The increment that one of the writes asks for, with its name; nil for other writes, and
     /// where the request has none.
@@ -199,10 +202,12 @@ struct RequestPart: Sendable {
 
     /// What the record of one of the writes carries.
     func extensions(of index: Int, isNew: Bool, withFingerprint: Bool) -> Extensions {
-        guard let naming else { return .none }
+        let marks = origin.map { [$0.field] } ?? []
+        guard let naming else { return Extensions(marks) }
         let name = RequestName(
             name: naming.name, index: start + index, count: count, isNew: isNew)
-        return Extensions(withFingerprint ? [name.field, naming.fingerprintField] : [name.field])
+        return Extensions(
+            (withFingerprint ? [name.field, naming.fingerprintField] : [name.field]) + marks)
     }
 }
 

@@ -179,6 +179,17 @@ package protocol RecordSnapshot: RecordIndex {
     /// last to be seen here. Seals and spent logs are left out.
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)]
 
+    /// The head of one log, without what its life inherited.
+    func head(of log: LogName) throws -> LogHead
+
+    /// The live records of a log after a sequence number, ascending.
+    func liveRecords(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> [(held: HeldVersion, position: FeedPosition)]
+
+    /// How far the seals of a scope list each log.
+    func sealedLogs(in scope: Scope) throws -> [Author: UInt64]
+
     /// Where the feed first tells of what lives in a log past a place.
     ///
     /// - Parameter limit: of records to look at.

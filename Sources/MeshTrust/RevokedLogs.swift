@@ -41,6 +41,9 @@ package struct RevokedLogs: Sendable {
     /// Takes out a node whose enrol key the mesh has retired: nothing that it wrote stands.
     package mutating func retire(_ node: NodeID) { words[node] = [Words(span: .all, ends: [:])] }
 
+    /// The revoked nodes.
+    package var nodes: some Collection<NodeID> { words.keys }
+
     /// Whether a node is no member any more.
     package func contains(_ node: NodeID) -> Bool { words[node] != nil }
 

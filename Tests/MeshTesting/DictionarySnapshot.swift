@@ -9,7 +9,7 @@ internal import MeshTrust
 
 /// One state of the dictionaries.
 final class DictionarySnapshot: RecordSnapshot {
-    private let state: DictionaryRecords.State
+    let state: DictionaryRecords.State
     private let root: RootDocument
     let damage: Set<Damage> = []
     var mesh: MeshID { root.meshID }
@@ -20,7 +20,7 @@ final class DictionarySnapshot: RecordSnapshot {
         self.root = root
     }
 
-    private func held(_ log: LogName, _ sequence: UInt64, _ row: DictionaryRecords.Row)
+    func held(_ log: LogName, _ sequence: UInt64, _ row: DictionaryRecords.Row)
         -> HeldVersion
     {
         HeldVersion(
@@ -28,7 +28,7 @@ final class DictionarySnapshot: RecordSnapshot {
             merge: row.merge)
     }
 
-    private func rows(
+    func rows(
         where isWanted: (LogName, UInt64, DictionaryRecords.Row) -> Bool
     ) -> [(log: LogName, sequence: UInt64, row: DictionaryRecords.Row)] {
         state.logs.sorted { $0.key < $1.key }.flatMap { log, content in
@@ -130,7 +130,7 @@ final class DictionarySnapshot: RecordSnapshot {
         }
     }
 
-    private func family(_ name: FamilyName) -> Family {
+    func family(_ name: FamilyName) -> Family {
         var heads: [Life: LogHead] = [:]
         for (log, content) in state.logs
         where log.scope == name.scope && log.author.node == name.node && content.end != nil {

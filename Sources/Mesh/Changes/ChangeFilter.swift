@@ -2,20 +2,35 @@
 
 internal import MeshAPI
 internal import MeshCore
+internal import MeshCrypto
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 
 /// Selects the changes that one consumer receives.
 package struct ChangeFilter: Sendable {
     /// Sorted. Empty for all application namespaces that the client may read.
     let namespaces: [String]
-    /// Restricts namespaces that have records per site; nil for all sites on this node.
-    private let site: String?
+    /// Restricts namespaces that have records per site; empty for all sites on this node.
+    private let sites: Set<String>
     private let prefix: [UInt8]
     let access: Access
 
     package init(
         namespaces: [String], site: String?, prefix: String = "", access: Access
+    ) throws(MeshError) {
+        try self.init(
+            namespaces: namespaces, sites: site.map { [$0] } ?? [], prefix: prefix, access: access)
+    }
+
+    init(_ request: FeedRequestReader, access: Access) throws(MeshError) {
+        try self.init(
+            namespaces: request.namespaces, sites: request.sites, prefix: request.prefix,
+            access: access)
+    }
+
+    private init(
+        namespaces: [String], sites: [String], prefix: String, access: Access
     ) throws(MeshError) {
         for name in namespaces where !Name.isValidNamespace(name) {
             throw MeshError(.badNamespace, "'\(name)' is not a valid namespace name")
@@ -26,29 +41,52 @@ package struct ChangeFilter: Sendable {
         for name in namespaces where !access.knows(name) {
             throw .denied("reading \(name)", needs: "\(name):r")
         }
-        try ScopeResolver.validate(site: site)
+        for site in sites { try ScopeResolver.validate(site: site) }
         self.namespaces = Set(namespaces).sorted()
-        self.site = site
+        self.sites = Set(sites)
         self.prefix = Array(prefix.utf8)
         self.access = access
     }
 
     func includes(_ scope: Scope) -> Bool {
-        if let site, case .site(let other) = scope.audience, site != other { return false }
+        if case .site(let site) = scope.audience, !sites.isEmpty, !sites.contains(site) {
+            return false
+        }
         return namespaces.isEmpty
             ? !scope.isOfMesh && access.knows(scope.namespace)
             : namespaces.contains(scope.namespace)
     }
 
     func includes(_ change: StoredChange) -> Bool {
-        let key = change.key.utf8
-        return includes(change.scope) && key.starts(with: prefix)
-            && access.mayRead(change.scope.namespace, key)
+        includes(change.scope) && includes(change.key, in: change.scope)
+    }
+
+    private func includes(_ key: RecordKey, in scope: Scope) -> Bool {
+        key.utf8.starts(with: prefix) && access.mayRead(scope.namespace, key.utf8)
+    }
+
+    /// The same selection for the paged feed.
+    var paged: FeedSubscription.Filter {
+        FeedSubscription.Filter(
+            scopes: { includes($0) }, keys: { includes($1, in: $0) },
+            fingerprint: { fingerprint(of: $0.namespace) })
+    }
+
+    /// Identifies the selected keys of a namespace; 0 for all of them.
+    private func fingerprint(of namespace: String) -> UInt64 {
+        var prefixes: Set = [prefix]
+        if case .token(let token) = access, !access.mayRead(namespace, prefix) {
+            let grants = token.grants.filter { $0.covers(namespace) }
+            prefixes = Set(grants.map(\.prefix).filter { $0.starts(with: prefix) })
+        }
+        if prefixes == [[]] { return 0 }
+        let text = prefixes.map { Hex.encode($0) }.sorted().joined(separator: " ")
+        return ProgressText.abbreviation(of: Blake2b.hash(Array(text.utf8)).array)
     }
 
     /// Equal for filters that include the same scopes, which can share checkpoints.
     var cacheKey: String {
-        let part = "@\(site ?? "") " + namespaces.joined(separator: ",")
+        let part = "@\(sites.sorted().joined(separator: ",")) " + namespaces.joined(separator: ",")
         guard namespaces.isEmpty, case .token(let token) = access else { return part }
         return part + "* " + token.grants.map(\.text).joined(separator: " ")
     }

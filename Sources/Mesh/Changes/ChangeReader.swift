@@ -45,6 +45,7 @@ package struct ChangeReader: Sendable {
             position = reached
             let wanted = changes.filter {
                 filter.includes($0) && !start.covers($0) && !start.tellsLater($0)
+                    && !start.repeats($0)
             }
             return .changes(wanted.map { record(of: $0) })
         }
@@ -61,7 +62,7 @@ package struct ChangeReader: Sendable {
             return MeshRecord(removed: change, epoch: epoch)
         }
         var record = MeshRecord(state.told(for: version), of: state, in: change.scope, epoch: epoch)
-        record.position = change.position
+        (record.position, record.cause) = (change.position, change.version?.dot)
         return record
     }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshAPI
+package import MeshAPI
 internal import MeshRules
 internal import MeshStore
 
@@ -40,6 +40,19 @@ public struct ChangeService: Sendable {
             let start = try store.resume(cursor.bookmark, of: cursor.epoch, { filter.includes($0) })
         else { throw MeshError.cursorGone }
         return ChangeReader(store, filter, from: start)
+    }
+
+    /// Opens the paged feed for the JSON of a `FeedRequest`. Reads the database.
+    package func pager(for request: [UInt8], access: Access) throws -> FeedPager {
+        try FeedPager(node.store, try FeedRequestReader(request), access: access)
+    }
+
+    /// Measures what the paged feed would send for the same request. Reads the database.
+    package func backlog(for request: [UInt8], access: Access) throws -> FeedBacklog {
+        let request = try FeedRequestReader(request)
+        let filter = try ChangeFilter(request, access: access).paged
+        let (count, age) = try request.subscription.backlog(at: node.store, filter)
+        return FeedBacklog(events: count, oldestMs: age.map { UInt64($0 / .milliseconds(1)) })
     }
 
     /// Yields after changes and at each heartbeat, until the node stops.

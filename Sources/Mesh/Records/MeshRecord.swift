@@ -3,6 +3,7 @@
 internal import Foundation
 internal import MeshAPI
 package import MeshCore
+internal import MeshQuery
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
@@ -14,7 +15,10 @@ public struct MeshRecord: Sendable {
     /// Nil if all versions of the key were removed, as by a revocation.
     private let stored: StoredVersion?
     private let epoch: [UInt8]
+    private let stateOrigin: WriteOrigin?
     var position: FeedPosition
+    /// In the change feed, the record whose arrival caused the change.
+    package var cause: Dot?
 
     /// Identifies the state of the key, for a conditional write. It is the HTTP API's entity tag.
     public let version: String
@@ -27,11 +31,12 @@ public struct MeshRecord: Sendable {
         (self.scope, recordKey, self.stored) = (scope, state.key, stored)
         (self.epoch, position) = (epoch, stored.position)
         (version, siblings) = (state.etag, state.versions.count - 1)
+        stateOrigin = state.origin
         hasOtherEntries = state.versions.count > 1 && state.listed.count > 1
     }
 
     init(removed change: StoredChange, epoch: [UInt8]) {
-        (scope, recordKey, stored) = (change.scope, change.key, nil)
+        (scope, recordKey, stored, stateOrigin) = (change.scope, change.key, nil, nil)
         (self.epoch, position) = (epoch, change.position)
         (version, siblings, hasOtherEntries) = (EntityTag.of([]), 0, false)
     }
@@ -49,6 +54,24 @@ public struct MeshRecord: Sendable {
     /// Whether this version deletes the key.
     public var isDeleted: Bool { stored?.record.kind != .put }
 
+    /// Identifies this log entry, or this state of the key, on every server.
+    public var eventID: String {
+        if let stored, stored.merge == .log { return EventID.entry(stored, in: scope) }
+        return EventID.state(of: recordKey, in: scope, etag: version)
+    }
+
+    /// The origin that the writer gave, if no other write contributes to this record.
+    public var origin: String? {
+        guard let stored, stored.merge == .log else { return stateOrigin?.name }
+        return WriteOrigin(stored.record.extensions)?.name
+    }
+
+    /// Whether the body is valid JSON of a JSON media type. A peer may have stored anything.
+    package var isJSON: Bool {
+        ValueSchema.isJSON(contentType) && (try? StrictJSON.check(body)) != nil
+    }
+
+    package var merge: String? { stored?.merge.name }
     package var dot: Dot? { stored?.dot }
     /// Milliseconds since 1970 on the writer's clock.
     package var writtenMilliseconds: UInt64 { stored?.record.stamp.milliseconds ?? 0 }

@@ -88,6 +88,8 @@ public struct MeshWriteOptions: Sendable {
     public var wait: Duration?
     /// Makes a retry return the first result instead of writing again. It has 1 to 128 bytes.
     public var idempotencyKey: String?
+    /// Marks the write in the change feed, so that a connector can skip its own writes.
+    public var origin: String?
 
     /// Creates options.
     public init(

@@ -37,6 +37,7 @@ package struct RecordWriter: Sendable {
         try add(checked, to: &part, access)
         try checkSchema(&part)
         var request = WriteRequest(part)
+        request.origin = try Self.origin(options)
         if let key = options.idempotencyKey {
             let (verb, content) = write.operation.fingerprint
             request.idempotency = try Self.idempotency(
@@ -73,6 +74,7 @@ package struct RecordWriter: Sendable {
         for index in parts.indices { try checkSchema(&parts[index]) }
         guard let first = parts.first else { throw MeshError(.limit, "the batch has no writes") }
         var request = WriteRequest(first, Array(parts.dropFirst()))
+        request.origin = try Self.origin(options)
         if let key = options.idempotencyKey {
             let scopes = parts.map(\.scope.description).joined(separator: " ")
             request.idempotency = try Self.idempotency(
@@ -151,6 +153,16 @@ package struct RecordWriter: Sendable {
 
     private static func denied(_ namespace: String) -> MeshError {
         .denied("this write to \(namespace)", needs: "\(namespace):w")
+    }
+
+    private static func origin(_ options: MeshWriteOptions) throws(MeshError) -> WriteOrigin? {
+        guard let name = options.origin else { return nil }
+        guard let origin = WriteOrigin(name) else {
+            throw MeshError(
+                .badOrigin,
+                "'\(name)' is not a valid origin; use up to 63 letters, digits, '.', '_' and '-'")
+        }
+        return origin
     }
 
     private static func idempotency(

@@ -70,9 +70,11 @@ struct AcknowledgementResource: Sendable {
 }
 
 extension MeshWriteOptions {
-    /// Reads the parameters `site`, `ack` and `wait`, and the header `Idempotency-Key`.
+    /// Reads the parameters `site`, `ack` and `wait`, and the headers `Idempotency-Key` and
+    /// `Mesh-Origin`.
     init(_ call: Call) throws {
         self.init(site: call.site, idempotencyKey: call.request.headers[.idempotencyKey])
+        origin = call.request.headers[.writeOrigin]
         if let text = call.request.parameter("ack") {
             guard let level = AckLevel(name: text) else {
                 throw Problem(

@@ -3,6 +3,7 @@
 internal import Foundation
 internal import Mesh
 internal import MeshAPI
+internal import MeshCore
 internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
@@ -130,6 +131,11 @@ private struct FeedFormat: Sendable {
         var buffer = ByteBuffer()
         for record in records {
             var view = RecordView(record)
+            (view.id, view.merge, view.origin) = (record.eventID, record.merge, record.origin)
+            view.life = record.dot.map { String($0.author.life.value) }
+            view.cause = record.cause.map {
+                "\($0.author.node)/\($0.author.life.value)/\($0.sequence)"
+            }
             if !hasValues { (view.text, view.base64) = (nil, nil) }
             var json = JSONWriter()
             view.write(to: &json)

@@ -24,8 +24,8 @@ struct RecordResource: Sendable {
             throw Problem(.badSiblings, "siblings must be 'shown' or 'all', not '\(shown)'")
         }
         if shown == "all", found.records.contains(where: { !$0.isDeleted }) {
-            return .now(
-                try .json(RecordsView(records: found.records.map { RecordView($0) }, next: nil)))
+            let page = RecordsView(records: found.records.map { RecordView($0) }, next: nil)
+            return .now(.json(page.write(to:)))
         }
         if let value = found.value { return .now(try respond(with: value, to: call.request)) }
         var response = Response(error: Problem.notFound("\(found.scope) has no '\(key)'"))
@@ -126,5 +126,6 @@ extension RecordView {
             author: record.dot?.author.node.description ?? "", sequence: record.dot?.sequence ?? 0,
             writtenMs: record.writtenMilliseconds, siblings: record.siblings,
             twin: record.hasOtherEntries ? true : nil, field: record.field, cursor: record.cursor)
+        isJSON = record.isJSON
     }
 }

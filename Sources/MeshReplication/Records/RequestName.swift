@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
+package import MeshCore
 internal import MeshCrypto
 
 /// The name that an app gave a request, as its records carry it: a retry at a neighbour that has
@@ -95,5 +95,15 @@ package struct OneWrite: Hashable, Sendable {
         (name, index) = (carried.name, carried.index)
         (kind, part, self.merge) = (record.kind, record.part, merge)
         (contentType, body) = (record.contentType, record.body)
+    }
+
+    /// Writes everything that distinguishes it from other writes, for hashing.
+    package func encode(to writer: inout WireWriter) {
+        writer.append(name)
+        writer.count(index)
+        writer.u8(kind.rawValue)
+        writer.short(part)
+        writer.short(contentType.utf8)
+        writer.long(body)
     }
 }

@@ -38,6 +38,9 @@ package struct FeedPosition: Hashable, Comparable, Sendable {
         return FeedPosition(column: column - min(column, span))
     }
 
+    /// How long before a time, in milliseconds since 1970, this position was assigned.
+    package func age(at wall: UInt64) -> Duration { .milliseconds(wall - min(wall, column >> 10)) }
+
     /// Earlier is less.
     package static func < (lhs: FeedPosition, rhs: FeedPosition) -> Bool { lhs.column < rhs.column }
 }

@@ -71,6 +71,9 @@ package struct KeyState: Sendable {
     init(_ key: RecordKey, _ versions: [StoredVersion]) {
         self.key = key
         etag = EntityTag.of(versions.map(\.dot))
+        origin = versions.first.flatMap { WriteOrigin($0.record.extensions) }.flatMap { origin in
+            versions.allSatisfy { WriteOrigin($0.record.extensions) == origin } ? origin : nil
+        }
         if versions.count == 1, [.register, .log].contains(versions[0].merge) {
             self.versions = versions
             return
@@ -168,6 +171,9 @@ package struct KeyState: Sendable {
 
     /// Names the state: equal on two nodes that hold the same versions.
     package let etag: String
+
+    /// The origin that all versions share, if any.
+    package let origin: WriteOrigin?
 
     /// The shown version, if the key holds a value.
     package var value: StoredVersion? {

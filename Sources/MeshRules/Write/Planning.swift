@@ -80,6 +80,7 @@ extension RecordTransaction {
             if records > 0 {
                 plan.recordCount += records
                 plan.byteCount += size(step, of: write, key, isNamed: request.naming != nil)
+                plan.byteCount += records * (request.origin?.fieldByteCount ?? 0)
                 // No author has this place: it stands for the one that the record will have.
                 key.live = [Dot(author: author, sequence: Dot.sequenceMax - UInt64(index))]
                 key.holdsValue = key.fields?.holdsValue ?? (write.kind == .put)

@@ -219,7 +219,7 @@ final class SQLiteSnapshot: RecordSnapshot {
             parity: commit.parity, rows: rows)
     }
 
-    private func firstHole(_ log: LogKey) throws -> UInt64? {
+    func firstHole(_ log: LogKey) throws -> UInt64? {
         try db.first(
             "SELECT sequence FROM damage WHERE scope = ? AND author = ? ORDER BY sequence LIMIT 1",
             .int(log.scope), .int(log.author)
@@ -303,14 +303,14 @@ final class SQLiteSnapshot: RecordSnapshot {
         return (row.frontier, row.header, row.signature)
     }
 
-    private struct LogRow {
+    struct LogRow {
         let frontier: UInt64
         let header: CommitHeader
         let signature: Signature
         let head: Digest
     }
 
-    private func logRow(_ key: LogKey, _ log: LogName) throws -> LogRow? {
+    func logRow(_ key: LogKey, _ log: LogName) throws -> LogRow? {
         let row = try db.first(
             """
             SELECT frontier, header, signature, head, sum FROM log WHERE scope = ? AND author = ?

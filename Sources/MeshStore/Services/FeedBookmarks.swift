@@ -78,6 +78,12 @@ package struct FollowerStart: Sendable {
         return isSettled && known.checkpoint.covers(version.dot, in: change.scope)
     }
 
+    /// Whether a change is a further attempt of a log entry that has an idempotency key.
+    package func repeats(_ change: StoredChange) -> Bool {
+        guard let version = change.version, version.merge == .log else { return false }
+        return change.state.map { $0.shown(for: version).dot != version.dot } ?? false
+    }
+
     /// Whether a change is told with a later one of its key: a write of many fields is told once,
     /// as the object then is. Not where the later one may be covered.
     package func tellsLater(_ change: StoredChange) -> Bool {
@@ -173,27 +179,28 @@ struct FeedBookmarks {
     /// list anew.
     ///
     /// A position that has come no further than what is left of its epoch says it all. One of a
-    /// neighbour is of no use here, and the follower goes on from what it was told of each log. One
-    /// of this server's own that is of no use any more is so for a reason: something was hidden, or
-    /// is lost.
+    /// neighbour is of no use here, and the follower goes on from what it was told of each log. So
+    /// does one whose row was trimmed, unless a repair has restarted the feed.
     func resume(
         _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
     ) throws -> FollowerStart? {
         if let position = try store.resume(bookmark.position, of: epoch) {
             return FollowerStart(at: position)
         }
-        guard let checkpoint = bookmark.checkpoint.flatMap({ try? Checkpoint(decoding: $0) }),
-            !checkpoint.isBy(store.identity.certificate.node)
+        guard let checkpoint = bookmark.checkpoint.flatMap({ try? Checkpoint(decoding: $0) })
         else { return nil }
-        return try resume(checkpoint, scopes)
+        let isOwn = checkpoint.isBy(store.identity.certificate.node)
+        if try isOwn && store.resume(.beginning, of: epoch) == nil { return nil }
+        return try resume(checkpoint, from: isOwn ? bookmark.position : nil, scopes)
     }
 
     /// The longest pause between two comparisons.
     private static let lately = Duration.seconds(20)
 
+    /// - Parameter own: The follower's position, if this server issued the checkpoint.
     /// - Returns: nil where not all that the follower was told is here, or very much is new to it.
     private func resume(
-        _ checkpoint: Checkpoint, _ scopes: (Scope) -> Bool
+        _ checkpoint: Checkpoint, from own: FeedPosition?, _ scopes: (Scope) -> Bool
     ) throws -> FollowerStart? {
         // Of what comes after this the follower is told, whether it knows it or not.
         let end = store.lastPosition
@@ -211,7 +218,7 @@ struct FeedBookmarks {
                 }
             }
             guard let checkpoint = checkpoint.naming(by: ends, in: scopes) else { return nil }
-            var start = settled
+            var start = own ?? settled
             let told = checkpoint.counts.filter { scopes($0.key) }
             for scope in Set(logs.keys).union(told.keys) {
                 let heads = logs[scope] ?? []
@@ -219,7 +226,7 @@ struct FeedBookmarks {
                 for (log, head) in heads where head.frontier > 0 {
                     guard
                         let place = try place(in: log, head, told: checkpoint, snapshot),
-                        let first = try news(of: log, after: place, snapshot)
+                        let first = try news(of: log, after: place, isBounded: own == nil, snapshot)
                     else { return nil }
                     if place > 0 { known += 1 }
                     start = min(start, first)
@@ -227,6 +234,7 @@ struct FeedBookmarks {
                 // A log that is not here at all may be lost, or cut off with its author.
                 guard known == told[scope] ?? 0 else { return nil }
             }
+            if own != nil { return FollowerStart(at: start) }
             return FollowerStart(at: start, knowing: (checkpoint, through: end, settled))
         }
     }
@@ -244,11 +252,11 @@ struct FeedBookmarks {
     /// After which position the feed tells what lives in a log past a place; nil where that is more
     /// than a follower is to be told in this way.
     private func news(
-        of log: LogName, after place: UInt64, _ snapshot: any RecordSnapshot
+        of log: LogName, after place: UInt64, isBounded: Bool, _ snapshot: any RecordSnapshot
     ) throws -> FeedPosition? {
         let limit = StoreLimits.changesResumed
         let found = try snapshot.firstTold(of: log, after: place, limit: limit)
-        guard found.count < limit else { return nil }
+        guard found.count < limit || !isBounded else { return nil }
         return found.position?.previous ?? .end
     }
 

@@ -19,11 +19,13 @@ struct RepairGate {
         store.statistics.sinceDamage.flatMap { $0 < Self.repairWindow ? $0 : nil }
     }
 
-    func isRepairing(_ scope: Scope) throws -> Bool {
+    /// - Parameter snapshot: The caller's, if it is reading one.
+    func isRepairing(_ scope: Scope, in snapshot: (any RecordSnapshot)? = nil) throws -> Bool {
         if journal.awaitsRefill(of: scope) { return true }
         guard let age = recentDamageAge else { return false }
         // Damage that a read has just found is not yet counted in the database.
-        return try age < .seconds(1) || store.damageCount(in: scope) > 0
+        if age < .seconds(1) { return true }
+        return try snapshot?.holeCount(in: scope) ?? store.damageCount(in: scope) > 0
     }
 
     func requireComplete(_ scope: Scope) throws {

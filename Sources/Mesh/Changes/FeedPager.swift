@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+package import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// One consumer's connection to the paged feed.
+package struct FeedPager: Sendable {
+    private let store: Store
+    private let access: Access
+    private let start = ContinuousClock.now
+    private var feed: PagedFeed
+    /// Whether the consumer wants further changes once it has caught up.
+    package let follows: Bool
+
+    /// Reads the database.
+    init(_ store: Store, _ request: FeedRequestReader, access: Access) throws {
+        (self.store, self.access, follows) = (store, access, request.follows)
+        feed = try PagedFeed(
+            store, request.subscription, filter: ChangeFilter(request, access: access).paged)
+    }
+
+    /// Reads the next events from the database. After an error the pager is unusable.
+    package mutating func next() throws -> (events: [FeedEvent], isCaughtUp: Bool) {
+        if case .token(let token) = access, try !store.stands(token) {
+            throw MeshError(.unauthorised, "the token has expired or was revoked")
+        }
+        do {
+            let page = try feed.nextPage(at: .now - start)
+            return (page.items.map(FeedEvent.init), page.isCaughtUp)
+        } catch is PagedFeed.Interruption {
+            throw MeshError(.busy, "the server is repairing its database; resume the feed")
+        }
+    }
+
+    /// Returns what the events since the last call add to the consumer's progress.
+    package mutating func takeProgress() -> FeedProgressUpdate {
+        let (cursor, scopes) = feed.takeProgress()
+        return FeedProgressUpdate(
+            cursor: cursor.text,
+            scopes: Dictionary(uniqueKeysWithValues: scopes.map { ($0.description, $1) }))
+    }
+}
+
+extension FeedEvent {
+    fileprivate init(_ item: FeedItem) {
+        self.init(
+            type: .change, id: item.id, scope: item.scope.description,
+            namespace: item.scope.namespace)
+        if case .site(let name) = item.scope.audience { site = name }
+        switch item.kind {
+        case .reset: type = .reset
+        case .complete: type = .complete
+        case .retraction(let last):
+            type = .retraction
+            set(last)
+        case .change(let key, let version, let state, let origin):
+            (self.key, self.origin) = (key.description, origin?.name)
+            (etag, siblings) = (state.etag, max(state.versions.count - 1, 0))
+            deleted = version?.record.kind != .put
+            // Without a version the kind is unknown, but a log entry is never sent as deleted.
+            merge = (version?.merge ?? .register).name
+            guard let version else { return }
+            set(version.dot)
+            writtenMs = version.record.stamp.milliseconds
+            guard version.record.kind == .put else { return }
+            contentType = version.record.contentType
+            text = String(validating: version.record.body, as: UTF8.self)
+            if text == nil { base64 = Data(version.record.body).base64EncodedString() }
+        }
+    }
+
+    private mutating func set(_ dot: Dot) {
+        author = dot.author.node.description
+        (life, sequence) = (String(dot.author.life.value), dot.sequence)
+    }
+}

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+extension FeedPage {
+    /// Writes it as `MeshJSON.encode` does.
+    public func write(to writer: inout JSONWriter) {
+        writer.object { writer in
+            writer.member("caught_up", caughtUp)
+            writer.array("events", events) { $1.write(to: &$0) }
+            writer.nested("progress") { progress.write(to: &$0) }
+        }
+    }
+}
+
+extension FeedProgressUpdate {
+    func write(to writer: inout JSONWriter) {
+        writer.object { writer in
+            writer.member("cursor", cursor)
+            writer.dictionary("scopes", scopes) { writer, entries in
+                writer.dictionary(entries) { writer, value in
+                    if let value { writer.string(value) } else { writer.null() }
+                }
+            }
+        }
+    }
+}
+
+extension FeedEvent {
+    func write(to writer: inout JSONWriter) {
+        writer.object { writer in
+            writer.member("author", author)
+            writer.member("base64", base64)
+            writer.member("content_type", contentType)
+            writer.member("deleted", deleted)
+            writer.member("etag", etag)
+            writer.member("id", id)
+            writer.member("key", key)
+            writer.member("life", life)
+            writer.member("merge", merge)
+            writer.member("namespace", namespace)
+            writer.member("origin", origin)
+            writer.member("scope", scope)
+            writer.member("sequence", sequence)
+            writer.member("siblings", siblings)
+            writer.member("site", site)
+            writer.member("text", text)
+            writer.member("type", type.rawValue)
+            writer.member("written_ms", writtenMs)
+        }
+    }
+}

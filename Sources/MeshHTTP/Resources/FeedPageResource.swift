@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import NIOCore
+internal import NIOHTTP1
+
+/// `POST /v1/changes`: the change feed in pages, with progress that any server can resume from.
+struct FeedPageResource: Sendable {
+    let changes: ChangeService
+    let feeds: Allowance
+
+    func post(_ call: Call) throws -> Response {
+        let claim = try feeds.claimFeed(for: call.access)
+        let wakes = try changes.subscribe()
+        let pager = try changes.pager(for: call.request.body, access: call.access)
+        var response = Response(
+            status: .ok,
+            headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store"],
+            body: .stream { writer in
+                defer { claim.release() }
+                var sender = PageSender(pager: pager, writer: writer)
+                try await sender.catchUp()
+                guard pager.follows else { return }
+                for await _ in wakes { try await sender.catchUp() }
+            })
+        response.isEndless = pager.follows
+        return response
+    }
+
+    func backlog(_ call: Call) throws -> Response {
+        try .json(try changes.backlog(for: call.request.body, access: call.access))
+    }
+}
+
+/// Sends one client its pages.
+private struct PageSender {
+    /// Just under the interval at which an idle feed is woken.
+    private static let heartbeat = Duration.seconds(ChangeHub.beatSeconds - 1)
+    /// Writes within this time of a page share the next one, which bounds the cost of a consumer.
+    private static let linger = Duration.milliseconds(10)
+
+    var pager: FeedPager
+    let writer: ResponseWriter
+    /// When the client last heard that it had caught up; nil if it has had other pages since.
+    var lastCaughtUp: ContinuousClock.Instant?
+
+    mutating func catchUp() async throws {
+        while true {
+            let (events, isCaughtUp) = try pager.next()
+            // Progress alone can wait, so a client that stores it in the mesh causes no cycle.
+            let isQuiet = lastCaughtUp.map { .now - $0 < Self.heartbeat } ?? false
+            if !events.isEmpty || !isCaughtUp || !isQuiet {
+                var json = JSONWriter()
+                FeedPage(events: events, progress: pager.takeProgress(), caughtUp: isCaughtUp)
+                    .write(to: &json)
+                json.endLine()
+                try await writer.write(ByteBuffer(bytes: json.bytes))
+                lastCaughtUp = isCaughtUp ? .now : nil
+            }
+            if isCaughtUp { break }
+            await Task.yield()
+        }
+        if pager.follows { try await Task.sleep(for: Self.linger) }
+    }
+}
+
+extension BodyLimit {
+    /// A request with the progress of about 600,000 logs.
+    static let progress = Self(bytes: 30 << 20, seconds: 60)
+}

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// The name with which a connector marks its writes, so that its own sinks can skip them.
+///
+/// It is a label and no credential: any writer can give any origin. Layout: `RecordFormat`.
+package struct WriteOrigin: Hashable, Sendable {
+    private static let tag: UInt8 = 133
+
+    /// A name like that of a site.
+    package let name: String
+
+    /// Returns nil for an invalid name.
+    package init?(_ name: String) {
+        guard Name.isValid(name) else { return nil }
+        self.name = name
+    }
+
+    /// Returns nil if a record has no origin or a malformed one.
+    package init?(_ extensions: Extensions) {
+        guard let bytes = extensions[Self.tag] else { return nil }
+        self.init(String(decoding: bytes, as: UTF8.self))
+    }
+
+    /// The record extension.
+    package var field: Extensions.Field { Extensions.Field(tag: Self.tag, bytes: Array(name.utf8)) }
+
+    /// The length of the extension with its tag and length.
+    package var fieldByteCount: Int { 3 + name.utf8.count }
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// Derives the ids of feed events from replicated data, so that all servers agree on them.
+package enum EventID {
+    private enum Kind: UInt8 {
+        case namedEntry = 1
+        case entry, state, retraction, reset, complete
+    }
+
+    /// The id of a log entry. All attempts of a request with an idempotency key share it.
+    package static func entry(_ version: StoredVersion, in scope: Scope) -> String {
+        guard let write = OneWrite(version.record, .log) else {
+            // The content tells two entries apart that a forked log has at one sequence number.
+            return hash(.entry, scope) {
+                $0.author(version.dot.author)
+                $0.u64(version.dot.sequence)
+                $0.append(version.record.encoded)
+            }
+        }
+        return hash(.namedEntry, scope) {
+            $0.medium(version.record.key.utf8)
+            write.encode(to: &$0)
+        }
+    }
+
+    /// The id of a key's state.
+    ///
+    /// - Parameter generation: Changes when an earlier entity tag can return, as after a
+    ///   revocation. A consumer that deduplicates by id would otherwise drop the correction.
+    package static func state(
+        of key: RecordKey, in scope: Scope, etag: String, generation: UInt64 = 0
+    ) -> String {
+        hash(.state, scope) {
+            $0.medium(key.utf8)
+            $0.short(etag.utf8)
+            $0.u64(generation)
+        }
+    }
+
+    /// The id of the retraction of a log's records after `last`.
+    package static func retraction(after last: Dot, in scope: Scope) -> String {
+        hash(.retraction, scope) {
+            $0.author(last.author)
+            $0.u64(last.sequence)
+        }
+    }
+
+    /// The id of the beginning or the end of a reset.
+    package static func reset(of scope: Scope, generation: UInt64, isComplete: Bool) -> String {
+        hash(isComplete ? .complete : .reset, scope) { $0.u64(generation) }
+    }
+
+    private static func hash(
+        _ kind: Kind, _ scope: Scope, fields: (inout WireWriter) -> Void
+    ) -> String {
+        var writer = WireWriter(reserving: 256)
+        writer.u8(kind.rawValue)
+        writer.scope(scope)
+        fields(&writer)
+        return Hex.encode(Blake2b.hash(writer.bytes).array.prefix(16))
+    }
+}

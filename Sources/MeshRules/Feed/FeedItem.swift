@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+
+/// An event for a consumer of the paged feed.
+package struct FeedItem: Sendable {
+    /// What happened.
+    package enum Kind: Sendable {
+        /// A log entry or the state of a key. `version` is nil if the key has no record left.
+        case change(RecordKey, version: StoredVersion?, state: KeyState, origin: WriteOrigin?)
+        /// The records of a log after this one were revoked.
+        case retraction(Dot)
+        /// All records of the scope follow.
+        case reset
+        /// All records of the scope were sent since the last reset.
+        case complete
+    }
+
+    /// See `EventID`.
+    package let id: String
+    /// The scope.
+    package let scope: Scope
+    /// What happened.
+    package let kind: Kind
+
+    /// An entry of a log, among the live versions of its key.
+    package init(entry: StoredVersion, among versions: [StoredVersion], in scope: Scope) {
+        let key = entry.record.key
+        (id, self.scope) = (EventID.entry(entry, in: scope), scope)
+        kind = .change(
+            key, version: entry, state: KeyState(key, versions),
+            origin: WriteOrigin(entry.record.extensions))
+    }
+
+    /// The state that the live versions of a key make.
+    package init(stateOf key: KeyName, _ versions: [StoredVersion], generation: UInt64) {
+        let state = KeyState(key.key, versions)
+        id = EventID.state(of: key.key, in: key.scope, etag: state.etag, generation: generation)
+        scope = key.scope
+        kind = .change(key.key, version: state.versions.first, state: state, origin: state.origin)
+    }
+
+    /// The retraction of a log's records after `last`.
+    package init(retractionAfter last: Dot, in scope: Scope) {
+        (id, self.scope) = (EventID.retraction(after: last, in: scope), scope)
+        kind = .retraction(last)
+    }
+
+    /// The beginning or the end of a reset.
+    package init(resetOf scope: Scope, generation: UInt64, isComplete: Bool) {
+        id = EventID.reset(of: scope, generation: generation, isComplete: isComplete)
+        (self.scope, kind) = (scope, isComplete ? .complete : .reset)
+    }
+
+    /// The length of the value.
+    package var byteCount: Int {
+        guard case .change(_, let version, _, _) = kind else { return 0 }
+        return version?.record.body.count ?? 0
+    }
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// The text of progress entries: unsigned numbers in base 36, joined by dots.
+package enum ProgressText {
+    /// Encodes numbers.
+    package static func encode(_ numbers: UInt64...) -> String {
+        numbers.map { String($0, radix: 36) }.joined(separator: ".")
+    }
+
+    /// Returns nil unless the text is `count` numbers.
+    package static func decode(_ text: some StringProtocol, count: Int) -> [UInt64]? {
+        let parts = text.split(separator: ".", maxSplits: count, omittingEmptySubsequences: false)
+        let numbers = parts.compactMap { UInt64($0, radix: 36) }
+        return parts.count == count && numbers.count == count ? numbers : nil
+    }
+
+    /// Abbreviates a hash or a public key to its first eight bytes.
+    package static func abbreviation(of bytes: [UInt8]) -> UInt64 {
+        bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+    }
+}
+
+/// The short name of a log within its scope. A consumer stores one for every log that it has read.
+package struct LogTag: Hashable, Sendable {
+    let node: UInt64
+    let life: Life
+
+    /// Abbreviates an author.
+    package init(_ author: Author) {
+        (node, life) = (ProgressText.abbreviation(of: author.node.array), author.life)
+    }
+
+    init?(_ text: String) {
+        guard let numbers = ProgressText.decode(text, count: 2) else { return nil }
+        (node, life) = (numbers[0], Life(numbers[1]))
+    }
+
+    var text: String { ProgressText.encode(node, life.value) }
+}
+
+/// How far a consumer has read one log.
+struct LogProgress: Hashable, Sendable {
+    /// Every live record up to this sequence number was delivered.
+    var through: UInt64 = 0
+    /// Abbreviates the id of the commit that holds `through`; 0 if that was not stored.
+    var commit: UInt64 = 0
+    /// The highest sequence number that was delivered. It exceeds `through` after a gap.
+    var highest: UInt64 = 0
+
+    init() {}
+
+    init?(_ text: String) {
+        guard let numbers = ProgressText.decode(text, count: 3),
+            max(numbers[0], numbers[2]) <= Dot.sequenceMax
+        else { return nil }
+        (through, commit, highest) = (numbers[0], numbers[1], numbers[0] + numbers[2])
+    }
+
+    // Bounded: `highest` is never less than `through`.
+    var text: String { ProgressText.encode(through, commit, highest - through) }
+}
+
+/// The part of a consumer's progress that concerns a scope as a whole.
+struct ScopeMarker: Hashable, Sendable {
+    /// The name of its entry.
+    static let name = "scope"
+
+    struct Flags: OptionSet, Hashable {
+        let rawValue: UInt64
+        /// The consumer has received states of keys, and not only log entries.
+        static let hasStates = Flags(rawValue: 1)
+        /// The consumer has received everything up to the cursor.
+        static let isAttached = Flags(rawValue: 2)
+        /// The consumer's states may be newer than its frontiers say.
+        static let isInexact = Flags(rawValue: 4)
+        /// The consumer needs a reset, or has not received the end of one.
+        static let isResetting = Flags(rawValue: 8)
+    }
+
+    /// Identifies the keys that the consumer receives; the progress says nothing about others.
+    var filter: UInt64
+    var generation: UInt64 = 0
+    var flags: Flags = []
+
+    init(filter: UInt64) { self.filter = filter }
+
+    init?(_ text: String) {
+        guard let numbers = ProgressText.decode(text, count: 3) else { return nil }
+        (filter, generation, flags) = (numbers[0], numbers[1], Flags(rawValue: numbers[2]))
+    }
+
+    var text: String { ProgressText.encode(filter, generation, flags.rawValue) }
+}

@@ -1,0 +1,254 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshReplication
+package import MeshTrust
+
+/// What a server holds of a scope, for comparison with a consumer's progress.
+package struct ScopeSurvey {
+    let heads: [(log: LogName, head: LogHead)]
+    let sealed: [Author: UInt64]
+    let revoked: RevokedLogs
+    let isRepairing: Bool
+
+    /// - Parameter heads: In the order in which the logs are to be scanned.
+    package init(
+        heads: [(log: LogName, head: LogHead)], sealed: [Author: UInt64], revoked: RevokedLogs,
+        isRepairing: Bool
+    ) {
+        (self.heads, self.sealed) = (heads, sealed)
+        (self.revoked, self.isRepairing) = (revoked, isRepairing)
+    }
+}
+
+/// Decides which events one connection receives for one scope.
+///
+/// The scope's logs are scanned from the consumer's frontiers up to the cursor. After that, its
+/// records come from the feed. The article `FeedProgress` explains the rules.
+package struct ScopeFollower: Sendable {
+    /// How long a scope waits without news for records that its consumer already has.
+    package static let patience = Duration.seconds(60)
+    /// The same for a scope of which this server holds nothing, as while it is being filled.
+    package static let patienceWhenEmpty = Duration.seconds(3600)
+
+    private enum Phase: Equatable {
+        case new
+        case waiting(until: Duration)
+        case scanning
+        case streaming
+    }
+
+    private let scope: Scope
+    /// What the consumer has received.
+    package var progress: ScopeProgress
+    private var phase = Phase.new
+    /// The logs to scan, the current one last.
+    private var unscanned: [Author] = []
+    /// The last record of the current log that was scanned.
+    private var scanned: UInt64?
+    /// The first record of the current log that was left to the feed.
+    private var deferred = UInt64.max
+    /// Logs whose frontiers may be less than their heads.
+    private var unsettled: Set<Author> = []
+
+    /// Starts from a consumer's progress. Call `plan` next.
+    package init(_ scope: Scope, _ progress: ScopeProgress) {
+        (self.scope, self.progress) = (scope, progress)
+    }
+
+    /// Follows a scope whose records all come after the cursor.
+    package init(newScope scope: Scope, filter: UInt64) {
+        self.init(scope, ScopeProgress(filter: filter))
+        phase = .streaming
+    }
+
+    /// When a waiting scope has to be planned again; nil if it does not wait.
+    package var deadline: Duration? { if case .waiting(let until) = phase { until } else { nil } }
+
+    // MARK: Planning
+
+    /// Whether the progress has to be compared with the logs before an entry of the feed is taken.
+    ///
+    /// - Parameter dot: Nil for the notice that records of a key were removed.
+    package func needsPlan(before dot: Dot?) -> Bool {
+        deadline != nil || dot.map { progress.isAhead(in: $0.author) } ?? true
+    }
+
+    /// Skips the records that the server holds now.
+    package mutating func skip(_ survey: ScopeSurvey) {
+        for (log, head) in survey.heads {
+            progress.advance(log.author, to: head.told?.through ?? 0)
+            unsettled.insert(log.author)
+        }
+        phase = .streaming
+    }
+
+    /// Chooses between waiting, scanning, streaming and a reset.
+    package mutating func plan(
+        _ survey: ScopeSurvey, at now: Duration, commit: (LogName, UInt64) throws -> Digest?
+    ) rethrows -> [FeedItem] {
+        let cuts = progress.retract(in: scope, by: survey.revoked)
+        let isSame = try progress.compare(with: survey.heads, sealed: survey.sealed, commit: commit)
+        var items = cuts.map { FeedItem(retractionAfter: $0, in: scope) }
+        // A reset that this connection began goes on unless there is a new cause.
+        let needsReset =
+            !cuts.isEmpty || !isSame || progress.wouldRegress
+            || (progress.isResetting && phase != .streaming)
+        if !cuts.isEmpty || !isSame { progress.requireReset() }
+        let patience = survey.heads.isEmpty ? Self.patienceWhenEmpty : Self.patience
+        let until = deadline ?? now + patience
+        if (progress.wouldRegress && now < until) || (needsReset && survey.isRepairing) {
+            progress.detach()
+            phase = .waiting(until: now < until ? until : now + patience)
+            return items
+        }
+        if needsReset {
+            progress.beginReset()
+            items.append(
+                FeedItem(resetOf: scope, generation: progress.generation, isComplete: false))
+        }
+        let unread = survey.heads.filter { $0.head.frontier > progress.frontier(of: $0.log.author) }
+        unsettled.formUnion(unread.map(\.log.author))
+        if needsReset || (phase != .streaming && !progress.isAttached) {
+            (unscanned, scanned, deferred) = (unread.reversed().map(\.log.author), nil, .max)
+        }
+        phase = unscanned.isEmpty ? .streaming : .scanning
+        return items
+    }
+
+    // MARK: Scanning
+
+    /// The record after which the scan goes on; nil if there is nothing to scan.
+    package var scanPosition: Dot? {
+        unscanned.last.map { Dot(author: $0, sequence: scanned ?? progress.frontier(of: $0)) }
+    }
+
+    /// Takes the next live record of the current log.
+    ///
+    /// - Parameter versions: The live versions of its key; nil if the consumer filters it out.
+    package mutating func scan(
+        _ version: StoredVersion, of versions: [StoredVersion]?, head: LogHead, cursor: FeedPosition
+    ) -> FeedItem? {
+        let dot = version.dot
+        scanned = dot.sequence
+        guard version.position <= cursor else {
+            deferred = min(deferred, dot.sequence)
+            return nil
+        }
+        let item = versions.flatMap { versions in
+            self.item(version, of: versions, wasPassed: { _ in false }) { other in
+                if other.position > cursor { return !progress.covers(other.dot) }
+                if other.dot.author == dot.author { return other.dot.sequence > dot.sequence }
+                return !progress.covers(other.dot) && unscanned.contains(other.dot.author)
+            }
+        }
+        progress.note(dot, isState: version.merge != .log)
+        advanceScan(to: dot.sequence, head: head)
+        return item
+    }
+
+    /// Notes that the current log has no further live record.
+    package mutating func finishLog(head: LogHead) {
+        advanceScan(to: head.frontier, head: head)
+        _ = unscanned.popLast()
+        (scanned, deferred) = (nil, .max)
+        if unscanned.isEmpty { phase = .streaming }
+    }
+
+    private mutating func advanceScan(to sequence: UInt64, head: LogHead) {
+        guard let author = unscanned.last else { return }
+        progress.advance(author, to: min(sequence, deferred - 1, head.told?.through ?? 0))
+    }
+
+    // MARK: Streaming
+
+    /// Takes a record from the feed.
+    ///
+    /// - Parameter versions: The live versions of its key; nil if the consumer filters it out.
+    package mutating func take(
+        _ version: StoredVersion, of versions: [StoredVersion]?, at now: Duration
+    ) -> FeedItem? {
+        let (dot, isState) = (version.dot, version.merge != .log)
+        if let deadline {
+            if progress.isAhead(in: dot.author) {
+                phase = .waiting(until: max(deadline, now + Self.patience))
+            }
+            return nil
+        }
+        if isDelivered(version) { return nil }
+        // A repair has brought back a record within the frontier.
+        if isState, progress.covers(dot) { progress.renewStateIDs() }
+        let item = versions.flatMap { versions in
+            self.item(version, of: versions, wasPassed: { $0.position < version.position }) {
+                $0.position > version.position && !isDelivered($0)
+            }
+        }
+        progress.note(dot, isState: isState)
+        unsettled.insert(dot.author)
+        return item
+    }
+
+    /// Takes the notice that records of a key were removed without a successor.
+    ///
+    /// - Parameter versions: The live versions of the key; nil if the consumer filters it out.
+    package mutating func takeRemoval(
+        of key: RecordKey, leaving versions: [StoredVersion]?
+    ) -> FeedItem? {
+        // A log entry is withdrawn only by a retraction. Others return when the log is repaired.
+        guard let versions, progress.hasStates, !versions.contains(where: { $0.merge == .log })
+        else { return nil }
+        guard deadline == nil else {
+            progress.requireReset()
+            return nil
+        }
+        progress.renewStateIDs()
+        return FeedItem(
+            stateOf: KeyName(scope: scope, key: key), versions, generation: progress.generation)
+    }
+
+    /// Whether the consumer received a record from another server before it arrived here.
+    private func isDelivered(_ version: StoredVersion) -> Bool {
+        !progress.isAttached && progress.covers(version.dot)
+    }
+
+    /// Sends each named log entry once, and each state with the last of its versions.
+    private func item(
+        _ version: StoredVersion, of versions: [StoredVersion],
+        wasPassed: (StoredVersion) -> Bool, willFollow: (StoredVersion) -> Bool
+    ) -> FeedItem? {
+        let others = versions.lazy.filter { $0.dot != version.dot }
+        guard version.merge == .log else {
+            if others.contains(where: { $0.merge != .log && willFollow($0) }) { return nil }
+            let key = KeyName(scope: scope, key: version.record.key)
+            return FeedItem(stateOf: key, versions, generation: progress.generation)
+        }
+        let isRepeated = others.contains { other in
+            guard let write = OneWrite(other.record, other.merge),
+                write == OneWrite(version.record, .log)
+            else { return false }
+            return progress.covers(other.dot) || wasPassed(other)
+        }
+        return isRepeated ? nil : FeedItem(entry: version, among: versions, in: scope)
+    }
+
+    // MARK: Catching up
+
+    /// Moves the frontiers to the heads, once the feed has no further entry.
+    ///
+    /// - Returns: The end of a reset.
+    package mutating func settle(
+        head: (LogName) throws -> LogHead, commit: (LogName, UInt64) throws -> Digest?
+    ) rethrows -> FeedItem? {
+        guard phase == .streaming else { return nil }
+        for author in unsettled {
+            let log = LogName(scope: scope, author: author)
+            let head = try head(log)
+            progress.advance(author, to: head.told?.through ?? 0)
+            try progress.anchor(log, at: head, commit: commit)
+        }
+        unsettled = []
+        defer { progress.settle() }
+        guard progress.isResetting else { return nil }
+        return FeedItem(resetOf: scope, generation: progress.generation, isComplete: true)
+    }
+}

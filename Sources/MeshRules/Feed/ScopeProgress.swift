@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshTrust
+
+/// What one consumer has received of one scope, in terms that every server understands.
+///
+/// The article `FeedProgress` explains the rules.
+package struct ScopeProgress: Sendable {
+    /// What the consumer's cursor is worth at this server.
+    package enum Cursor: Sendable {
+        /// The feed continues from it.
+        case valid
+        /// It is missing, expired or from another server.
+        case unusable
+        /// It is from this server, whose feed a repair has restarted since.
+        case invalidated
+    }
+
+    private var logs: [LogTag: LogProgress] = [:]
+    private var marker: ScopeMarker
+    private var storedMarker: ScopeMarker?
+    private var changedLogs: Set<LogTag> = []
+    /// Logs of which the consumer has received more than this server holds.
+    private var lagging: Set<LogTag> = []
+
+    /// The progress of a consumer that has received nothing.
+    package init(filter: UInt64) { marker = ScopeMarker(filter: filter) }
+
+    /// Adds an entry that the consumer has stored. Returns false if it is malformed.
+    package mutating func restore(_ name: String, _ value: String) -> Bool {
+        if name == ScopeMarker.name {
+            storedMarker = ScopeMarker(value)
+            marker = storedMarker ?? marker
+            return storedMarker != nil
+        }
+        guard let tag = LogTag(name), let progress = LogProgress(value) else { return false }
+        logs[tag] = progress
+        return true
+    }
+
+    /// Returns the entries that have changed since the last call; nil removes one.
+    package mutating func takeChanges() -> [String: String?] {
+        var changes: [String: String?] = [:]
+        for tag in changedLogs { changes[tag.text] = .some(logs[tag]?.text) }
+        if marker != storedMarker { changes[ScopeMarker.name] = marker.text }
+        (changedLogs, storedMarker) = ([], marker)
+        return changes
+    }
+
+    /// Part of the ids of states.
+    package var generation: UInt64 { marker.generation }
+    /// Whether the consumer has received everything up to the cursor.
+    package var isAttached: Bool { marker.flags.contains(.isAttached) }
+    /// Whether a reset is due or incomplete.
+    package var isResetting: Bool { marker.flags.contains(.isResetting) }
+    /// Whether the consumer has received states of keys, and not only log entries.
+    package var hasStates: Bool { marker.flags.contains(.hasStates) }
+    /// Whether this server would replace a state that the consumer has with an older one.
+    package var wouldRegress: Bool { hasStates && !lagging.isEmpty }
+
+    /// The sequence number up to which a log was delivered without a gap.
+    package func frontier(of author: Author) -> UInt64 { logs[LogTag(author)]?.through ?? 0 }
+    /// The highest sequence number of a log that was delivered.
+    package func highest(of author: Author) -> UInt64 { logs[LogTag(author)]?.highest ?? 0 }
+    /// Whether a record lies within the frontier of its log.
+    package func covers(_ dot: Dot) -> Bool { dot.sequence <= frontier(of: dot.author) }
+    /// Whether the consumer has received more of a log than this server holds.
+    package func isAhead(in author: Author) -> Bool { lagging.contains(LogTag(author)) }
+
+    // MARK: Resuming
+
+    /// Decides which parts of the stored progress hold for a new connection.
+    ///
+    /// - Parameter filter: Nil if the connection leaves this scope out.
+    package mutating func resume(with cursor: Cursor, filter: UInt64?) {
+        if cursor != .valid || filter == nil { detach() }
+        let filter = filter ?? marker.filter
+        let areStatesUnknown =
+            switch cursor {
+            case .valid: false
+            case .unusable: marker.flags.contains(.isInexact)
+            case .invalidated: hasStates
+            }
+        if areStatesUnknown || marker.filter != filter { requireReset() }
+        marker.filter = filter
+    }
+
+    /// Notes that the cursor moves on without this scope.
+    package mutating func detach() { marker.flags.remove(.isAttached) }
+
+    /// Notes that only a reset can bring the consumer up to date.
+    package mutating func requireReset() { marker.flags.insert(.isResetting) }
+
+    /// Forgets what was delivered.
+    package mutating func beginReset() {
+        changedLogs.formUnion(logs.keys)
+        (logs, lagging) = ([:], [])
+        marker.flags = [.isResetting]
+        renewStateIDs()
+    }
+
+    /// Forgets the logs of which revoked records were delivered.
+    ///
+    /// - Returns: The last valid record of each. If there is any, the scope needs a reset.
+    package mutating func retract(in scope: Scope, by revoked: RevokedLogs) -> [Dot] {
+        guard !revoked.nodes.isEmpty, !DocumentAdmission.appliesTo(scope) else { return [] }
+        let nodes = Dictionary(grouping: revoked.nodes) { ProgressText.abbreviation(of: $0.array) }
+        var cuts: [Dot] = []
+        for (tag, progress) in logs {
+            for node in nodes[tag.node] ?? [] {
+                let author = Author(node: node, life: tag.life)
+                guard let end = revoked.end(of: author, in: scope), end < progress.highest else {
+                    continue
+                }
+                cuts.append(Dot(author: author, sequence: end))
+                set(nil, for: tag)
+            }
+        }
+        return cuts.sorted()
+    }
+
+    /// Finds the logs in which this server lags behind the consumer.
+    ///
+    /// - Parameters:
+    ///   - sealed: How far seals list each log. A sealed log without a head has no live records.
+    ///   - commit: The id of the commit that holds a record; nil if it is no longer stored.
+    /// - Returns: False if the consumer has read another history of a log.
+    package mutating func compare(
+        with heads: [(log: LogName, head: LogHead)], sealed: [Author: UInt64],
+        commit: (LogName, UInt64) throws -> Digest?
+    ) rethrows -> Bool {
+        let held = Dictionary(heads.map { (LogTag($0.log.author), $0) }) { first, _ in first }
+        let spent = Dictionary(sealed.map { (LogTag($0.key), $0.value) }, uniquingKeysWith: max)
+        var isSameHistory = true
+        lagging = []
+        for (tag, progress) in logs {
+            guard let (log, head) = held[tag] else {
+                if spent[tag] ?? 0 >= progress.highest {
+                    set(nil, for: tag)
+                } else {
+                    lagging.insert(tag)
+                }
+                continue
+            }
+            if head.forksAt ?? .max <= progress.through {
+                isSameHistory = false
+            } else if head.frontier < progress.highest || head.firstHole ?? .max <= progress.through
+            {
+                lagging.insert(tag)
+            } else if progress.commit != 0 {
+                let id = try Self.commit(holding: progress.through, of: log, head, commit)
+                if id != 0, id != progress.commit { isSameHistory = false }
+            }
+        }
+        return isSameHistory
+    }
+
+    // MARK: Advancing
+
+    /// Notes that a record was delivered, or needs no event of its own.
+    package mutating func note(_ dot: Dot, isState: Bool) {
+        if isState { marker.flags.formUnion([.hasStates, .isInexact]) }
+        let tag = LogTag(dot.author)
+        var progress = logs[tag] ?? LogProgress()
+        progress.highest = max(progress.highest, dot.sequence)
+        set(progress, for: tag)
+        if dot.sequence == progress.through + 1 { advance(dot.author, to: dot.sequence) }
+    }
+
+    /// Notes that every live record of a log up to `sequence` was delivered.
+    package mutating func advance(_ author: Author, to sequence: UInt64) {
+        let tag = LogTag(author)
+        var progress = logs[tag] ?? LogProgress()
+        // A frontier from another server stays until its commit could be compared.
+        guard sequence > progress.through, !lagging.contains(tag) else { return }
+        if hasStates { marker.flags.insert(.isInexact) }
+        (progress.through, progress.commit) = (sequence, 0)
+        progress.highest = max(progress.highest, sequence)
+        set(progress, for: tag)
+    }
+
+    /// Binds a frontier that has moved to this server's history of the log.
+    package mutating func anchor(
+        _ log: LogName, at head: LogHead, commit: (LogName, UInt64) throws -> Digest?
+    ) rethrows {
+        let tag = LogTag(log.author)
+        guard var progress = logs[tag], progress.commit == 0, !lagging.contains(tag) else { return }
+        if let fork = head.forksAt { progress.through = min(progress.through, max(fork, 1) - 1) }
+        progress.commit = try Self.commit(holding: progress.through, of: log, head, commit)
+        set(progress, for: tag)
+    }
+
+    /// Gives new ids to the states that follow, because one of them may have been sent before.
+    package mutating func renewStateIDs() { marker.generation &+= 1 }
+
+    /// Notes that the consumer has exactly what this server holds. This completes a reset.
+    package mutating func settle() {
+        marker.flags.subtract([.isInexact, .isResetting])
+        if lagging.isEmpty { marker.flags.insert(.isAttached) }
+    }
+
+    private mutating func set(_ progress: LogProgress?, for tag: LogTag) {
+        guard logs[tag] != progress else { return }
+        logs[tag] = progress
+        changedLogs.insert(tag)
+    }
+
+    private static func commit(
+        holding sequence: UInt64, of log: LogName, _ head: LogHead,
+        _ lookUp: (LogName, UInt64) throws -> Digest?
+    ) rethrows -> UInt64 {
+        guard sequence > 0 else { return 0 }
+        let id = sequence == head.frontier ? head.id : try lookUp(log, sequence)
+        return id.map { ProgressText.abbreviation(of: $0.array) } ?? 0
+    }
+}

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+
+extension FeedSubscription {
+    /// Counts the records past the consumer's progress, and finds the age of the oldest.
+    package func backlog(at store: Store, _ filter: Filter) throws -> (
+        count: UInt64, age: Duration?
+    ) {
+        try store.read { snapshot in
+            var (count, oldest) = (UInt64(0), FeedPosition.end)
+            for scope in try snapshot.scopes() where filter.includesScope(scope) {
+                for (log, head) in try snapshot.heads(in: scope, limit: .max) {
+                    let read = resets ? 0 : scopes[scope]?.highest(of: log.author) ?? 0
+                    guard head.frontier > read,
+                        let first = try snapshot.firstTold(of: log, after: read, limit: 1).position
+                    else { continue }
+                    // Bounded: the guard has compared the two.
+                    count &+= head.frontier - read
+                    oldest = min(oldest, first)
+                }
+            }
+            return (count, count == 0 ? nil : oldest.age(at: store.milliseconds))
+        }
+    }
+}

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshRules
+
+/// What a consumer asks of the paged feed.
+package struct FeedSubscription: Sendable {
+    /// Selects scopes and keys.
+    package struct Filter: Sendable {
+        let includesScope: @Sendable (Scope) -> Bool
+        let includesKey: @Sendable (Scope, RecordKey) -> Bool
+        let fingerprint: @Sendable (Scope) -> UInt64
+
+        /// - Parameter fingerprint: Changes whenever `keys` selects other keys of a scope.
+        package init(
+            scopes: @escaping @Sendable (Scope) -> Bool,
+            keys: @escaping @Sendable (Scope, RecordKey) -> Bool = { _, _ in true },
+            fingerprint: @escaping @Sendable (Scope) -> UInt64 = { _ in 0 }
+        ) {
+            (includesScope, includesKey, self.fingerprint) = (scopes, keys, fingerprint)
+        }
+    }
+
+    /// The most scopes in a consumer's progress.
+    package static let scopesMax = 200_000
+
+    /// The last cursor that the consumer received.
+    package var cursor: PagedCursor?
+    /// The progress that it has stored.
+    package var scopes: [Scope: ScopeProgress] = [:]
+    /// Whether a consumer without progress skips the current records.
+    package var startsNow = false
+    /// Whether every scope is sent again.
+    package var resets = false
+
+    /// A new consumer.
+    package init() {}
+}
+
+/// A position in the feed of one server.
+package struct PagedCursor: Sendable {
+    let server: UInt64
+    let epoch: [UInt8]
+    let position: FeedPosition
+
+    init(server: NodeID, epoch: [UInt8], position: FeedPosition) {
+        self.server = ProgressText.abbreviation(of: server.array)
+        (self.epoch, self.position) = (epoch, position)
+    }
+
+    /// Returns nil for text that is not a cursor.
+    package init?(_ text: String) {
+        let parts = text.split(separator: "-", maxSplits: 2, omittingEmptySubsequences: false)
+        guard parts.count == 3, let server = ProgressText.decode(parts[0], count: 1)?.first,
+            let epoch = Hex.decode(parts[1]), let position = FeedPosition(String(parts[2]))
+        else { return nil }
+        (self.server, self.epoch, self.position) = (server, epoch, position)
+    }
+
+    /// What the consumer stores.
+    package var text: String { "\(ProgressText.encode(server))-\(Hex.encode(epoch))-\(position)" }
+}

@@ -1,0 +1,274 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshReplication
+package import MeshRules
+internal import MeshTrust
+
+/// Reads the paged feed for one connection. `ScopeFollower` decides what becomes of each record.
+///
+/// A page costs what it contains, however many scopes the consumer follows. After an error the
+/// value is unusable, and the consumer resumes from its stored progress.
+package struct PagedFeed: Sendable {
+    /// Why the connection has to end.
+    package enum Interruption: Error {
+        /// A repair has restarted the feed.
+        case newEpoch
+        /// A row could not be read. Progress past it would lose the record.
+        case corruptRow
+    }
+
+    /// The events of one snapshot.
+    package struct Page: Sendable {
+        /// Bounds the time in one snapshot and the size of a progress update.
+        private static let workMax = 4000
+
+        fileprivate let itemsMax: Int
+        /// In order.
+        package private(set) var items: [FeedItem] = []
+        /// Whether the snapshot had no further event.
+        package fileprivate(set) var isCaughtUp = false
+        private var byteCount = 0
+        fileprivate var work = 0
+        fileprivate var planned: Set<Scope> = []
+        fileprivate var moved: Set<LogName> = []
+
+        fileprivate init(itemsMax: Int) { self.itemsMax = itemsMax }
+
+        fileprivate var isFull: Bool {
+            items.count >= itemsMax || byteCount >= StoreLimits.pageBytes
+                || work >= Self.workMax
+        }
+
+        fileprivate mutating func add(_ item: FeedItem?) {
+            work += 1
+            guard let item else { return }
+            items.append(item)
+            byteCount += item.byteCount
+        }
+    }
+
+    private static let rowsPerRead = 100
+
+    private let store: Store
+    private let filter: FeedSubscription.Filter
+    private let epoch: [UInt8]
+    private var startsNow: Bool
+    private let pageSize: Int
+    private var position: FeedPosition
+    private var followers: [Scope: ScopeFollower] = [:]
+    /// Scopes that the connection has not looked at yet, the next one last.
+    private var unplanned: [Scope] = []
+    /// The cursor does not move while a scope is scanned.
+    private var scanning: Scope?
+    private var waiting: Set<Scope> = []
+    private var unsettled: Set<Scope> = []
+    private var changed: Set<Scope> = []
+
+    /// Reads the database.
+    package init(
+        _ store: Store, _ subscription: FeedSubscription, filter: FeedSubscription.Filter,
+        pageSize: Int = 500
+    ) throws {
+        self.pageSize = pageSize
+        (self.store, self.filter, epoch) = (store, filter, store.epoch)
+        let worth = try subscription.cursor.map { try Self.worth(of: $0, at: store) } ?? .unusable
+        position =
+            subscription.cursor.flatMap { worth == .valid ? $0.position : nil }
+            ?? store.lastPosition
+        let held = try store.scopes().filter(filter.includesScope)
+        startsNow = subscription.startsNow && subscription.cursor == nil && !held.isEmpty
+        for scope in Set(held).union(subscription.scopes.keys).sorted(by: >) {
+            let fingerprint = filter.includesScope(scope) ? filter.fingerprint(scope) : nil
+            var progress = subscription.scopes[scope] ?? ScopeProgress(filter: fingerprint ?? 0)
+            progress.resume(with: worth, filter: fingerprint)
+            if subscription.resets { progress.requireReset() }
+            if fingerprint != nil { unplanned.append(scope) }
+            followers[scope] = ScopeFollower(scope, progress)
+            // The first cursor may be stored only together with what it means for each scope.
+            changed.insert(scope)
+        }
+    }
+
+    private static func worth(of cursor: PagedCursor, at store: Store) throws
+        -> ScopeProgress.Cursor
+    {
+        if try store.resume(cursor.position, of: cursor.epoch) != nil { return .valid }
+        let isOwn = cursor.server == ProgressText.abbreviation(of: store.author.node.array)
+        return try isOwn && store.resume(.beginning, of: cursor.epoch) == nil
+            ? .invalidated : .unusable
+    }
+
+    /// Reads the next page from the database.
+    ///
+    /// - Parameter now: The time on a monotonic clock.
+    package mutating func nextPage(at now: Duration) throws -> Page {
+        let page = try store.read { snapshot in
+            var page = Page(itemsMax: pageSize)
+            try fill(&page, from: snapshot, at: now)
+            for log in page.moved {
+                try followers[log.scope]?.progress.anchor(
+                    log, at: snapshot.head(of: log), commit: snapshot.commitID)
+            }
+            return snapshot.damage.isEmpty ? page : nil
+        }
+        guard store.epoch == epoch else { throw Interruption.newEpoch }
+        guard let page else { throw Interruption.corruptRow }
+        return page
+    }
+
+    /// Returns what the pages since the last call add to the consumer's progress.
+    package mutating func takeProgress() -> (PagedCursor, [Scope: [String: String?]]) {
+        var entries: [Scope: [String: String?]] = [:]
+        for scope in changed {
+            let changes = followers[scope]?.progress.takeChanges() ?? [:]
+            if !changes.isEmpty { entries[scope] = changes }
+        }
+        changed = []
+        return (PagedCursor(server: store.author.node, epoch: epoch, position: position), entries)
+    }
+
+    private mutating func fill(
+        _ page: inout Page, from snapshot: any RecordSnapshot, at now: Duration
+    ) throws {
+        while !page.isFull {
+            if let scope = scanning {
+                try scan(scope, into: &page, from: snapshot)
+            } else if let scope = unplanned.popLast() {
+                try plan(scope, skips: startsNow, into: &page, from: snapshot, at: now)
+                if unplanned.isEmpty { startsNow = false }
+            } else if try stream(into: &page, from: snapshot, at: now) {
+                continue
+            } else if let scope = waiting.filter({ followers[$0]?.deadline ?? now <= now }).min() {
+                try plan(scope, into: &page, from: snapshot, at: now)
+            } else {
+                return try settle(into: &page, from: snapshot)
+            }
+        }
+    }
+
+    private mutating func plan(
+        _ scope: Scope, skips: Bool = false, into page: inout Page,
+        from snapshot: any RecordSnapshot, at now: Duration
+    ) throws {
+        let heads = try snapshot.heads(in: scope, limit: .max)
+        let survey = ScopeSurvey(
+            heads: heads.reversed(), sealed: try snapshot.sealedLogs(in: scope),
+            revoked: try snapshot.facts(Needs()).revoked,
+            isRepairing: try store.repairs?.isRepairing(scope, in: snapshot) ?? false)
+        if skips {
+            followers[scope]?.skip(survey)
+        } else {
+            let items = try followers[scope]?.plan(survey, at: now, commit: snapshot.commitID)
+            for item in items ?? [] { page.add(item) }
+        }
+        page.work += 1 + heads.count
+        page.planned.insert(scope)
+        if followers[scope]?.deadline == nil {
+            waiting.remove(scope)
+        } else {
+            waiting.insert(scope)
+        }
+        scanning = followers[scope]?.scanPosition == nil ? nil : scope
+        touch(scope)
+    }
+
+    private mutating func scan(
+        _ scope: Scope, into page: inout Page, from snapshot: any RecordSnapshot
+    ) throws {
+        guard let last = followers[scope]?.scanPosition else { return scanning = nil }
+        let log = LogName(scope: scope, author: last.author)
+        let head = try snapshot.head(of: log)
+        let rows = try snapshot.liveRecords(of: log, after: last.sequence, limit: Self.rowsPerRead)
+        page.work += 1
+        page.moved.insert(log)
+        touch(scope)
+        for row in rows {
+            if page.isFull { return }
+            let version = StoredVersion(row.held, at: row.position)
+            let versions = try versions(of: version.record.key, in: scope, from: snapshot)
+            page.add(followers[scope]?.scan(version, of: versions, head: head, cursor: position))
+        }
+        if rows.count < Self.rowsPerRead { followers[scope]?.finishLog(head: head) }
+    }
+
+    /// Returns false if the feed has no entry after the cursor.
+    private mutating func stream(
+        into page: inout Page, from snapshot: any RecordSnapshot, at now: Duration
+    ) throws -> Bool {
+        let entries = try snapshot.feed(after: position, limit: Self.rowsPerRead)
+        for entry in entries {
+            if page.isFull { break }
+            let (scope, key, version) = entry.parts
+            // It may cut off records that the consumer has from another server.
+            if scope == Revocation.scope {
+                unplanned = followers.keys.filter(filter.includesScope).sorted(by: >)
+            }
+            if filter.includesScope(scope) {
+                if followers[scope] == nil {
+                    followers[scope] = ScopeFollower(
+                        newScope: scope, filter: filter.fingerprint(scope))
+                }
+                if followers[scope]?.needsPlan(before: version?.dot) == true,
+                    !page.planned.contains(scope)
+                {
+                    try plan(scope, into: &page, from: snapshot, at: now)
+                    if scanning != nil { break }
+                }
+                let versions = try versions(of: key, in: scope, from: snapshot)
+                if let version {
+                    page.add(followers[scope]?.take(version, of: versions, at: now))
+                    page.moved.insert(LogName(scope: scope, author: version.dot.author))
+                } else {
+                    page.add(followers[scope]?.takeRemoval(of: key, leaving: versions))
+                }
+                touch(scope)
+            } else {
+                page.work += 1
+            }
+            position = entry.position
+        }
+        return !entries.isEmpty
+    }
+
+    private mutating func settle(into page: inout Page, from snapshot: any RecordSnapshot) throws {
+        for scope in unsettled.sorted() {
+            if page.isFull { return }
+            page.add(try followers[scope]?.settle(head: snapshot.head, commit: snapshot.commitID))
+            unsettled.remove(scope)
+            changed.insert(scope)
+        }
+        page.moved = page.moved.filter { waiting.contains($0.scope) }
+        page.isCaughtUp = true
+    }
+
+    private mutating func touch(_ scope: Scope) {
+        unsettled.insert(scope)
+        changed.insert(scope)
+    }
+
+    private func versions(
+        of key: RecordKey, in scope: Scope, from snapshot: any RecordSnapshot
+    ) throws -> [StoredVersion]? {
+        guard filter.includesKey(scope, key) else { return nil }
+        return try snapshot.versions(of: KeyName(scope: scope, key: key)).map {
+            StoredVersion($0.held, at: $0.position)
+        }
+    }
+}
+
+extension FeedEntry {
+    fileprivate var parts: (scope: Scope, key: RecordKey, version: StoredVersion?) {
+        switch self {
+        case .came(let scope, let held, let position):
+            (scope, held.record.key, StoredVersion(held, at: position))
+        case .went(let name, _): (name.scope, name.key, nil)
+        }
+    }
+}
+
+extension RecordSnapshot {
+    fileprivate func commitID(of log: LogName, holding sequence: UInt64) throws -> Digest? {
+        try commit(of: log, holding: sequence)?.header.id(in: mesh)
+    }
+}

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTesting
+import Testing
+
+private let prices = Scope("prices@site/s1")!
+private let orders = Scope("orders@site/s1")!
+
+/// Keeps its progress as text and connects anew for every read.
+private struct Consumer {
+    private var cursor: String?
+    private var entries: [Scope: [String: String]] = [:]
+
+    /// Reads up to `pages` pages of two events at each of `times`.
+    mutating func read(
+        _ store: Store, pages: Int = .max, at times: [Duration] = [.zero]
+    ) throws -> [String] {
+        var subscription = FeedSubscription()
+        subscription.cursor = cursor.flatMap(PagedCursor.init)
+        for (scope, stored) in entries {
+            var progress = ScopeProgress(filter: 0)
+            let isValid = stored.allSatisfy { progress.restore($0, $1) }
+            #expect(isValid)
+            subscription.scopes[scope] = progress
+        }
+        var feed = try PagedFeed(
+            store, subscription, filter: .init(scopes: { !$0.isOfMesh }), pageSize: 2)
+        var events: [String] = []
+        for time in times {
+            for _ in 0..<pages {
+                let page = try feed.nextPage(at: time)
+                events += page.items.map(Self.describe)
+                if page.isCaughtUp { break }
+            }
+        }
+        let (position, changes) = feed.takeProgress()
+        cursor = position.text
+        for (scope, changed) in changes {
+            for (name, value) in changed { entries[scope, default: [:]][name] = value }
+        }
+        return events
+    }
+
+    private static func describe(_ item: FeedItem) -> String {
+        guard case .change(let key, let version, _, _) = item.kind else { return "\(item.kind)" }
+        return "\(key)=\(String(decoding: version?.record.body ?? [], as: UTF8.self))"
+    }
+}
+
+@Suite(.serialized) struct `The paged feed` {
+    private func stores(_ kind: StoreKind) async throws -> (one: Store, two: Store, TestMesh) {
+        let mesh = try TestMesh()
+        let centre = try await mesh.centre(["orders": .orders, "prices": .prices])
+        let stores = [try mesh.store(mesh.identity("a")), try kind.open(mesh, mesh.identity("b"))]
+        for store in stores { #expect(try await store.reconcile(with: centre) != nil) }
+        return (stores[0], stores[1], mesh)
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `continues a backlog of log entries at another server`(kind: StoreKind) async throws {
+        let (one, two, mesh) = try await stores(kind)
+        var consumer = Consumer()
+        #expect(try consumer.read(one) == [])
+        for key in ["a", "b", "c", "d", "e"] { try await one.put(orders, key, "1") }
+        #expect(try await two.reconcile(with: one) != nil)
+        #expect(try consumer.read(one, pages: 1) == ["a=1", "b=1"])
+        #expect(try consumer.read(two, pages: 1) == ["c=1", "d=1"])
+        #expect(try consumer.read(one) == ["e=1"])
+        withExtendedLifetime(mesh) {}
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `resets states after a failover within a backlog`(kind: StoreKind) async throws {
+        let (one, two, mesh) = try await stores(kind)
+        var consumer = Consumer()
+        for key in ["a", "b", "c"] { try await one.put(prices, key, "1") }
+        #expect(try await two.reconcile(with: one) != nil)
+        #expect(try consumer.read(one, pages: 1) == ["a=1", "b=1"])
+        #expect(try consumer.read(two) == ["reset", "a=1", "b=1", "c=1", "complete"])
+        #expect(try consumer.read(one) == [])
+        withExtendedLifetime(mesh) {}
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `resets a scope whose missing records never arrive`(kind: StoreKind) async throws {
+        let (one, two, mesh) = try await stores(kind)
+        var consumer = Consumer()
+        try await one.put(prices, "a", "1")
+        #expect(try await two.reconcile(with: one) != nil)
+        try await one.put(prices, "a", "lost")
+        try await one.put(orders, "x", "lost")
+        try await two.put(orders, "y", "1")
+        #expect(try consumer.read(one) == ["x=lost", "a=lost"])
+        let patience = ScopeFollower.patience
+        #expect(try consumer.read(two, at: [.zero, patience - .seconds(1)]) == ["y=1"])
+        #expect(try consumer.read(two, at: [.zero, patience]) == ["reset", "a=1", "complete"])
+        withExtendedLifetime(mesh) {}
+    }
+
+    @Test func `does not pass a corrupt entry, and sends it once it is repaired`() async throws {
+        let (one, two, mesh) = try await stores(.sqlite)
+        var consumer = Consumer()
+        for key in ["a", "b", "c"] { try await two.put(orders, key, "1") }
+        #expect(try await one.reconcile(with: two) != nil)
+        try mesh.rot(mesh.identity("a"), "UPDATE record SET bytes = x'00' WHERE key = 'b'")
+        #expect(throws: PagedFeed.Interruption.corruptRow) { try consumer.read(one) }
+        one.settle()
+        #expect(try consumer.read(one) == ["a=1", "c=1"])
+        #expect(try await one.reconcile(with: two) != nil)
+        #expect(try consumer.read(one).contains("b=1"))
+        #expect(try consumer.read(two) == [])
+    }
+}
