@@ -52,7 +52,7 @@ extension Apps {
             .map { number($0.filter { $0 != UInt8(ascii: "\"") }) }
     }
 
-    private static func number(_ body: [UInt8]) -> Oracle.WriteID {
+    static func number(_ body: [UInt8]) -> Oracle.WriteID {
         let text = String(decoding: body, as: UTF8.self)
         return text.first == "w" ? Int(text.dropFirst()) ?? -1 : -1
     }

@@ -327,6 +327,7 @@ extension Simulation {
             if seen.isAnew { mark(.feedAnew) } else if wasCutOff { mark(.feedResumed) }
             let moves = wandering.next() % 8 == 0
             if try apps.wander(to: node, store, moves: moves) { mark(.wandered) }
+            try connectors.visit(node, store, apps: apps)
         } catch { failed(node, error) }
     }
 }

@@ -48,6 +48,7 @@ package final class Simulation {
     var random: SeededGenerator
     /// What the wanderers do by chance, so that the rest of a run goes on as it did without them.
     var wandering: SeededGenerator
+    var connectors: ConnectorDriver
     var trust: SimulatedTrust
     private(set) var now = Instant(nanoseconds: 0)
     private var events = EventQueue()
@@ -78,6 +79,7 @@ package final class Simulation {
         report = Report(seed: seed)
         random = SeededGenerator(seed: seed)
         wandering = SeededGenerator(seed: ~seed)
+        connectors = ConnectorDriver(seed: seed)
         trust = SimulatedTrust(seed: random.next())
         _ = DiskLayer.isRegistered
     }
@@ -146,7 +148,7 @@ package final class Simulation {
         // The follower of a server that has just started is judged once it has connected again.
         for node in members where node.follower.isCutOff { follow(node, isNew: true) }
         if let fault = try apps.judge(members) ?? apps.judgeWanderers(members) ?? judgeSales()
-            ?? judgeRush()
+            ?? judgeRush() ?? connectors.judge(members, apps: &apps)
         {
             throw Failed(reason: fault)
         }
