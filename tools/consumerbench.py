@@ -1,0 +1,82 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The server CPU that one consumer of the paged feed adds to a write; 'tools/bench consumer' calls it.
+
+A central server holds the orders of BENCH_SITES sites (1,000). One client writes single orders to the sites in turn,
+without and with a consumer, in alternating rounds. The last line is one JSON object.
+"""
+
+import http.client
+import json
+import os
+import threading
+import time
+from contextlib import closing
+from itertools import count
+
+from benchbed import Bed, cpu_seconds, median
+
+SITES = int(os.environ.get("BENCH_SITES", "1000"))
+ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
+WRITES = int(os.environ.get("BENCH_WRITES", "1000"))
+PORT = 17673
+# The pause after each write. At the slow pace every write gets a page of its own.
+PACES = {"back_to_back": 0.0, "spaced": 0.012}
+numbers = count()
+
+
+def write(writes: int, pause: float) -> None:
+    with closing(http.client.HTTPConnection("127.0.0.1", PORT)) as connection:
+        for _ in range(writes):
+            number = next(numbers)
+            connection.request("PUT", f"/v1/records/orders/{number}?site=s{number % SITES}", b"x" * 300)
+            response = connection.getresponse()
+            body = response.read()
+            if response.status != 201:
+                raise SystemExit(f"a write failed: {body!r}")
+            time.sleep(pause)
+
+
+def consume(events: int, is_ready: threading.Event) -> None:
+    with closing(http.client.HTTPConnection("127.0.0.1", PORT, timeout=60)) as connection:
+        connection.request("POST", "/v1/changes", json.dumps({"start": "now"}))
+        response = connection.getresponse()
+        while events > 0:
+            page = json.loads(response.readline())
+            events -= len(page["events"])
+            if page["caught_up"]:
+                is_ready.set()
+
+
+def milliseconds_per_write(pid: int, pause: float, has_consumer: bool) -> float:
+    is_ready = threading.Event()
+    consumer = threading.Thread(target=consume, args=(WRITES, is_ready))
+    if has_consumer:
+        consumer.start()
+        if not is_ready.wait(60):
+            raise SystemExit("the consumer did not catch up")
+    before = cpu_seconds(pid)
+    write(WRITES, pause)
+    if has_consumer:
+        consumer.join()
+    return 1000 * float(cpu_seconds(pid) - before) / WRITES
+
+
+def main() -> None:
+    figures: dict[str, float] = {"sites": SITES, "load_before": os.getloadavg()[0]}
+    with Bed("consumer") as bed:
+        bed.mesh()
+        bed.join("one", "hq", "--central")
+        server = bed.meshd("one", PORT, PORT + 1)
+        policy = ("--audience=site", "--writers=any", "--merge=log")
+        bed.meshctl("namespace", "create", "orders", *policy, "--keys", bed.folder / "keys", "--data", bed.folder / "one")
+        write(2 * SITES, 0)
+        for name, pause in PACES.items():
+            rounds = [[milliseconds_per_write(server.pid, pause, has) for has in (False, True)] for _ in range(ROUNDS)]
+            alone, followed = (median(values) for values in zip(*rounds, strict=True))
+            figures |= {f"{name}_ms": alone, f"{name}_with_consumer_ms": followed, f"{name}_ratio": round(followed / alone, 2)}
+    print(json.dumps(figures))
+
+
+if __name__ == "__main__":
+    main()
