@@ -126,6 +126,8 @@ struct Main: AsyncParsableCommand {
     @Flag(help: "Use the response formats of release bf53ad9.") var httpLegacy = false
     @Flag(help: "Check the settings, ports and files that a start needs, then exit.")
     var check = false
+    @Flag(help: "Print each setting that is given, with its value and its source, then exit.")
+    var showSettings = false
     @Flag(help: "Allow a data directory on a volatile file system, such as tmpfs.")
     var storeVolatile = false
     @Option(
@@ -195,9 +197,13 @@ struct Main: AsyncParsableCommand {
     func run() async throws {
         prepareProcess()
         let source = SettingsSource(file: settingsFile, flags: flags)
+        for option in GivenSettings.overriddenOptions(in: CommandLine.arguments) {
+            report("warning: \(option) is given more than once; only its last value is used")
+        }
         var needsJoin: Bool = false
         do {
             let settings: Settings = try await source.read()
+            if showSettings { return print(settings.given.listing, terminator: "") }
             if dev {
                 return try await DevMesh(source: source, settings: settings).run(nodes: nodes)
             }

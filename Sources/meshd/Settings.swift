@@ -6,7 +6,6 @@ import Logging
 import Mesh
 import MeshCore
 import MeshHTTP
-import SystemPackage
 
 /// Why the configuration was refused: what, and in which file and line.
 struct SettingsError: Error, CustomStringConvertible {
@@ -40,15 +39,6 @@ struct Settings {
     enum Kind {
         case text, number, flag, list
 
-        func isSet(_ key: ConfigKey, in reader: ConfigReader) -> Bool {
-            switch self {
-            case .text: reader.string(forKey: key) != nil
-            case .number: reader.int(forKey: key) != nil
-            case .flag: reader.bool(forKey: key) != nil
-            case .list: reader.stringArray(forKey: key) != nil
-            }
-        }
-
         var name: String {
             switch self {
             case .text: "text"
@@ -64,8 +54,9 @@ struct Settings {
     var logLevels: LogLevels
     var isJSONLog: Bool
     var joinTicket: String?
+    let given: GivenSettings
     /// The keys that a flag, a variable or the file sets.
-    let explicit: Set<String>
+    var explicit: Set<String> { Set(given.byKey.keys) }
 
     /// The admin socket's path must fit `sockaddr_un`.
     private static let dataPathBytesMax: Int = 107 - "/admin.sock".utf8.count
@@ -73,21 +64,19 @@ struct Settings {
     /// Reads all three sources.
     ///
     /// - Parameter flags: what the command line gave, by key.
-    init(file: String?, environment: [String: String], flags: [String: String]) async throws {
-        var providers: [any ConfigProvider] = []
-        let flagValues = try flags.map { key, text in
-            (
-                AbsoluteConfigKey(key.split(separator: ".").map(String.init)),
-                try Self.value(key, text, place: "--\(key)")
-            )
+    init(file: String?, environment: [String: String], flags: [String: String]) throws {
+        let variables = environment.filter { name, _ in
+            name.hasPrefix("MESH_") && !Self.notSettings.contains(name)
         }
-        providers.append(InMemoryProvider(values: Dictionary(uniqueKeysWithValues: flagValues)))
-        let known = try Self.fromEnvironment(environment)
-        providers.append(InMemoryProvider(values: known))
-        if let path = file, let provider = try await Self.fileProvider(path) {
-            providers.append(provider)
+        let given = try GivenSettings(file: file, variables: variables, flags: flags)
+        do { try self.init(given, environment: environment) } catch let error as SettingsError {
+            throw given.locating(error)
         }
-        let reader = ConfigReader(providers: providers)
+    }
+
+    private init(_ given: GivenSettings, environment: [String: String]) throws {
+        self.given = given
+        let reader = given.reader
         let data = reader.string(forKey: "data", default: "/var/lib/mesh")
         guard (1...Self.dataPathBytesMax).contains(data.utf8.count) else {
             throw SettingsError(
@@ -95,7 +84,6 @@ struct Settings {
                     "data: the path must have 1 to \(Self.dataPathBytesMax) bytes, because the admin socket is created in it"
             )
         }
-        explicit = Set(Self.keys.filter { $1.isSet(ConfigKey($0), in: reader) }.keys)
         joinTicket = reader.string(forKey: "join.ticket")
         mesh = MeshConfiguration(dataDirectory: data)
         mesh.credentials = environment["CREDENTIALS_DIRECTORY"]
@@ -106,7 +94,7 @@ struct Settings {
         api = APIConfiguration(adminSocket: data + "/admin.sock")
         try Self.fill(&api, reader)
         logLevels = try Self.levels(reader)
-        let format = reader.string(forKey: "log.format", default: "text")
+        let format = reader.string(forKey: "log.format", default: "text").lowercased()
         guard ["text", "json"].contains(format) else {
             throw SettingsError(description: "log.format must be text or json, not '\(format)'")
         }
@@ -124,7 +112,7 @@ struct Settings {
 
     private static func levels(_ reader: ConfigReader) throws -> LogLevels {
         let text = reader.string(forKey: "log.level", default: "info")
-        guard let general = Logger.Level(rawValue: text) else {
+        guard let general = Logger.Level(rawValue: text.lowercased()) else {
             throw SettingsError(
                 description:
                     "log.level must be trace, debug, info, notice, warning, error or critical, not '\(text)'"
@@ -132,7 +120,7 @@ struct Settings {
         }
         var ofParts: [LogCode.Part: Logger.Level] = [:]
         for text in reader.stringArray(forKey: "log.parts", default: []) {
-            let sides = text.split(separator: "=").map(String.init)
+            let sides = text.lowercased().split(separator: "=").map(String.init)
             guard sides.count == 2, let part = LogCode.Part(rawValue: sides[0]),
                 let level = Logger.Level(rawValue: sides[1])
             else {
@@ -180,19 +168,14 @@ struct Settings {
             )
         }
         if !networks.isEmpty { mesh.networks = networks.compactMap { IPNetwork($0) } }
-        mesh.beaconGroup = reader.string(forKey: "discovery.group", default: mesh.beaconGroup)
-        mesh.beaconGroup6 = reader.string(forKey: "discovery.group6", default: mesh.beaconGroup6)
-        mesh.beaconPort = reader.int(forKey: "discovery.port", default: mesh.beaconPort)
-        mesh.beaconTTL = reader.int(forKey: "discovery.ttl", default: 1)
-        guard (1...65_535).contains(mesh.beaconPort), (1...255).contains(mesh.beaconTTL) else {
-            throw SettingsError(
-                description: "discovery.port must be 1 to 65535, and discovery.ttl must be 1 to 255"
-            )
-        }
-        mesh.gatewayPriority = reader.int(forKey: "gateway.priority", default: 0)
-        guard (0...255).contains(mesh.gatewayPriority) else {
-            throw SettingsError(description: "gateway.priority must be 0 to 255")
-        }
+        mesh.beaconGroup = try reader.multicastGroup(
+            forKey: "discovery.group", default: mesh.beaconGroup, in: "224.0.0.0/4")
+        mesh.beaconGroup6 = try reader.multicastGroup(
+            forKey: "discovery.group6", default: mesh.beaconGroup6, in: "ff00::/8")
+        mesh.beaconPort = try reader.int(
+            forKey: "discovery.port", default: mesh.beaconPort, in: 1...65_535)
+        mesh.beaconTTL = try reader.int(forKey: "discovery.ttl", default: 1, in: 1...255)
+        mesh.gatewayPriority = try reader.int(forKey: "gateway.priority", default: 0, in: 0...255)
         if let text = reader.string(forKey: "site.address") {
             // The network may stand behind it: it is that of the interface.
             let address = String(text.split(separator: "/").first ?? "")
@@ -210,11 +193,16 @@ struct Settings {
     private static func fill(_ api: inout APIConfiguration, _ reader: ConfigReader) throws {
         let listen = reader.string(forKey: "http.listen", default: "127.0.0.1:7373")
         api.listen = listen == "none" ? nil : listen
-        api.hosts = reader.stringArray(forKey: "http.hosts", default: [])
+        api.hosts = reader.stringArray(forKey: "http.hosts", default: []).map { $0.lowercased() }
+        for host in api.hosts where host.contains(/^[^\[:]*:[^:]*$|[\/*]/) {
+            throw SettingsError(
+                description: "http.hosts: '\(host)' must be a name without scheme, port or wildcard"
+            )
+        }
         api.origins = reader.stringArray(forKey: "http.origins", default: [])
         api.urls = reader.stringArray(forKey: "http.urls", default: [])
         api.isAnnounced = reader.bool(forKey: "http.announce", default: true)
-        let loopback = reader.string(forKey: "http.loopback", default: "open")
+        let loopback = reader.string(forKey: "http.loopback", default: "open").lowercased()
         guard ["open", "token"].contains(loopback) else {
             throw SettingsError(
                 description: "http.loopback must be open or token, not '\(loopback)'")
@@ -239,17 +227,12 @@ struct Settings {
     private static func fill(_ content: inout ContentSettings, _ reader: ConfigReader) throws {
         content.directory = reader.string(
             forKey: "content.directory", default: content.directory)
-        content.keep = reader.int(forKey: "content.keep", default: content.keep)
-        let patience = reader.int(forKey: "content.patience", default: 60)
-        let reserve = reader.int(forKey: "content.reserve", default: 256)
-        guard (2...100).contains(content.keep), (0...86_400).contains(patience),
-            (0...1_000_000).contains(reserve)
-        else {
-            throw SettingsError(
-                description:
-                    "content.keep must be 2 to 100 releases, content.patience 0 to 86400 seconds, and content.reserve 0 to 1000000 MiB"
-            )
-        }
+        content.keep = try reader.int(
+            forKey: "content.keep", default: content.keep, in: 2...100, unit: "releases")
+        let patience = try reader.int(
+            forKey: "content.patience", default: 60, in: 0...86_400, unit: "seconds")
+        let reserve = try reader.int(
+            forKey: "content.reserve", default: 256, in: 0...1_000_000, unit: "MiB")
         content.patience = .seconds(patience)
         content.reserve = UInt64(reserve) << 20
         content.probe = reader.string(forKey: "content.probe")
@@ -277,64 +260,30 @@ struct Settings {
         "MESH_CONFIG", "MESH_URL", "MESH_TOKEN_FILE", "MESH_AUTHORITY", "MESH_PASSPHRASE_FILE",
         "MESH_CONTEXT", "MESH_KEYS",
     ]
+}
 
-    private static func fromEnvironment(
-        _ environment: [String: String]
-    ) throws -> [AbsoluteConfigKey: ConfigValue] {
-        var values: [AbsoluteConfigKey: ConfigValue] = [:]
-        for (name, text) in environment where name.hasPrefix("MESH_") && !notSettings.contains(name)
-        {
-            let key = name.dropFirst(5).lowercased().replacingOccurrences(of: "_", with: ".")
-            guard keys[key] != nil else {
-                throw SettingsError(
-                    description: "$\(name): unknown setting '\(key)' (see meshd --help)")
-            }
-            values[AbsoluteConfigKey(key.split(separator: ".").map(String.init))] =
-                try value(key, text, place: "$\(name)")
+extension ConfigReader {
+    fileprivate func int(
+        forKey key: String, default fallback: Int, in range: ClosedRange<Int>, unit: String = ""
+    ) throws(SettingsError) -> Int {
+        let value = int(forKey: ConfigKey(key), default: fallback)
+        guard range.contains(value) else {
+            let limits = "\(range.lowerBound) to \(range.upperBound)\(unit.isEmpty ? "" : " ")"
+            throw SettingsError(description: "\(key) must be \(limits)\(unit), not \(value)")
         }
-        return values
+        return value
     }
 
-    private static func value(_ key: String, _ text: String, place: String) throws -> ConfigValue {
-        switch keys[key] {
-        case .text: return ConfigValue(.string(text), isSecret: false)
-        case .number:
-            guard let number = Int(text) else { break }
-            return ConfigValue(.int(number), isSecret: false)
-        case .flag:
-            guard let flag = Bool(text) else { break }
-            return ConfigValue(.bool(flag), isSecret: false)
-        case .list:
-            let items = text.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }
-            return ConfigValue(.stringArray(items), isSecret: false)
-        case nil:
+    /// An empty value is allowed: it leaves an address family without a group.
+    fileprivate func multicastGroup(
+        forKey key: String, default fallback: String, in network: String
+    ) throws(SettingsError) -> String {
+        let text = string(forKey: ConfigKey(key), default: fallback)
+        guard text.isEmpty || IPAddress(text).flatMap({ IPNetwork(network)?.contains($0) }) == true
+        else {
             throw SettingsError(
-                description: "\(place): unknown setting '\(key)' (see meshd --help)")
+                description: "\(key): '\(text)' is not a multicast address in \(network)")
         }
-        let kind = keys[key]?.name ?? ""
-        throw SettingsError(description: "\(place): '\(text)' is not \(kind)")
-    }
-
-    /// - Returns: nil for a file that sets nothing, as the one that the package brings.
-    private static func fileProvider(_ path: String) async throws -> (any ConfigProvider)? {
-        guard let data = FileManager.default.contents(atPath: path) else {
-            throw SettingsError(description: "\(path): the file is missing or cannot be read")
-        }
-        let text = String(decoding: data, as: UTF8.self)
-        try SettingsFile.check(text, path: path)
-        let lines = text.split(whereSeparator: \.isNewline).map {
-            $0.drop { $0 == " " || $0 == "\t" }
-        }
-        if !path.hasSuffix(".json"), lines.allSatisfy({ $0.isEmpty || $0.hasPrefix("#") }) {
-            return nil
-        }
-        do {
-            if path.hasSuffix(".json") {
-                return try await FileProvider<JSONSnapshot>(filePath: FilePath(path))
-            }
-            return try await FileProvider<YAMLSnapshot>(filePath: FilePath(path))
-        } catch {
-            throw SettingsError(description: "\(path): \(error)")
-        }
+        return text
     }
 }

@@ -1,118 +1,159 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import Yams
 
-/// Finds unknown keys and wrong values of a configuration file, with their lines.
-///
-/// The configuration library reads what it is asked for and passes over the rest, so a mistyped key
-/// would do nothing, in silence. This looks at the keys of the text itself: nested maps by their
-/// indentation or braces, which is all that a configuration needs of YAML and JSON.
-enum SettingsFile {
-    static func check(_ text: String, path: String) throws {
-        if path.hasSuffix(".json") { return try checkJSON(text, path: path) }
-        var parents: [(indent: Int, name: String)] = []
-        for (index, raw) in text.split(
-            omittingEmptySubsequences: false, whereSeparator: \.isNewline
-        ).enumerated() {
-            let line = raw.prefix { $0 != "#" }
-            let content = line.drop { $0 == " " }
-            let trimmed = content.trimmingCharacters(in: .whitespaces)
-            if trimmed.isEmpty || trimmed.hasPrefix("- ") || trimmed == "---" { continue }
-            let place = "\(path):\(index + 1)"
-            guard let colon = trimmed.firstIndex(of: ":") else {
-                throw SettingsError(description: "\(place): '\(trimmed)' is not KEY: VALUE")
+/// Reads every setting of a YAML or JSON file, with its line. JSON is parsed as YAML.
+struct SettingsFile {
+    private static let byteCountMax = 1 << 20
+    private static let hints: [(sign: String, advice: String)] = [
+        ("\t", "indent with spaces, not tabs"),
+        ("\u{a0}", "replace the no-break space with a space"),
+        ("```", "remove the Markdown fence"),
+        (" // ", "comments start with #"),
+        (": [::", "put an IPv6 address in quotes"),
+    ]
+
+    let path: String
+
+    func read() throws(SettingsError) -> [GivenSetting] {
+        var settings: [GivenSetting] = []
+        for document in try documents(in: text()) where !Self.isNull(document) {
+            guard settings.isEmpty else {
+                throw error(at: document, "a second document begins here; remove the '---'")
             }
-            let indent = line.count - content.count
-            parents.removeAll { $0.indent >= indent }
-            let name = String(trimmed[..<colon]).trimmingCharacters(
-                in: CharacterSet(charactersIn: "\"' "))
-            let value = trimmed[trimmed.index(after: colon)...].trimmingCharacters(in: .whitespaces)
-            let key = (parents.map(\.name) + [name]).joined(separator: ".")
-            parents.append((indent, name))
-            try check(key, value, place: place)
+            try collect(document, under: nil, into: &settings)
+        }
+        return settings
+    }
+
+    private func text() throws(SettingsError) -> String {
+        let data: Data
+        do {
+            let file = try FileHandle(forReadingFrom: URL(filePath: path))
+            data = try file.read(upToCount: Self.byteCountMax + 1) ?? Data()
+        } catch {
+            throw SettingsError(description: "\(path): the file is missing or cannot be read")
+        }
+        guard data.count <= Self.byteCountMax else {
+            throw SettingsError(description: "\(path): the file is larger than 1 MiB")
+        }
+        let isUTF16 = data.starts(with: [0xff, 0xfe]) || data.starts(with: [0xfe, 0xff])
+        // Invalid UTF-8 is harmless in a comment. In a value it is refused later.
+        let text =
+            (isUTF16 ? String(data: data, encoding: .utf16) : nil)
+            ?? String(decoding: data, as: UTF8.self)
+        let content = String(text.unicodeScalars.drop { $0 == "\u{feff}" })
+        guard path.hasSuffix(".json") else { return content }
+        guard !content.allSatisfy(\.isWhitespace) else {
+            throw SettingsError(description: "\(path): the file is empty; write {} for no settings")
+        }
+        return Self.yaml(fromJSON: content)
+    }
+
+    /// Rewrites the two things that JSON has and YAML 1.1 lacks: tabs outside brackets, and
+    /// surrogate pairs.
+    private static func yaml(fromJSON text: String) -> String {
+        text.replacing("\t", with: " ").replacing(/(?i)\\\\|\\u(d[89ab]\w\w)\\u(d[c-f]\w\w)/) {
+            let units = [$0.1, $0.2].compactMap { $0.flatMap { UInt16($0, radix: 16) } }
+            return units.count == 2 ? String(decoding: units, as: UTF16.self) : String($0.0)
         }
     }
 
-    private static func check(_ key: String, _ value: String, place: String) throws {
-        let isParent = Settings.keys.keys.contains { $0.hasPrefix(key + ".") }
-        guard let kind = Settings.keys[key] else {
-            guard isParent else {
+    private func documents(in text: String) throws(SettingsError) -> [Node] {
+        do {
+            let parser = try Parser(yaml: text, encoding: .utf8)
+            var documents: [Node] = []
+            while let document = try parser.nextRoot() { documents.append(document) }
+            return documents
+        } catch { throw syntaxError(error, in: text) }
+    }
+
+    private func syntaxError(_ error: any Error, in text: String) -> SettingsError {
+        let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        switch error as? YamlError {
+        case .scanner(let context, let problem, let mark, _),
+            .parser(let context, let problem, let mark, _),
+            .composer(let context, let problem, let mark, _):
+            // The parser often notices a mistake one line late.
+            let nearby = lines.prefix(mark.line).suffix(2).joined()
+            let hint = Self.hints.first { nearby.contains($0.sign) }.map { "; " + $0.advice }
+            let start = context.map { " \($0.text) from line \($0.mark.line)" }
+            let reason = problem + (start ?? "") + (hint ?? "")
+            return SettingsError(description: "\(path):\(mark.line): invalid syntax: \(reason)")
+        case .duplicatedKeysInMapping(let names, let context):
+            let name = names.first ?? ""
+            return SettingsError(
+                description: "\(path):\(context.mark.line): '\(name)' is set here and again below")
+        case .reader(let problem, let offset, _, _):
+            let line = text.prefix(offset ?? 0).count(where: \.isNewline) + 1
+            return SettingsError(description: "\(path):\(line): \(problem); save the file as UTF-8")
+        default: return SettingsError(description: "\(path): \(error)")
+        }
+    }
+
+    private func collect(
+        _ node: Node, under section: String?, into settings: inout [GivenSetting]
+    ) throws(SettingsError) {
+        guard let mapping = node.mapping else {
+            let subject = section.map { "'\($0)'" } ?? "the file"
+            throw error(at: node, "\(subject) must contain lines of the form KEY: VALUE")
+        }
+        for (name, value) in mapping {
+            guard let word = name.scalar?.string else { throw error(at: name, "expected a name") }
+            let key = section.map { "\($0).\(word)" } ?? word
+            if Settings.keys[key] == nil,
+                Settings.keys.keys.contains(where: { $0.hasPrefix(key + ".") })
+            {
+                if !Self.isNull(value) { try collect(value, under: key, into: &settings) }
+            } else if let setting = try setting(key, value, origin: origin(of: name)) {
+                settings.append(setting)
+            }
+        }
+    }
+
+    /// - Returns: nil for a list whose items are all commented out, which keeps its default.
+    private func setting(
+        _ key: String, _ node: Node, origin: String
+    ) throws(SettingsError) -> GivenSetting? {
+        let kind = try GivenSetting.kind(of: key, origin: origin)
+        func text(_ node: Node) throws(SettingsError) -> String {
+            guard let scalar = node.scalar, !Self.isNull(node) else {
+                let found = Self.isNull(node) ? "empty" : node.mapping == nil ? "a list" : "a map"
+                let expected = kind == .list ? "a list of texts" : kind.name
                 throw SettingsError(
-                    description: "\(place): unknown setting '\(key)' (see meshd --help)")
+                    description: "\(origin): \(key) must be \(expected), not \(found)")
             }
-            for pair in pairs(of: value) {
-                let parts = pair.split(separator: ":", maxSplits: 1).map {
-                    $0.trimmingCharacters(in: .whitespaces)
-                }
-                let name = (parts.first ?? "").trimmingCharacters(
-                    in: CharacterSet(charactersIn: "\"'"))
-                try check("\(key).\(name)", parts.count > 1 ? parts[1] : "", place: place)
+            let tag = scalar.tag.description
+            guard tag.isEmpty || tag.hasPrefix("tag:yaml.org,") else {
+                throw error(
+                    at: node, "\(key) has the unknown tag '\(tag)'; put the value in quotes")
             }
-            return
+            guard !scalar.string.unicodeScalars.contains("\u{fffd}") else {
+                throw error(at: node, "\(key) is not valid UTF-8; save the file as UTF-8")
+            }
+            guard !scalar.string.unicodeScalars.contains("\u{a0}") else {
+                throw error(at: node, "\(key) contains a no-break space; replace it with a space")
+            }
+            let isQuoted = scalar.style == .singleQuoted || scalar.style == .doubleQuoted
+            return isQuoted
+                ? scalar.string : scalar.string.trimmingCharacters(in: .whitespacesAndNewlines)
         }
-        let bare = value.trimmingCharacters(in: CharacterSet(charactersIn: "\"'"))
-        let isGood =
-            switch kind {
-            case .text: !value.isEmpty
-            case .number: Int(bare) != nil
-            case .flag: ["true", "false"].contains(bare)
-            case .list: value.isEmpty || value.hasPrefix("[")
-            }
-        guard isGood else {
-            throw SettingsError(
-                description: "\(place): \(key) must be \(kind.name), not '\(value)'")
+        if kind == .list, Self.isNull(node) { return nil }
+        if kind == .list, let items = node.sequence {
+            return try GivenSetting(key, items: items.map(text), origin: origin)
         }
+        return try GivenSetting(key, text: text(node), origin: origin)
     }
 
-    /// What stands between braces, at the commas that no inner brackets hold.
-    private static func pairs(of value: String) -> [String] {
-        guard value.hasPrefix("{") else { return value.isEmpty ? [] : [value] }
-        var depth = 0
-        var pairs = [""]
-        for character in value.dropFirst() {
-            if "[{".contains(character) { depth += 1 }
-            if "]}".contains(character) { depth -= 1 }
-            if character == ",", depth == 0 {
-                pairs.append("")
-            } else if depth >= 0 {
-                pairs[pairs.count - 1].append(character)
-            }
-        }
-        return pairs.filter { !$0.allSatisfy(\.isWhitespace) }
+    private static func isNull(_ node: Node) -> Bool {
+        guard let scalar = node.scalar, scalar.style == .plain else { return false }
+        return ["", "~", "null", "Null", "NULL"].contains(scalar.string)
     }
 
-    private static func checkJSON(_ text: String, path: String) throws {
-        let object: Any
-        do { object = try JSONSerialization.jsonObject(with: Data(text.utf8)) } catch {
-            throw SettingsError(description: "\(path): \(error)")
-        }
-        try walk(object, [], text: text, file: path)
-    }
+    private func origin(of node: Node) -> String { "\(path):\(node.mark?.line ?? 1)" }
 
-    private static func walk(_ value: Any, _ path: [String], text: String, file: String) throws {
-        let key = path.joined(separator: ".")
-        if let map = value as? [String: Any], Settings.keys[key] == nil {
-            for (name, child) in map.sorted(by: { $0.key < $1.key }) {
-                try walk(child, path + [name], text: text, file: file)
-            }
-            return
-        }
-        let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
-        let line = lines.firstIndex { $0.contains("\"\(path.last ?? "")\"") } ?? 0
-        let place = "\(file):\(line + 1)"
-        guard let kind = Settings.keys[key] else {
-            throw SettingsError(
-                description: "\(place): unknown setting '\(key)' (see meshd --help)")
-        }
-        let isGood =
-            switch kind {
-            case .text: value is String
-            case .number: value is Int
-            case .flag: value is Bool
-            case .list: value is [String]
-            }
-        guard isGood else {
-            throw SettingsError(description: "\(place): \(key) must be \(kind.name)")
-        }
+    private func error(at node: Node, _ reason: String) -> SettingsError {
+        SettingsError(description: "\(origin(of: node)): \(reason)")
     }
 }

@@ -9,7 +9,7 @@ struct SettingsSource: Sendable {
     var flags: [String: String]
 
     func read() async throws -> Settings {
-        try await Settings(
+        try Settings(
             file: file, environment: ProcessInfo.processInfo.environment, flags: flags)
     }
 

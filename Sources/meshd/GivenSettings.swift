@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Configuration
+import Foundation
+
+/// The settings that flags, variables and the file give, in that order of precedence.
+struct GivenSettings {
+    private(set) var byKey: [String: GivenSetting] = [:]
+
+    /// - Parameter variables: the environment variables that are meant as settings.
+    init(file: String?, variables: [String: String], flags: [String: String]) throws {
+        try add(
+            flags.sorted { $0.key < $1.key }.map { key, text in
+                try GivenSetting(key, text: text, origin: "--" + key.replacing(".", with: "-"))
+            })
+        try add(
+            variables.sorted { $0.key < $1.key }.map { name, text in
+                let key = name.dropFirst("MESH_".count).lowercased().replacing("_", with: ".")
+                return try GivenSetting(key, text: text, origin: "$\(name)")
+            })
+        if let file { try add(SettingsFile(path: file).read()) }
+    }
+
+    /// Adds the settings of one source, below those added before.
+    private mutating func add(_ settings: [GivenSetting]) throws(SettingsError) {
+        var source: [String: GivenSetting] = [:]
+        for setting in settings {
+            if let first = source.updateValue(setting, forKey: setting.key) {
+                throw SettingsError(
+                    description:
+                        "\(setting.origin): \(setting.key) is already set at \(first.origin)")
+            }
+        }
+        byKey.merge(source) { higher, _ in higher }
+    }
+
+    var reader: ConfigReader {
+        let values = byKey.map { key, setting in
+            (
+                AbsoluteConfigKey(key.split(separator: ".").map(String.init)),
+                ConfigValue(setting.content, isSecret: false)
+            )
+        }
+        return ConfigReader(
+            provider: InMemoryProvider(values: Dictionary(uniqueKeysWithValues: values)))
+    }
+
+    /// Prefixes an error with the origin of the first given setting that it names.
+    func locating(_ error: SettingsError) -> SettingsError {
+        let words = error.description.split { $0.isWhitespace || ":,;()".contains($0) }
+        guard let setting = words.lazy.compactMap({ byKey[String($0)] }).first else { return error }
+        return SettingsError(description: "\(setting.origin): \(error)")
+    }
+
+    /// One line for each setting, in the order of their keys.
+    var listing: String {
+        byKey.sorted { $0.key < $1.key }.map { "\($0) = \($1.text)\t# \($1.origin)\n" }.joined()
+    }
+
+    /// The options that a command line gives more than once with different values. The last one
+    /// counts, which scripts use to override a default.
+    static func overriddenOptions(in arguments: [String]) -> [String] {
+        var values: [String: Set<String>] = [:]
+        for (index, argument) in arguments.enumerated() where argument.hasPrefix("--") {
+            let name = String(argument.prefix { $0 != "=" })
+            let next = arguments.dropFirst(index + 1).first.flatMap {
+                $0.hasPrefix("--") ? nil : $0
+            }
+            let value = name == argument ? next : String(argument.dropFirst(name.count + 1))
+            values[name, default: []].insert(value ?? "")
+        }
+        return values.filter { $1.count > 1 }.keys.sorted()
+    }
+}
