@@ -48,6 +48,7 @@ let package = Package(
         .systemLibrary(name: "CSodium", providers: [.apt(["libsodium-dev"])]),
         .systemLibrary(name: "CZstd", providers: [.apt(["libzstd-dev"])]),
         .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
+        .target(name: "CRE2", linkerSettings: [.linkedLibrary("re2")]),
         target("MeshCore"),
         target("MeshCrypto", ["CSodium", "MeshCore"]),
         target("MeshTrust", ["MeshCore", "MeshCrypto"]),
@@ -65,7 +66,7 @@ let package = Package(
                 "MeshDiscovery", "MeshMembership",
             ]),
         target("MeshHealth", ["MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine"]),
-        target("MeshQuery", ["MeshCore"]),
+        target("MeshQuery", ["CRE2", "MeshCore"]),
         // Judges what servers show from what apps did alone; shares nothing with what it judges.
         target("MeshOracle"),
         // Above the line: async, sockets, disks, clocks.

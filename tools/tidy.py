@@ -18,7 +18,7 @@ PURE = {
     "MeshTrust": {"MeshCore", "MeshCrypto"},
     "MeshReplication": {"MeshCore", "MeshCrypto", "MeshTrust"},
     "MeshRules": {"MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshContent"},
-    "MeshQuery": {"MeshCore"},
+    "MeshQuery": {"CRE2", "MeshCore"},
     "MeshOracle": set(),
     "MeshHealth": {"MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine"},
     "MeshLink": {"CZstd", "MeshCore", "MeshCrypto", "MeshTrust"},

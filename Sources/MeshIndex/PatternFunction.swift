@@ -12,16 +12,23 @@ enum PatternFunction {
         guard let expression = String.fromDatabaseValue(values[0]),
             case .string(let text) = values[1].storage
         else { return false }
-        return pattern(expression)?.isFound(in: text) ?? false
+        return try pattern(expression).isFound(in: text)
     }
 
-    /// The last one that was read: a statement asks for the same again and again.
-    private static let last = Mutex<Pattern?>(nil)
+    /// Compiling costs far more than matching, and a query uses each of its patterns on every row.
+    private static let cache = Mutex<[[UInt8]: Pattern]>([:])
+    private static let cacheCapacity = 64
 
-    private static func pattern(_ text: String) -> Pattern? {
-        last.withLock { last in
-            if last?.text != text { last = try? Pattern(text) }
-            return last
+    private static func pattern(_ text: String) throws -> Pattern {
+        let key = Array(text.utf8)
+        if let known = cache.withLock({ $0[key] }) { return known }
+        let pattern = try Pattern(text)
+        cache.withLock { cache in
+            if cache.count >= cacheCapacity, let evicted = cache.keys.randomElement() {
+                cache[evicted] = nil
+            }
+            cache[key] = pattern
         }
+        return pattern
     }
 }

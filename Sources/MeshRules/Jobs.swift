@@ -121,6 +121,8 @@ package struct WriteRequest: Sendable {
         /// What whoever asks has found wrong with them. They are refused for it unless they were
         /// taken before: a retry is answered as the first try was, whatever has changed since.
         package var objection: String?
+        /// Judges what the patches among them would leave. Retries are exempt, as above.
+        package var validator: PatchResult.Validator?
 
         /// Names writes.
         package init(scope: Scope, writes: [Write]) {
@@ -172,8 +174,9 @@ package struct WriteRequest: Sendable {
         return ([first] + others).map { part in
             defer { start += part.writes.count }
             return RequestPart(
-                scope: part.scope, writes: part.writes, objection: part.objection, start: start,
-                count: count, naming: naming, origin: origin)
+                scope: part.scope, writes: part.writes, objection: part.objection,
+                validator: part.validator, start: start, count: count, naming: naming,
+                origin: origin)
         }
     }
 }
@@ -183,6 +186,7 @@ struct RequestPart: Sendable {
     let scope: Scope
     let writes: [Write]
     var objection: String?
+    var validator: PatchResult.Validator?
     /// How many writes of the request are before them.
     let start: Int
     /// How many writes the request has.

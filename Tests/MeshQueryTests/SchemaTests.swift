@@ -12,13 +12,18 @@ import Testing
         ("", "x", true), ("^[]a]+$", "]a]", true), ("\\.", "a.b", true), ("^x{0}y$", "y", true),
         ("^a{2,}$", "aaaa", true), ("^a{2,}$", "a", false), ("ab$", "abab", true),
         ("^[!-\\/]$", "#", true), ("^[!-\\/]$", "0", false), ("^[!-\\/]$", "\\", false),
+        ("^(ab|c)+$", "abcab", true), ("^\\p{Letter}\\u00e9$", "łé", true), ("a$", "a\n", false),
+        ("^\\ud83d\\ude00$", "😀", true), ("\\B", "aéa", false), ("^[\\w-.]+$", "a-b.c", true),
+        // Not ECMA-262, but release 2662e05 accepted them.
+        ("^[][]$", "[", true), ("^[\\.-+]$", "-", true), ("^a{2", "aa", true),
+        ("\\ \\é", " é", true),
     ]) func `is found as others find it`(expression: String, text: String, isThere: Bool) throws {
         #expect(try Pattern(expression).isFound(in: text) == isThere)
     }
 
     @Test(arguments: [
-        "(a)", "a|b", "*a", "a{", "a{3,2}", "[a", "[z-a]", "a\\", "\\b", "a{99999}",
-        "[!-\\d]", "[abcdefgh]{99}",
+        "(a", "a)", "*a", "a{", "a{3,2}", "[a", "[z-a]", "a\\", "(a)\\1", "a{99999}", "(?=a)",
+        "(?<=a)b", "(a{100}){100}", "\\p{Nothing}", "\\u{110000}", "\\pL", "\\p{L}{1000}",
     ])
     func `that goes back, or makes no sense, is refused`(expression: String) {
         #expect(throws: QueryRefusal.self) { try Pattern(expression) }
@@ -69,14 +74,13 @@ import Testing
         } catch { #expect(error.description == reason) }
     }
 
-    @Test func `asks of a patch only what it changes`() throws {
-        let schema = try ValueSchema(decoding: Array(menu.utf8))
-        try schema.check(Array(#"{"cents":500,"kind":null}"#.utf8), isPatch: true)
-        for patch in [#"{"cents":"much"}"#, #"{"name":null}"#] {
-            #expect(throws: ValueSchema.Violation.self) {
-                try schema.check(Array(patch.utf8), isPatch: true)
-            }
-        }
+    @Test(arguments: [#""$schema":"https://shop.example/dialect""#, #""$id":7"#])
+    func `stays in force if an earlier release stored it`(identifier: String) throws {
+        let document = Array(#"{\#(identifier),"type":"integer"}"#.utf8)
+        #expect(throws: QueryRefusal.self) { try ValueSchema(decoding: document) }
+        let schema = try ValueSchema(stored: document)
+        try schema.check(Array("1".utf8))
+        #expect(throws: ValueSchema.Violation.self) { try schema.check(Array("1.5".utf8)) }
     }
 
     @Test func `has bounds of both kinds, each for itself`() throws {
@@ -86,9 +90,10 @@ import Testing
     }
 
     @Test(arguments: [
-        (#"{"anyOf":[]}"#, "'anyOf' is not supported"), (#"{"type":"money"}"#, "unknown type"),
-        (#"{"properties":{"a":{"pattern":"(a)"}}}"#, "groups"), ("[]", "expected '{'"),
-        (#"{"minItems":3,"maxItems":2}"#, "less than the minimum"),
+        (#"{"anyOf":[]}"#, "anyOf must not be empty"), (#"{"type":"money"}"#, "unknown type"),
+        (#"{"properties":{"a":{"pattern":"(a"}}}"#, "at /properties/a: '(a': missing ')'"),
+        ("[]", "must be an object or a boolean"), (#"{"minItems":-1}"#, "non-negative"),
+        (#"{"multipleOf":0}"#, "positive"),
     ]) func `that asks what is not checked is refused`(text: String, reason: String) {
         #expect { try ValueSchema(decoding: Array(text.utf8)) } throws: {
             "\($0)".contains(reason)

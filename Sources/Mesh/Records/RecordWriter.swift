@@ -147,8 +147,7 @@ package struct RecordWriter: Sendable {
 
     /// The rules reject a violation unless this is a retry of a write that was accepted.
     private func checkSchema(_ part: inout WriteRequest.Part) throws {
-        part.objection = try node.records.schemas.violation(
-            by: part.writes, in: part.scope.namespace)
+        try node.records.schemas.validate(&part)
     }
 
     private static func denied(_ namespace: String) -> MeshError {

@@ -35,37 +35,49 @@ package struct Schemas: Sendable {
         try await definitions.remove(namespace)
     }
 
-    /// Describes how a write violates the namespace's schema; nil if it does not.
-    func violation(by writes: [Write], in namespace: String) throws -> String? {
+    /// Validates whole values now. What a patch leaves depends on the stored record, so the store
+    /// validates that within its transaction.
+    func validate(_ part: inout WriteRequest.Part) throws {
+        let namespace = part.scope.namespace
         // Deletions and increments need no schema, which saves the lookup.
-        let hasValue = writes.contains {
+        let hasValue = part.writes.contains {
             if case .increment = $0.effect { false } else { $0.effect != .delete }
         }
         guard hasValue, let state = try definitions.state(of: namespace),
             let schema = node.schemaCache.schema(of: namespace, in: state)
-        else { return nil }
-        for write in writes {
-            if let found = violation(of: schema, by: write, in: namespace) { return found }
+        else { return }
+        var budget = SchemaBudget()
+        for write in part.writes {
+            guard case .put(let type, let body) = write.effect else { continue }
+            guard ValueSchema.isJSON(type) else {
+                part.objection =
+                    "'\(write.key)': \(namespace) has a schema and takes JSON, not '\(type)'"
+                return
+            }
+            do { try schema.check(body, budget: &budget) } catch {
+                let reason = "'\(write.key)': \(error)"
+                if error.isLimit {
+                    part.validator = { _ in .limit(reason) }
+                } else {
+                    part.objection = reason
+                }
+                return
+            }
         }
-        return nil
+        part.validator = { [budget] in Self.refusal(of: $0, by: schema, budget: budget) }
     }
 
-    private func violation(of schema: ValueSchema, by write: Write, in namespace: String) -> String?
-    {
-        let isPatch: Bool
-        switch write.effect {
-        case .put: isPatch = false
-        case .patch: isPatch = true
-        case .delete, .increment: return nil
+    private static func refusal(
+        of results: [PatchResult], by schema: ValueSchema, budget: SchemaBudget
+    ) -> WriteRefusal? {
+        var budget = budget
+        for result in results {
+            do { try schema.check(result.json, budget: &budget) } catch {
+                let reason = "'\(result.key)': after the patch, \(error)"
+                return error.isLimit ? .limit(reason) : .objection(reason)
+            }
         }
-        guard isPatch || ValueSchema.isJSON(write.contentType) else {
-            return
-                "'\(write.key)': \(namespace) has a schema and takes JSON, not '\(write.contentType)'"
-        }
-        do throws(ValueSchema.Violation) {
-            try schema.check(write.body, isPatch: isPatch)
-            return nil
-        } catch { return "'\(write.key)': \(error)" }
+        return nil
     }
 }
 
@@ -77,7 +89,7 @@ final class SchemaCache: Sendable {
         parsed.withLock { parsed in
             if let known = parsed[namespace], known.version == state.etag { return known.schema }
             // A newer release may use keywords that this one cannot parse. Writes must go on.
-            let schema = state.value.flatMap { try? ValueSchema(decoding: $0.record.body) }
+            let schema = state.value.flatMap { try? ValueSchema(stored: $0.record.body) }
             parsed[namespace] = (state.etag, schema)
             return schema
         }

@@ -6,7 +6,7 @@ internal import MeshReplication
 /// The fields of a key as the writes of one request find and leave them, one after the other.
 struct FieldDraft {
     /// What the fields hold.
-    private var values: [[UInt8]: [UInt8]] = [:]
+    private(set) var values: [[UInt8]: [UInt8]] = [:]
     /// Fields of which several versions live.
     private var disputed: Set<[UInt8]> = []
     /// The parts of which anything lives, each with the places that a context of it names at most.

@@ -98,6 +98,9 @@ extension RecordTransaction {
                 "the batch writes \(plan.recordCount) fields; the limit is \(CommitHeader.recordsMax)"
             )
         }
+        if let refusal = request.validator?(PatchResult.all(of: request.writes, keys)) {
+            throw refusal
+        }
         return plan
     }
 

@@ -111,10 +111,10 @@ extension NamespaceCommand {
         static let configuration = CommandConfiguration(
             abstract: "Show, set or remove the JSON Schema of a namespace.",
             discussion: """
-                The file holds a subset of JSON Schema 2020-12: type, enum, const, properties, \
-                required, additionalProperties, items, pattern, and limits on numbers, lengths and \
-                counts. Set it on a central server. Each server validates the writes of its own \
-                clients. Existing records and records replicated from peers are not validated.
+                The file holds a JSON Schema (draft 2020-12), such as pydantic generates. It cannot \
+                refer to other documents. Set it on a central server. Each server validates the \
+                writes of its own clients. Existing records and records replicated from peers are \
+                not validated.
 
                 An offline client may have queued writes that a new schema rejects. Use --dry-run \
                 to see which existing records would fail, and update the clients first.

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// An ECMA-262 regular expression, matched by RE2 in time linear in the length of the text.
+package struct Pattern: Hashable, Sendable {
+    /// Longest expression, in bytes.
+    package static let byteCountMax = 256
+
+    /// The expression as it was written.
+    package let text: String
+    private let program: RE2Program
+
+    /// Compiles an expression.
+    package init(_ text: String) throws(QueryRefusal) {
+        guard text.utf8.count <= Self.byteCountMax else {
+            throw QueryRefusal("a regular expression can have at most \(Self.byteCountMax) bytes")
+        }
+        self.text = text
+        do throws(QueryRefusal) {
+            let translation = try PatternTranslator.translate(text)
+            guard let plain = translation.plain else {
+                throw QueryRefusal("lookahead is not supported in queries")
+            }
+            program = try RE2Program(translation.flags + plain.searchSource)
+        } catch { throw QueryRefusal("'\(text)': \(error)") }
+    }
+
+    /// Whether the expression matches any part of a text.
+    package func isFound(in text: some StringProtocol) -> Bool {
+        let utf8 = Array(text.utf8)
+        return program.matches(utf8, in: utf8.indices, anchor: .none)
+    }
+
+    /// Compares bytes: `String` equates composed and decomposed letters, which match differently.
+    package static func == (one: Self, other: Self) -> Bool {
+        one.text.utf8.elementsEqual(other.text.utf8)
+    }
+
+    /// Hashes the expression's text.
+    package func hash(into hasher: inout Hasher) { hasher.combine(text) }
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// The JSON Schema (draft 2020-12) that the values of a namespace must match.
+///
+/// It is stored in `_schemas@all` under the namespace's name. A server validates the writes of its
+/// own clients, and never records from peers, which were accepted under the schema known there.
+package struct ValueSchema: Sendable {
+    /// The media type of the record.
+    package static let contentType = "application/schema+json"
+
+    /// Why a value is refused.
+    package struct Violation: Error, Equatable, CustomStringConvertible {
+        package let description: String
+        /// Whether validation reached a limit, in which case the value may well be valid.
+        package var isLimit = false
+    }
+
+    private let graph: SchemaGraph
+
+    /// Whether a media type is JSON's, or one that is written in it (RFC 6839, §3.1).
+    package static func isJSON(_ type: String) -> Bool {
+        let name = type.prefix { $0 != ";" && $0 != " " }.lowercased()
+        return name == "application/json" || name.hasSuffix("+json")
+    }
+
+    /// Compiles a schema that an operator submits.
+    package init(decoding bytes: [UInt8]) throws(QueryRefusal) {
+        graph = try SchemaCompiler.compile(Self.document(bytes), ignoresIdentifiers: false)
+    }
+
+    /// Compiles a stored schema. Release 2662e05 stored any `$schema` and `$id` without reading
+    /// them, and such schemas must stay in force.
+    package init(stored bytes: [UInt8]) throws(QueryRefusal) {
+        let document = try Self.document(bytes)
+        do { graph = try SchemaCompiler.compile(document, ignoresIdentifiers: false) } catch {
+            graph = try SchemaCompiler.compile(document, ignoresIdentifiers: true)
+        }
+    }
+
+    private static func document(_ bytes: [UInt8]) throws(QueryRefusal) -> SchemaValue {
+        do { return try SchemaValue(parsing: bytes) } catch {
+            throw QueryRefusal("byte \(error.offset): \(error.reason)")
+        }
+    }
+
+    /// Validates one value with a budget of its own.
+    package func check(_ bytes: [UInt8]) throws(Violation) {
+        var budget = SchemaBudget()
+        try check(bytes, budget: &budget)
+    }
+
+    /// Validates one of several values that share a budget.
+    package func check(_ bytes: [UInt8], budget: inout SchemaBudget) throws(Violation) {
+        let value: SchemaValue
+        do { value = try SchemaValue(parsing: bytes) } catch {
+            throw Violation(description: "byte \(error.offset): \(error.reason)")
+        }
+        let mismatch: SchemaMismatch?
+        do throws(SchemaBudget.Exhausted) {
+            try budget.spend(bytes: bytes.count)
+            try budget.spend(value.valueCount)
+            var evaluator = SchemaEvaluator(graph, budget: budget)
+            defer { budget = evaluator.budget }
+            mismatch = try evaluator.mismatch(of: value)
+        } catch {
+            let reason =
+                switch error {
+                case .steps:
+                    "needs more than \(SchemaBudget.stepsMax) steps; send less in one request, or simplify the schema"
+                case .depth:
+                    "nests more than \(SchemaBudget.depthMax) subschemas; simplify the schema"
+                }
+            throw Violation(description: "validation \(reason)", isLimit: true)
+        }
+        if let mismatch { throw Violation(description: mismatch.description) }
+    }
+}
