@@ -14,6 +14,9 @@ import MeshTrust
 ///
 /// None may trap on any bytes, and what is accepted must be written again as the same bytes.
 private let targets: [String: @Sendable ([UInt8]) -> Void] = [
+    "json": { fuzzJSON($0) },
+    "schema": { fuzzSchema($0) },
+    "pattern": { fuzzPattern($0) },
     "beacon": { _ = try? Beacon(decoding: $0, mesh: .zero, key: { _ in .zero }) },
     "root": { bytes in
         if let root = try? RootDocument(decoding: bytes) { check(root.encoded, bytes) }
