@@ -150,6 +150,7 @@ let package = Package(
                 "Mesh", "MeshAPI", "MeshHTTPServer", "MeshTLS",
                 // For the value types that requests name.
                 "MeshCore", "MeshTrust", "MeshReplication", "MeshContent", "MeshQuery",
+                "MeshCrypto",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "Logging", package: "swift-log"),
@@ -182,6 +183,7 @@ let package = Package(
                 "MeshIdentity", "MeshProcess",
                 "MeshClient", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
                 "MeshContent", "MeshStore", "MeshQuery", "MeshSetup", "MeshSchema4",
+                "MeshDiscovery",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ], swiftSettings: settings, linkerSettings: hardened),
         // Tools of this repository.

@@ -13,9 +13,10 @@ package final class ServiceOffer: Sendable {
     private let node: MeshNode
     /// Not the node's loop: on a reload that ends first, and closing a port on it never completes.
     private let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
-    private let responder = Mutex(ServiceResponder())
+    /// By interface, because each may announce only its own addresses (RFC 6762, §6.2).
+    private let responders = Mutex<[String: ServiceResponder]>([:])
     private let port = Mutex<BeaconPort?>(nil)
-    /// Somebody on the network may ask as often as he likes.
+    /// Limits unicast replies. The responders limit multicast ones.
     private let budget = Mutex(Budget(perSecond: 20))
 
     /// The name under which a node's host is found.
@@ -31,18 +32,50 @@ package final class ServiceOffer: Sendable {
         port number: UInt16, at addresses: [IPAddress], isEncrypted: Bool
     ) async {
         guard !addresses.isEmpty || port.withLock({ $0 != nil }) else { return }
-        let ticket = node.certificate.ticket
-        let service = OfferedService(
-            server: ticket.node, site: ticket.site, node: node.certificate.node, port: number,
-            addresses: addresses, isEncrypted: isEncrypted)
         await open().refresh()
-        perform(responder.withLock { $0.offer(addresses.isEmpty ? nil : service, at: node.now) })
+        let ticket = node.certificate.ticket
+        announce(
+            Self.byInterface(addresses).mapValues {
+                OfferedService(
+                    server: ticket.node, site: ticket.site, node: node.certificate.node,
+                    port: number, addresses: $0, isEncrypted: isEncrypted)
+            })
     }
 
     /// Takes the offer back, and closes.
     package func end() async {
-        perform(responder.withLock { $0.offer(nil, at: node.now) })
+        announce([:])
         await port.withLock { $0 }?.close()
+    }
+
+    /// Offers each interface its service, and withdraws the offer from all others.
+    private func announce(_ services: [String: OfferedService]) {
+        for interface in responders.withLock({ Set($0.keys) }).union(services.keys) {
+            let effects = responders.withLock { responders in
+                var responder = responders[interface] ?? ServiceResponder()
+                let effects = responder.offer(services[interface], at: node.now)
+                responders[interface] = services[interface] == nil ? nil : responder
+                return effects
+            }
+            perform(effects, on: interface)
+        }
+    }
+
+    private static func byInterface(_ addresses: [IPAddress]) -> [String: [IPAddress]] {
+        var groups: [String: [IPAddress]] = [:]
+        for device in (try? System.enumerateDevices()) ?? [] {
+            if let address = device.address?.ipAddress.flatMap({ IPAddress($0) }),
+                addresses.contains(address)
+            {
+                groups[interface(labelled: device.name), default: []].append(address)
+            }
+        }
+        return groups
+    }
+
+    /// An address label such as `eth0:1` belongs to the interface `eth0`.
+    private static func interface(labelled label: String) -> String {
+        String(label.prefix { $0 != ":" })
     }
 
     private func open() -> BeaconPort {
@@ -61,26 +94,31 @@ package final class ServiceOffer: Sendable {
 
     private func heard(_ arrival: BeaconPort.Arrival) {
         // Only neighbours are answered, so that nobody far away is sent what he did not ask for.
-        guard DNSQuery.isQuestion(arrival.bytes), arrival.interface != nil,
-            let from = arrival.source.port,
-            budget.withLock({ $0.take(at: ContinuousClock.now) })
+        guard DNSQuery.isQuestion(arrival.bytes), let from = arrival.source.port,
+            let interface = arrival.interface.map(Self.interface(labelled:))
         else { return }
-        perform(
-            responder.withLock {
-                $0.receive(arrival.bytes, from: UInt16(clamping: from), at: node.now)
-            }, to: arrival.source)
+        let effects = responders.withLock {
+            $0[interface]?.receive(arrival.bytes, from: UInt16(clamping: from), at: node.now)
+        }
+        perform(effects ?? [], on: interface, to: arrival.source)
     }
 
-    private func perform(_ effects: [ServiceResponder.Effect], to asker: SocketAddress? = nil) {
-        let port = port.withLock { $0 }
+    private func perform(
+        _ effects: [ServiceResponder.Effect], on interface: String, to asker: SocketAddress? = nil
+    ) {
+        guard let port = port.withLock({ $0 }) else { return }
+        let multicast: @Sendable ([UInt8]) -> Void = { bytes in
+            port.send(bytes, on: { Self.interface(labelled: $0) == interface })
+        }
         for effect in effects {
             switch effect {
-            case .tell(let bytes, let delay) where delay == .zero: port?.send(bytes)
+            case .tell(let bytes, let delay) where delay == .zero: multicast(bytes)
             case .tell(let bytes, let delay):
-                loop.scheduleTask(in: .nanoseconds(delay.nanoseconds)) {
-                    port?.send(bytes)
+                loop.scheduleTask(in: .nanoseconds(delay.nanoseconds)) { multicast(bytes) }
+            case .reply(let bytes):
+                if let asker, budget.withLock({ $0.take(at: ContinuousClock.now) }) {
+                    port.send(bytes, to: asker)
                 }
-            case .reply(let bytes): if let asker { port?.send(bytes, to: asker) }
             }
         }
     }

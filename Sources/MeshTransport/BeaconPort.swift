@@ -316,10 +316,10 @@ package final class BeaconPort: Sendable {
         _ = socket?.send(bytes, to: address)
     }
 
-    /// Sends one datagram on every interface.
-    package func send(_ bytes: [UInt8]) {
+    /// Sends one datagram on every interface whose name is accepted.
+    package func send(_ bytes: [UInt8], on accepts: (String) -> Bool = { _ in true }) {
         state.withLock { state in
-            for index in state.senders.indices {
+            for index in state.senders.indices where accepts(state.senders[index].name) {
                 let sender = state.senders[index]
                 if let error = sender.socket.send(bytes, to: sender.destination) {
                     state.senders[index].traffic.lost += 1

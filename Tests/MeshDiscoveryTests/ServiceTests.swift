@@ -109,6 +109,27 @@ import Testing
         #expect(holds(bytes, [0, 33, 0, 1, 0, 0, 0, 10]))
     }
 
+    private func reply(to asked: [UInt8], server: String, addresses: [IPAddress]) -> [UInt8] {
+        var responder = ServiceResponder()
+        let offer = OfferedService(
+            server: server, site: server, node: service.node, port: 7373, addresses: addresses)
+        _ = responder.offer(offer, at: start)
+        guard case .reply(let bytes)? = responder.receive(asked, from: 40_000, at: start).first
+        else { return [] }
+        return bytes
+    }
+
+    @Test func `shortens a long name but keeps its mark, and fits its reply into 512 bytes`() {
+        let addresses = (1...8).compactMap { IPAddress("fd00::\($0)") }
+        let bytes = reply(
+            to: query("_holdfast._tcp.local", 12), server: String(repeating: "n", count: 63),
+            addresses: addresses)
+        let label = String(repeating: "n", count: 54) + " " + service.node.description.prefix(8)
+        #expect(holds(bytes, [63] + label.utf8) && bytes.count <= 512)
+        // Only additional records were left out, so the truncation bit is clear.
+        #expect(bytes.prefix(8) == [0, 0, 0x84, 0, 0, 1, 0, 1])
+    }
+
     @Test func `takes any bytes`() {
         var responder = offered()
         var random = SeededGenerator(seed: 5)

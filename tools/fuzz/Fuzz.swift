@@ -18,6 +18,7 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     "schema": { fuzzSchema($0) },
     "pattern": { fuzzPattern($0) },
     "beacon": { _ = try? Beacon(decoding: $0, mesh: .zero, key: { _ in .zero }) },
+    "dns": { fuzzDNS($0) },
     "root": { bytes in
         if let root = try? RootDocument(decoding: bytes) { check(root.encoded, bytes) }
     },

@@ -160,16 +160,21 @@ package enum DNSAnswer {
 
     /// Encodes an answer to one who asks as of an ordinary server (RFC 6762, §6.7).
     ///
-    /// - Returns: nil where that is too long: whoever it goes to may not have asked.
+    /// What exceeds 512 bytes is left out: additional records first, and then answers, which sets
+    /// the truncation bit (RFC 2181, §9).
     package static func encode(
         to query: DNSQuery, _ answers: [DNSRecord], more: [DNSRecord]
-    ) -> [UInt8]? {
+    ) -> [UInt8] {
         func short(_ records: [DNSRecord]) -> [DNSRecord] {
             records.map { DNSRecord(name: $0.name, data: $0.data, seconds: min($0.seconds, 10)) }
         }
-        let bytes = encode(
-            id: query.id, questions: query.questions.map(\.bytes), short(answers), short(more))
-        return bytes.count <= byteCountMax ? bytes : nil
+        var (kept, more) = (short(answers), short(more))
+        while true {
+            var bytes = encode(id: query.id, questions: query.questions.map(\.bytes), kept, more)
+            if kept.count < answers.count { bytes[2] |= 0x02 }
+            if bytes.count <= byteCountMax || kept.isEmpty { return bytes }
+            if more.popLast() == nil { kept.removeLast() }
+        }
     }
 
     private static func encode(
@@ -202,6 +207,9 @@ extension UInt16 {
 
 /// Reads what anybody on the network may have sent: each step is checked, and names end.
 private struct DNSReader {
+    /// A name has at most 127 labels, so it needs no more compression pointers.
+    private static let jumpsMax = 127
+
     let bytes: [UInt8]
     private(set) var offset = 0
 
@@ -224,7 +232,7 @@ private struct DNSReader {
     /// A name, of which a part may stand further up (RFC 1035, §4.1.4).
     mutating func name() -> DNSName? {
         var labels: [String] = []
-        var (place, after, length) = (offset, nil as Int?, 0)
+        var (place, after, length, jumps) = (offset, nil as Int?, 0, 0)
         while place < bytes.count {
             let count = Int(bytes[place])
             if count == 0 {
@@ -236,7 +244,8 @@ private struct DNSReader {
                 let target = (count & 0x3f) << 8 | Int(bytes[place + 1])
                 after = after ?? place + 2
                 // Only backwards, so that it ends.
-                guard target < place else { return nil }
+                jumps += 1
+                guard target < place, jumps <= Self.jumpsMax else { return nil }
                 place = target
                 continue
             }

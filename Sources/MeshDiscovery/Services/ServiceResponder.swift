@@ -94,7 +94,7 @@ package struct ServiceResponder: Sendable {
         let more = isService ? all.filter { !answers.contains($0) && $0.name != Self.types } : []
         guard port == Self.port else {
             guard query.questions.count == 1 else { return [] }
-            return DNSAnswer.encode(to: query, answers, more: more).map { [.reply($0)] } ?? []
+            return [.reply(DNSAnswer.encode(to: query, answers, more: more))]
         }
         // What all have heard within the last second is not said again (§6).
         guard answers.contains(where: { told[$0].map { now.since($0) >= .seconds(1) } ?? true })
@@ -113,14 +113,18 @@ package struct ServiceResponder: Sendable {
     }
 
     /// The name under which a server's host is found.
-    package static func host(of node: NodeID) -> String { "holdfast-\(mark(of: node)).local" }
+    package static func host(of node: NodeID) -> String { host(ofID: node.description) }
 
-    private static func mark(of node: NodeID) -> String { String(node.description.prefix(8)) }
+    /// The same, for a server's identity in hexadecimal.
+    package static func host(ofID id: String) -> String { "holdfast-\(mark(ofID: id)).local" }
+
+    private static func mark(ofID id: String) -> Substring { id.prefix(8) }
 
     private func records(_ service: OfferedService) -> [DNSRecord] {
-        let mark = Self.mark(of: service.node)
+        let mark = Self.mark(ofID: service.node.description)
         // Names are unique in a mesh, and two meshes may share a segment.
-        let instance = DNSName(["\(service.server) \(mark)".prefixed(63)] + Self.type.labels)
+        let label = "\(service.server.prefix(62 - mark.count)) \(mark)"
+        let instance = DNSName([label] + Self.type.labels)
         let host = DNSName(dotted: Self.host(of: service.node))
         let texts =
             ["txtvers=1", "site=\(service.site)", "server=\(service.server)"]
@@ -138,9 +142,4 @@ package struct ServiceResponder: Sendable {
                 DNSRecord(name: host, data: .address($0), seconds: Self.hostSeconds)
             }
     }
-}
-
-extension String {
-    /// So many bytes at most; names are ASCII.
-    fileprivate func prefixed(_ count: Int) -> String { String(prefix(count)) }
 }

@@ -2,7 +2,9 @@
 
 import ArgumentParser
 import Foundation
+import MeshClient
 import MeshCore
+import MeshDiscovery
 import MeshIdentity
 import MeshTrust
 
@@ -11,13 +13,14 @@ struct SiteCommand: AsyncParsableCommand {
         commandName: "site", abstract: "Issue a site's TLS certificate, or close a site.",
         subcommands: [CertificateCommand.self, Close.self, Rename.self])
 
-    struct CertificateCommand: ParsableCommand {
+    struct CertificateCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "certificate",
             abstract: "Issue a TLS certificate for the HTTP API of a site.",
             discussion: """
                 One certificate covers all servers of a site, so give --host for every name and \
-                address that clients use.
+                address that clients use. The names that the site's servers announce by DNS-SD are \
+                added if the connected server knows them.
 
                 The first call creates a certificate authority in the key directory: tls.key and \
                 tls.crt. Configure clients and browsers to trust tls.crt. Protect tls.key like the \
@@ -30,6 +33,7 @@ struct SiteCommand: AsyncParsableCommand {
                   meshctl site certificate shop1 --host 10.1.2.50 --host shop1.example
                 """)
 
+        @OptionGroup var connection: Connection
         @Argument(help: "The site.") var site: String
         @OptionGroup var keys: KeysOption
         @Option(
@@ -54,15 +58,30 @@ struct SiteCommand: AsyncParsableCommand {
             }
         }
 
-        func run() throws {
+        func run() async throws {
             let folder = try keys.folder()
             let authority = try TLSAuthority(folder)
-            let names = (hosts + ["localhost", "127.0.0.1"]).compactMap { AppHost($0) }
+            let names = (hosts + ["localhost", "127.0.0.1"] + (await announcedHosts())).compactMap {
+                AppHost($0)
+            }
             let file = "\(out)/\(site)"
             try authority.issue(to: file, for: site, names, days: days)
             Console.complain(
                 "install \(file).crt and \(file).key on the site's servers, and configure clients to trust \(folder.path)/tls.crt"
             )
+        }
+
+        /// The targets of the servers' SRV records. A certificate can also be issued offline.
+        private func announcedHosts() async -> [String] {
+            let peers = (try? await connection.client().peers(site: site).peers) ?? []
+            if peers.isEmpty {
+                Console.complain(
+                    """
+                    found no servers of site '\(site)', so the certificate lacks their DNS-SD names; \
+                    if clients use those, issue it again after the servers have joined
+                    """)
+            }
+            return peers.filter(\.state.isMember).map { ServiceResponder.host(ofID: $0.id) }
         }
     }
 }

@@ -1,0 +1,72 @@
+# SPDX-License-Identifier: Apache-2.0
+"""DNS-SD of a server with two interfaces, in a private network namespace."""
+
+import json
+import os
+import re
+import select
+import socket
+import subprocess
+import sys
+import unittest
+
+from harness import Mesh, Sandbox, eventually
+
+INTERFACES = {"lan": ["10.9.1.1", "10.9.1.2"], "containers": ["10.9.2.1"]}
+
+
+def query(name):
+    labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
+    return bytes([0, 7, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]) + labels + bytes([0, 0, 12, 0, 1])
+
+
+def ask(source, names):
+    """Send one-shot queries from an address. Return the reply's addresses and host name, if one arrives."""
+    with socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.bind((source, 0))
+        client.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton(source))
+        for name in names:
+            client.sendto(query(name), ("224.0.0.251", 5353))
+        if not select.select([client], [], [], 1)[0]:
+            return None
+        reply = client.recv(9000)
+    addresses = re.findall(rb"\0\x01\0\x01\0\0\0\x0a\0\x04(....)", reply, re.DOTALL)
+    return sorted(map(socket.inet_ntoa, addresses)), re.search(rb"holdfast-\w{8}", reply)[0].decode() + ".local"
+
+
+def observe():
+    """Runs inside the namespace."""
+    commands = ["link set lo up"]
+    for name, addresses in INTERFACES.items():
+        commands += [
+            f"link add {name} type veth peer name {name}-end",
+            f"link set {name}-end up",
+            f"link set {name} up",
+        ]
+        commands += [f"address add {one}/24 dev {name} label {name}{':1' * n}" for n, one in enumerate(addresses)]
+    subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
+    with Sandbox() as sandbox:
+        server = Mesh(sandbox).join("centre")
+        server.start("--discovery-enabled=true", "--http-listen=0.0.0.0:7373", "--http-plaintext")
+        # Queries for other services must not use up the budget of 20 replies per second.
+        names = ["_printer._tcp.local"] * 30 + ["_holdfast._tcp.local"]
+        found = {name: eventually(lambda a=a: ask(a[0], names), name, 20) for name, a in INTERFACES.items()}
+        server.ctl("site", "certificate", "hq", "--host=10.9.1.1", "--keys=keys")
+        check = sandbox.run("/usr/bin/openssl", "x509", "-in", "hq.crt", "-noout", "-checkhost", found["lan"][1])
+    print(json.dumps({"addresses": {name: one[0] for name, one in found.items()}, "certificate": check.stdout}))
+
+
+class ServiceDiscovery(unittest.TestCase):
+    def test_each_interface_announces_its_own_addresses_under_a_certified_name(self):
+        unshare = ["unshare", "--net", *([] if os.geteuid() == 0 else ["--map-root-user"])]
+        if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode != 0:
+            self.skipTest("network namespaces are not available")
+        result = subprocess.run([*unshare, sys.executable, __file__], capture_output=True, text=True, check=False)
+        self.assertEqual(result.returncode, 0, result.stderr)
+        observed = json.loads(result.stdout)
+        self.assertEqual(observed["addresses"], INTERFACES)
+        self.assertIn("does match", observed["certificate"])
+
+
+if __name__ == "__main__":
+    observe()
