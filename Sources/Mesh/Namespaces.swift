@@ -4,6 +4,7 @@ internal import Foundation
 package import MeshAPI
 internal import MeshCore
 internal import MeshCrypto
+internal import MeshMembership
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
@@ -15,7 +16,8 @@ package struct Namespaces: Sendable {
     /// Takes one line of an export.
     package typealias LineWriter = ([UInt8]) async throws -> Void
 
-    let store: Store
+    let node: MeshNode
+    private var store: Store { node.store }
 
     /// The policies of the namespaces that `isVisible` accepts.
     package func list(where isVisible: (String) -> Bool) throws -> NamespacesView {
@@ -48,7 +50,8 @@ package struct Namespaces: Sendable {
         guard document.namespace == name else {
             throw Problem(.badNamespace, "the policy is for '\(document.namespace)', not '\(name)'")
         }
-        if let known = try store.knownPolicies(of: name).first {
+        let history = try store.knownPolicies(of: name)
+        if let known = history.first {
             if known.document == document { return (view(name, known.policy), false) }
             let both = [known.document, document].map(\.encoded)
             guard PolicyDocument.ordered(both, root: root).first == document else {
@@ -57,12 +60,36 @@ package struct Namespaces: Sendable {
                     "a newer policy of '\(name)' exists, signed at \(known.document.created) ms since 1970; check the operators' clocks"
                 )
             }
+            let change = PolicyChange(
+                current: known.policy, proposed: document.policy, history: history.map(\.policy))
+            try await check(change, of: name)
         }
         let write = Write(
             .put, try NamespacePolicy.key(of: name), contentType: NamespacePolicy.contentType,
             body: document.encoded)
         _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
         return (view(name, document.policy), true)
+    }
+
+    /// Refuses a change that would hide or strand records, here or on an unreachable server.
+    private func check(_ change: PolicyChange, of name: String) async throws {
+        for scope in try store.scopes() where scope.namespace == name {
+            guard let harm = change.harm(to: scope), try store.liveCount(in: scope) > 0 else {
+                continue
+            }
+            throw Problem(
+                .policyConflict,
+                "\(harm); create a namespace with another name, and copy them by export and import")
+        }
+        let absent = await node.snapshot().members.values.filter(change.mustWait)
+        if let site = absent.map(\.site).min() {
+            throw Problem(
+                .policyConflict,
+                """
+                a server of site \(site) is unreachable and may hold records of '\(name)' that \
+                this change would hide or strand; try again when it is back, or use another name
+                """)
+        }
     }
 
     /// Prepares an NDJSON export of a namespace's commits with everything needed to verify them.

@@ -29,6 +29,7 @@ package enum NodeEvent: String, CaseIterable, Sendable {
     case httpBodyOverLimit = "http_body_over_limit"
     case httpConnectionOverLimit = "http_connection_over_limit"
     case httpFeedOverLimit = "http_feed_over_limit"
+    case httpRateOverLimit = "http_rate_over_limit"
     case httpStrangerTurnedAway = "http_stranger_turned_away"
     case secretKnown = "secret_known"
     case fileOverLimit = "file_over_limit"

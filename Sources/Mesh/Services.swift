@@ -16,7 +16,7 @@ extension MeshNode {
     public var fleet: FleetService { FleetService(node: self) }
 
     /// Lists, defines and exports namespaces.
-    package var namespaces: Namespaces { Namespaces(store: store) }
+    package var namespaces: Namespaces { Namespaces(node: self) }
 
     /// Tokens, enrolment, revocation and the root document.
     package var trust: TrustService { TrustService(node: self) }

@@ -67,6 +67,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case notHandedOver = "not_handed_over"
     case notNewer = "not_newer"
     case incomplete
+    case policyConflict = "policy_conflict"
     case cursorGone = "cursor_gone"
     case preconditionFailed = "precondition_failed"
     case tooLarge = "too_large"
@@ -81,8 +82,10 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case rootRefused = "root_refused"
     case secretRefused = "secret_refused"
     case releaseRefused = "release_refused"
+    case rateLimited = "rate_limited"
     case headTooLarge = "head_too_large"
     case internalError = "internal"
+    case notImplemented = "not_implemented"
     case busy
     case tooManyFeeds = "too_many_feeds"
     case indexIncomplete = "index_incomplete"
@@ -325,6 +328,12 @@ public enum ErrorCode: String, CaseIterable, Sendable {
             meaning: "The server could not verify the new mesh secret."),
         .releaseRefused: Entry(
             422, "Release refused", meaning: "The server could not verify the signed release."),
+        .policyConflict: Entry(
+            409, "Policy conflict", meaning: "The new policy would hide or strand records."),
+        .rateLimited: Entry(
+            429, "Too many requests", meaning: "The client exceeded `http.rate`.", again: .same),
+        .notImplemented: Entry(
+            501, "Not implemented", meaning: "The only supported transfer coding is `chunked`."),
         .headTooLarge: Entry(
             431, "Headers too large", meaning: "The request headers are too large."),
         .internalError: Entry(
@@ -379,17 +388,4 @@ public enum ErrorCode: String, CaseIterable, Sendable {
             meaning: "The disk has no space for the write. Reads still work.",
             remains: .nothing, again: .operators),
     ]
-}
-
-extension Problem {
-    /// Something that is wrong, with what it is here.
-    public init(_ code: ErrorCode, _ detail: String) {
-        let entry = code.entry
-        self.init(code: code.rawValue, title: entry.title, status: entry.status, detail: detail)
-    }
-
-    /// The same, of a part of what was asked.
-    public func inside(_ part: String) -> Problem {
-        Problem(code: code, title: title, status: status, detail: "\(part): \(detail)")
-    }
 }

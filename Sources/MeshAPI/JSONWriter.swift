@@ -254,6 +254,7 @@ extension WriteView {
                     if let value { writer.number(value) } else { writer.null() }
                 }
             }
+            writer.member("warning", warning)
         }
     }
 }

@@ -279,6 +279,8 @@ public struct WriteView: Codable, Sendable {
     public var durableOn: [String]
     /// Where to ask later; nil where that is reached.
     public var ask: String?
+    /// A probable mistake in the request, such as an unknown site.
+    public var warning: String?
 
     /// Fills in the answer.
     public init(

@@ -47,6 +47,7 @@ struct HTTPConnection: Sendable {
     /// How long the server may be silent; nil for any time.
     let patience: Duration?
     let pool: ConnectionPool
+    var onWarning: (@Sendable (String) -> Void)?
 
     /// What a failed connection says to a person.
     private static func reason(_ error: any Error, at endpoint: Endpoint) -> String {
@@ -60,9 +61,34 @@ struct HTTPConnection: Sendable {
     ///
     /// - Throws: `ClientError.unreachable` where nobody answers.
     func parts(_ call: Call) async throws -> AnswerParts {
-        let (parts, exchange) = prepare(call, isOnKept: false, keeps: false)
-        try await open(exchange)
-        return parts
+        var waited = Duration.zero
+        while true {
+            var (parts, exchange) = prepare(call, isOnKept: false, keeps: false)
+            try await open(exchange)
+            var iterator = parts.makeAsyncIterator()
+            parts.first = try await iterator.next(isolation: #isolation)
+            guard case .head(let status, let headers) = parts.first,
+                try await waitToRetry(Answer(status: status, headers: headers, body: []), &waited)
+            else { return parts }
+        }
+    }
+
+    /// Waits for as long as a 429 response asks, within the timeout. The server has not processed
+    /// such a request, so any request may be repeated.
+    ///
+    /// - Returns: false if the response is final; its warning has then been delivered.
+    private func waitToRetry(_ answer: Answer, _ waited: inout Duration) async throws -> Bool {
+        if answer.status == 429 {
+            let seconds = answer.header("Retry-After").flatMap { UInt32($0) } ?? 1
+            let delay = Duration.seconds(max(1, seconds))
+            waited += delay
+            if waited <= patience ?? .seconds(60) {
+                try await Task.sleep(for: delay)
+                return true
+            }
+        }
+        if let onWarning, let warning = answer.header("Mesh-Warning") { onWarning(warning) }
+        return false
     }
 
     private func open(_ exchange: Exchange) async throws {
@@ -101,6 +127,16 @@ struct HTTPConnection: Sendable {
 
     /// Sends a call and collects its answer; a problem document becomes an error.
     func answer(_ call: Call) async throws -> Answer {
+        var waited = Duration.zero
+        while true {
+            let answer = try await send(call)
+            if try await waitToRetry(answer, &waited) { continue }
+            if answer.status >= 400 { throw answer.problem }
+            return answer
+        }
+    }
+
+    private func send(_ call: Call) async throws -> Answer {
         // What may have come about already is asked for again only where that changes nothing.
         if call.mayBeRepeated, mayUseKept, let kept = pool.take(endpoint) {
             let (parts, exchange) = prepare(call, isOnKept: true, keeps: true)
@@ -141,9 +177,7 @@ struct HTTPConnection: Sendable {
         guard status != 0 else {
             throw ClientError.unreachable("the connection closed before the response was complete")
         }
-        let answer = Answer(status: status, headers: headers, body: body)
-        if status >= 400 { throw answer.problem }
-        return answer
+        return Answer(status: status, headers: headers, body: body)
     }
 }
 

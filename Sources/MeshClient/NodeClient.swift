@@ -19,7 +19,7 @@ public enum ClientError: Error, Sendable {
 ///
 /// Connections stay open for the next call. Errors of the node are thrown as `Problem`.
 public struct NodeClient: Sendable {
-    let connection: HTTPConnection
+    private(set) var connection: HTTPConnection
     /// The name of writes that are given none.
     let requestName: String?
 
@@ -35,6 +35,12 @@ public struct NodeClient: Sendable {
     ) {
         connection = HTTPConnection(endpoint: endpoint, patience: patience, pool: pool)
         self.requestName = requestName
+    }
+
+    /// Receives the server's warnings about requests that it accepted, such as an unknown site.
+    public var onWarning: (@Sendable (String) -> Void)? {
+        get { connection.onWarning }
+        set { connection.onWarning = newValue }
     }
 
     // MARK: The node
@@ -166,11 +172,18 @@ public struct NodeClient: Sendable {
     public func siblings(
         _ namespace: String, _ key: String, site: String? = nil
     ) async throws -> RecordsView {
-        let path = Self.path(namespace, key, site: site)
-        return try await get(path + (path.contains("?") ? "&" : "?") + "siblings=all")
+        var path = Self.path(namespace, key, site: site)
+        path += (path.contains("?") ? "&" : "?") + "siblings=all"
+        var all: RecordsView = try await get(path)
+        while let next = all.next {
+            let page: RecordsView = try await get(path + "&after=\(Self.escape(next))")
+            all.records += page.records
+            all.next = page.next
+        }
+        return all
     }
 
-    /// A page of records in key order.
+    /// A page of records in key order. It may end before `limit`, so continue until `next` is nil.
     public func list(
         _ namespace: String, prefix: String = "", after: String? = nil, limit: Int = 500,
         site: String? = nil

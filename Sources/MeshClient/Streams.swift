@@ -53,16 +53,22 @@ final class Flow: Sendable {
 struct AnswerParts: AsyncSequence, Sendable {
     let stream: AsyncThrowingStream<HTTPConnection.Part, any Error>
     let flow: Flow
+    /// A part that was already taken from the stream.
+    var first: HTTPConnection.Part?
 
-    func makeAsyncIterator() -> Iterator { Iterator(parts: stream.makeAsyncIterator(), flow: flow) }
+    func makeAsyncIterator() -> Iterator {
+        Iterator(parts: stream.makeAsyncIterator(), flow: flow, first: first)
+    }
 
     struct Iterator: AsyncIteratorProtocol {
         var parts: AsyncThrowingStream<HTTPConnection.Part, any Error>.Iterator
         let flow: Flow
+        var first: HTTPConnection.Part?
 
         mutating func next(
             isolation: isolated (any Actor)?
         ) async throws -> HTTPConnection.Part? {
+            if let part = first.take() { return part }
             guard let part = try await parts.next(isolation: isolation) else {
                 // What ends because nobody wants it any more is not whole.
                 try Task.checkCancellation()

@@ -29,7 +29,8 @@ struct APIHandler: RequestHandler {
         var headers: Fields = [:]
         do {
             headers = try gate.crossOriginFields(request)
-            return Admission(try verdict(request), headers: headers)
+            let verdict = try verdict(request, headers: &headers)
+            return Admission(verdict, headers: headers)
         } catch {
             return Admission(.respond(Response(error: error)), headers: headers)
         }
@@ -55,7 +56,7 @@ struct APIHandler: RequestHandler {
         }
     }
 
-    private func verdict(_ request: Request) throws -> Admission.Verdict {
+    private func verdict(_ request: Request, headers: inout Fields) throws -> Admission.Verdict {
         if request.path == "/healthz" { return .respond(.plain("ok\n")) }
         if audience == .monitors { return try verdictForMonitor(request) }
         if let fields = try gate.preflight(request) {
@@ -68,9 +69,14 @@ struct APIHandler: RequestHandler {
         }
         if audience == .apps, RouteTable.isForAnybody(request) {
             try gate.checkHost(request)
+            try countRequest(request, of: .nobody)
             return accept(try RouteTable.match(request), as: .nobody)
         }
-        let access = try gate.access(request)
+        let access = try authenticate(request)
+        if let warning = try resources.sites.warning(about: request.parameter("site")) {
+            headers[.warning] = warning
+        }
+        try countRequest(request, of: access)
         try countConnection(of: request)
         if audience == .content {
             throw Problem.notFound("this port serves only /content; the API is on http.listen")
@@ -106,6 +112,21 @@ struct APIHandler: RequestHandler {
             })
     }
 
+    /// Failed attempts count towards the rate of the host's anonymous client.
+    private func authenticate(_ request: Request, isForDisplay: Bool = false) throws -> Access {
+        do { return try gate.access(request, isForDisplay: isForDisplay) } catch let problem
+            as Problem
+        {
+            try countRequest(request, of: .nobody)
+            throw problem
+        }
+    }
+
+    /// Call this after the last lookup, because a cache miss repeats the admission.
+    private func countRequest(_ request: Request, of access: Access) throws {
+        if audience != .operators { try limits.rate.count(request, of: access) }
+    }
+
     /// Counts the connection as authenticated. The admin socket has no connection limit.
     private func countConnection(of request: Request) throws {
         guard audience == .operators || limits.connections.greet(request.connection) else {
@@ -116,9 +137,11 @@ struct APIHandler: RequestHandler {
     private func content(_ request: Request) throws -> Response {
         if configuration.contentOpen {
             try gate.checkHost(request)
+            try countRequest(request, of: .nobody)
         } else {
             // Pages of any origin may display published content.
-            let access = try gate.access(request, isForDisplay: true)
+            let access = try authenticate(request, isForDisplay: true)
+            try countRequest(request, of: access)
             guard access.mayRead("_content") else {
                 throw Problem.forbidden("the token does not allow _content")
             }

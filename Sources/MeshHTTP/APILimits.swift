@@ -19,9 +19,10 @@ struct APILimits: Sendable {
     let connections: Connections
     let bodies: Allowance
     let feeds: Allowance
+    let rate: RequestRate
 
     /// - Parameter count: counts, by name, where a limit bites.
-    init(count: @escaping @Sendable (NodeEvent) -> Void) {
+    init(requestsPerSecond: Int?, count: @escaping @Sendable (NodeEvent) -> Void) {
         let strangers = Self.connectionCount / Self.strangersPart
         connections = Connections(
             known: Allowance(total: Self.connectionCount - strangers) {
@@ -30,6 +31,7 @@ struct APILimits: Sendable {
             strangers: strangers, turnedAway: { count(.httpStrangerTurnedAway) })
         bodies = Allowance(total: Self.bodyBytes) { count(.httpBodyOverLimit) }
         feeds = Allowance(total: ChangeHub.waitersMax) { count(.httpFeedOverLimit) }
+        rate = RequestRate(setting: requestsPerSecond) { count(.httpRateOverLimit) }
     }
 
     /// A connection may have a file of content open.

@@ -28,6 +28,9 @@ public struct APIConfiguration: Sendable {
     public var loopbackNeedsToken = false
     /// Serves other addresses than loopback without TLS.
     public var allowPlaintext = false
+    /// The requests per second that each client may send; 0 for no limit. Nil allows 10,000 from
+    /// other hosts and any number from loopback.
+    public var requestsPerSecond: Int?
     /// Uses the feed format, server names and batch content type of release bf53ad9.
     public var isLegacy = false
     /// The server's certificate and its key, as paths of files in PEM; nil serves without TLS.
@@ -55,6 +58,9 @@ public struct APIConfiguration: Sendable {
         }
         for url in urls where AppAddresses([url]).urls.isEmpty {
             return "http.urls: expected http://HOST:PORT, not '\(url)'"
+        }
+        if let rate = requestsPerSecond, !RequestRate.validSettings.contains(rate) {
+            return "http.rate must be 1 to 1000000 requests per second, or 0 for unlimited"
         }
         let isSafe = allowPlaintext || tls != nil
         return Self.refusal(of: listen, "http.listen", isOpen: isSafe)
@@ -102,7 +108,7 @@ public struct APIServer: Sendable {
         self.configuration = configuration
         self.logger = logger
         node.fleet.inquiries.serveLogs(from: configuration.logTail)
-        limits = APILimits { node.count($0) }
+        limits = APILimits(requestsPerSecond: configuration.requestsPerSecond) { node.count($0) }
     }
 
     /// How many endpoints are opened.
@@ -189,7 +195,7 @@ public struct APIServer: Sendable {
         ready: @escaping @Sendable () async -> Void
     ) async throws {
         let resources = Resources(
-            node: node, feeds: limits.feeds, meter: meter,
+            node: node, feeds: limits.feeds, meter: meter, sites: KnownSites(node),
             isLegacy: configuration.isLegacy)
         let handler = APIHandler(
             node: node,

@@ -33,6 +33,7 @@ extension Problem {
     static let originRefused = Problem(
         .originRefused, "the request's origin is not listed in http.origins")
 
+    static let badIfMatch = Problem(.badIfMatch, "If-Match must be entity tags or *")
     static let badIfNoneMatch = Problem(.badIfNoneMatch, "If-None-Match must be entity tags or *")
 
     static func forbidden(_ what: String) -> Problem {

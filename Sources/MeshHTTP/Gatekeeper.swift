@@ -106,11 +106,18 @@ struct Gatekeeper: Sendable {
     func crossOriginFields(_ request: Request) throws -> Fields {
         if configuration.origins.isEmpty, !request.headers.has(.origin) { return [:] }
         guard let origin = try allowedOrigin(request) else { return [.vary: "Origin"] }
-        return [
+        var fields: Fields = [
             .vary: "Origin", .accessControlAllowOrigin: origin,
-            .accessControlExposeHeaders:
-                "ETag, Mesh-Siblings, Mesh-Author, Mesh-Cursor, Retry-After",
+            .accessControlExposeHeaders: """
+            ETag, Mesh-Siblings, Mesh-Author, Mesh-Cursor, Retry-After, Mesh-Release, \
+            Mesh-Warning, Location, Preference-Applied, Accept-Ranges, Content-Range
+            """,
         ]
+        // Pages of the site's other servers must bring a token, never a cookie.
+        if configuration.origins.contains(origin) {
+            fields[.accessControlAllowCredentials] = "true"
+        }
+        return fields
     }
 
     /// What a browser is told that asks before it sends what a page wants; nil for other requests.
@@ -122,7 +129,8 @@ struct Gatekeeper: Sendable {
         return [
             .accessControlAllowMethods: "GET, HEAD, PUT, POST, PATCH, DELETE",
             .accessControlAllowHeaders: """
-            Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID
+            Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, \
+            Prefer, Mesh-Origin, Range, If-Range, Cache-Control
             """,
             .accessControlMaxAge: "600",
         ]

@@ -128,6 +128,7 @@ enum OpenAPI {
                 switch (name, route.template) {
                 case ("since", "/v1/revocations/{server*}"): "time"
                 case ("after", "/v1/conflicts"): "place after"
+                case ("after", "/v1/records/{namespace}/{key*}"): "sibling after"
                 default: name
                 }
             return queryAbout[about].map { about in
@@ -221,6 +222,10 @@ enum OpenAPI {
                     "pattern":
                         "^[a-z0-9_][a-z0-9_-]{0,62}@(all|(site|group)/[A-Za-z0-9][A-Za-z0-9_.-]{0,62}):([a-z0-9]{1,64})?$",
                 ]
+            ),
+            "sibling after": (
+                "With `siblings=all`, the `next` of the previous response.",
+                ["type": "string", "pattern": "^[0-9a-f]{1,64}\\.[0-9]{1,5}$"]
             ),
             "time": (
                 "Milliseconds since 1970.", ["type": "string", "pattern": "^[0-9]{1,15}$"]

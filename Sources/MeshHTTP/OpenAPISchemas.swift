@@ -124,6 +124,7 @@ extension OpenAPI {
                     "The value of each incremented counter on this server."),
                 "ask": text(
                     "A URL to poll for the acknowledgement. Absent once the level is reached."),
+                "warning": text("A probable mistake in the request, such as an unknown site."),
             ].merging(durability) { $1 },
             required: ["v", "etags", "sequences", "ack", "reached", "durable_on"])
     }

@@ -10,6 +10,7 @@ struct Resources: Sendable {
     let node: MeshNode
     let feeds: Allowance
     let meter: RequestMeter
+    let sites: KnownSites
     /// Whether `http.legacy` is set.
     let isLegacy: Bool
 
@@ -19,7 +20,8 @@ struct Resources: Sendable {
     var records: RecordResource { RecordResource(records: node.records, changes: node.changes) }
     var writes: WriteResource {
         WriteResource(
-            writer: node.records.writer, acknowledgements: acknowledgements, isLegacy: isLegacy)
+            writer: node.records.writer, acknowledgements: acknowledgements, sites: sites,
+            isLegacy: isLegacy)
     }
     var acknowledgements: AcknowledgementResource {
         AcknowledgementResource(

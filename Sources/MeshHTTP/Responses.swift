@@ -13,6 +13,7 @@ extension FieldName {
     static let release = FieldName("Mesh-Release")
     static let siblings = FieldName("Mesh-Siblings")
     static let writeOrigin = FieldName("Mesh-Origin")
+    static let warning = FieldName("Mesh-Warning")
 }
 
 extension Response {
@@ -48,8 +49,14 @@ extension Response {
         let problem = Problem(reporting: error)
         var headers: Fields = [.contentType: "application/problem+json"]
         if problem.status == 401 { headers[.wwwAuthenticate] = "Bearer" }
-        if problem.status == 415 { headers[.acceptPatch] = "application/merge-patch+json" }
-        if problem.status == 503 { headers[.retryAfter] = "\(HTTPServer.retryAfterSeconds)" }
+        switch ErrorCode(rawValue: problem.code) {
+        case .patchTypeRefused: headers[.acceptPatch] = "application/merge-patch+json"
+        case .encodingRefused: headers[.acceptEncoding] = "identity"
+        default: break
+        }
+        if problem.status == 429 || problem.status == 503 {
+            headers[.retryAfter] = "\(HTTPServer.retryAfterSeconds)"
+        }
         if let refused = error as? MethodRefused { headers[.allow] = refused.allow }
         self.init(
             status: HTTPResponseStatus(statusCode: problem.status), headers: headers,
@@ -79,7 +86,8 @@ extension Problem {
 extension HTTPFailure {
     fileprivate var code: ErrorCode {
         switch self {
-        case .malformed: .badRequest
+        case .malformed, .partialBody: .badRequest
+        case .transferCoding: .notImplemented
         case .headTooLarge: .headTooLarge
         case .targetTooLong: .targetTooLong
         case .hostHeaders: .badHost

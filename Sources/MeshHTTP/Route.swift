@@ -168,6 +168,7 @@ extension BodyLimit {
     static let record = Self(bytes: Record.bodyBytesMax, seconds: 10)
     /// Text may stand escaped, and base64 is longer than its bytes.
     static let batch = Self(bytes: 4 * CommitHeader.recordBytesMax, seconds: 10)
-    /// A part of what is published.
-    static let publication = Self(bytes: ReleaseResource.bodyBytesMax, seconds: 120)
+    /// A part of what is published. More than a client's share of memory could never be read.
+    static let publication = Self(
+        bytes: min(ReleaseResource.bodyBytesMax, APILimits.bodyBytes / 2), seconds: 120)
 }

@@ -86,7 +86,7 @@ enum RouteTable {
         .later(.DELETE, "/v1/indexes/{namespace}", for: .operators) {
             try await $0.indexes.delete($1)
         },
-        Route(.GET, "/v1/records/{namespace}/{key*}", query: ["site", "siblings"]) {
+        Route(.GET, "/v1/records/{namespace}/{key*}", query: ["site", "siblings", "after"]) {
             try $0.records.get($1)
         },
         Route(.PUT, "/v1/records/{namespace}/{key*}", query: writing, body: .record) {
@@ -161,7 +161,7 @@ enum RouteTable {
         .later(.GET, "/livez", for: .anybody) { api, _ in await api.servers.liveness() },
         .later(.GET, "/readyz", for: .anybody) { api, _ in await api.servers.readiness() },
         .later(.GET, "/v1/servers", for: .anybody) { api, _ in try await api.servers.list() },
-        Route(.GET, "/client.js", for: .anybody) { _, _ in .now(ServerResource.browserClient) },
+        Route(.GET, "/client.js", for: .anybody) { .now(try $0.servers.browserClient($1)) },
         Route(.POST, "/v1/session") { .now($0.tokens.beginSession($1)) },
         Route(.DELETE, "/v1/session") { api, _ in .now(api.tokens.endSession()) },
         .later(.GET, "/v1/tokens", query: ["site"], for: .operators) { try $0.tokens.list($1) },

@@ -26,11 +26,13 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
         self.serverName = serverName
     }
 
+    static let loopback = "loopback"
+
     /// Which host an address is of: one has many of IPv6 in its network of 64 bits, and many on
     /// loopback.
     static func host(_ address: SocketAddress?) -> String {
         guard let text = address?.ipAddress, !Connections.isLoopback(text) else {
-            return "loopback"
+            return loopback
         }
         guard case .v6(let v6) = address else { return text }
         let bytes = withUnsafeBytes(of: v6.address.sin6_addr) { Array($0) }

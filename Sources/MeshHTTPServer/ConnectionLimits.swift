@@ -6,12 +6,9 @@ internal import NIOCore
 enum ConnectionLimits {
     /// A connection without a request is closed after this time.
     static let idle = TimeAmount.seconds(120)
-    /// The most bytes of a rejected request's body that are read and discarded.
-    static let discardedBytes = 8 << 20
-    /// The time within which the rest of a rejected request must arrive.
+    /// How long the rest of a rejected request is read and discarded. Many clients read the
+    /// response only after they have sent everything.
     static let discardingSeconds: Int64 = 10
-    /// How long a rejected client may keep sending.
-    static let lingering = TimeAmount.seconds(2)
 }
 
 extension Channel {
@@ -19,6 +16,8 @@ extension Channel {
     /// a reset instead of its response.
     func closeAfterLingering() {
         close(mode: .output, promise: nil)
-        eventLoop.scheduleTask(in: ConnectionLimits.lingering) { self.close(promise: nil) }
+        eventLoop.scheduleTask(in: .seconds(ConnectionLimits.discardingSeconds)) {
+            self.close(promise: nil)
+        }
     }
 }

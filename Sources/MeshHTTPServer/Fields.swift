@@ -10,6 +10,7 @@ package struct FieldName: Hashable, Sendable {
 
     package static let accept = FieldName("Accept")
     package static let acceptEncoding = FieldName("Accept-Encoding")
+    package static let accessControlAllowCredentials = FieldName("Access-Control-Allow-Credentials")
     package static let accessControlAllowHeaders = FieldName("Access-Control-Allow-Headers")
     package static let accessControlAllowMethods = FieldName("Access-Control-Allow-Methods")
     package static let accessControlAllowOrigin = FieldName("Access-Control-Allow-Origin")

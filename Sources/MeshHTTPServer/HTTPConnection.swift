@@ -20,8 +20,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         case admitting
         /// The body comes.
         case reading(Reading)
-        /// The request was answered before its body was here, of which so much may still come.
-        case discarding(left: Int)
+        /// The request was answered before its body was here.
+        case discarding
         /// The whole request is here.
         case answering(Request)
     }
@@ -103,11 +103,14 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func refuse(_ parserError: HTTPParserError, _ context: ChannelHandlerContext) {
-        guard case .idle = phase else { return context.close(promise: nil) }
         let failure: HTTPFailure =
             parserError == .headerOverflow ? .headTooLarge : .malformed("\(parserError)")
+        if case .reading(let body) = phase {
+            return refuse(failure, body.request, context: context)
+        }
+        guard case .idle = phase else { return context.close(promise: nil) }
         ends = true
-        phase = .discarding(left: 0)
+        phase = .discarding
         send(server.handler.response(for: failure), .broken, context: context)
     }
 
@@ -201,7 +204,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             // Of a head that is refused nothing can be relied on.
             var framing = Framing(head)
             framing.isKeptAlive = false
-            phase = .discarding(left: ConnectionLimits.discardedBytes)
+            phase = .discarding
             return send(server.handler.response(for: error), framing, context: context)
         }
         if let admission = server.handler.admit(request, mayBlock: false) {
@@ -247,7 +250,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private func respondEarly(
         _ response: Response, to request: Request, closes: Bool, context: ChannelHandlerContext
     ) {
-        phase = .discarding(left: ConnectionLimits.discardedBytes)
+        phase = .discarding
         var framing = Framing(request)
         if closes { framing.isKeptAlive = false }
         let response = server.complete(response, to: request, adding: extraHeaders)
@@ -270,10 +273,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             }
             reading.request.body += buffer.readableBytesView
             phase = .reading(reading)
-        case .discarding(let left):
-            guard count <= left else { return context.close(promise: nil) }
-            phase = .discarding(left: left - count)
-        case .idle, .admitting, .answering: break
+        case .idle, .admitting, .discarding, .answering: break
         }
     }
 

@@ -12,6 +12,8 @@ package enum HTTPFailure: Error, Equatable, CustomStringConvertible {
     case bodyTooLarge(bytes: Int?, limit: Int)
     case bodyTimeout(seconds: Int64)
     case compressedBody
+    case partialBody
+    case transferCoding(String)
     case tooManyBodies
     case fileTruncated
 
@@ -19,7 +21,11 @@ package enum HTTPFailure: Error, Equatable, CustomStringConvertible {
         switch self {
         case .malformed(let reason): "the request is not valid HTTP/1.1: \(reason)"
         case .headTooLarge:
-            "the request headers exceed the limit of \(HTTPServer.headBytesMax) bytes"
+            """
+            the request head exceeds a limit: \(Request.targetBytesMax) bytes for the target, \
+            \(HTTPServer.fieldBytesMax) bytes for one header, \(HTTPServer.fieldCountMax) headers, \
+            or \(HTTPServer.headBytesMax) bytes in all
+            """
         case .targetTooLong(let bytes):
             "the request target has \(bytes) bytes; the limit is \(Request.targetBytesMax)"
         case .hostHeaders(let count): "the request has \(count) Host headers; send exactly one"
@@ -30,6 +36,9 @@ package enum HTTPFailure: Error, Equatable, CustomStringConvertible {
         case .bodyTooLarge(nil, let limit): "the body exceeds the limit of \(limit) bytes"
         case .bodyTimeout(let seconds): "the body did not arrive within \(seconds) s; send it again"
         case .compressedBody: "compressed request bodies are not supported; remove Content-Encoding"
+        case .partialBody:
+            "partial writes are not supported; send the whole value without Content-Range"
+        case .transferCoding(let coding): "Transfer-Encoding must be 'chunked', not '\(coding)'"
         case .tooManyBodies: "the server is receiving too many request bodies; try again"
         case .fileTruncated: "the file changed on disk while it was being sent; try again"
         }

@@ -24,6 +24,8 @@ package struct HTTPServer: Sendable {
 
     /// The longest head of a request, in bytes.
     static let headBytesMax = 32 * 1024
+    static let fieldBytesMax = 8 * 1024
+    static let fieldCountMax = 64
 
     /// The value of `Retry-After` for a client that is turned away.
     package static let retryAfterSeconds = 1
@@ -118,9 +120,9 @@ package struct HTTPServer: Sendable {
 
     private func prepare(_ channel: any Channel) throws {
         var limits = NIOHTTPDecoderLimitConfiguration()
-        limits.maxHeaderFieldSize = 8 * 1024
+        limits.maxHeaderFieldSize = Self.fieldBytesMax
         limits.maxHeaderListSize = Self.headBytesMax
-        limits.maxHeaderFieldCount = 64
+        limits.maxHeaderFieldCount = Self.fieldCountMax
         let pipeline = channel.pipeline.syncOperations
         if let encryption { try pipeline.addHandler(try encryption()) }
         try pipeline.addHandlers([

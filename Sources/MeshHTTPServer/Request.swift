@@ -66,7 +66,7 @@ package struct Request: Sendable {
         try query.split(separator: "&").map { part in
             let mark = part.firstIndex(of: "=") ?? part.endIndex
             let texts = [part[..<mark], part[mark...].dropFirst()].map { text in
-                PercentEncoding.decode(text).flatMap { String(validating: $0, as: UTF8.self) }
+                Self.decodeForm(text).flatMap { String(validating: $0, as: UTF8.self) }
             }
             guard let name = texts[0], let value = texts[1] else {
                 throw HTTPFailure.badParameter(String(part))
@@ -80,19 +80,34 @@ package struct Request: Sendable {
         if query.isEmpty { return nil }
         for part in query.split(separator: "&") {
             let mark = part.firstIndex(of: "=") ?? part.endIndex
-            guard PercentEncoding.decode(part[..<mark]) == Array(name.utf8) else { continue }
+            guard Self.decodeForm(part[..<mark]) == Array(name.utf8) else { continue }
             let value = part[mark...].dropFirst()
-            return PercentEncoding.decode(value).map { String(decoding: $0, as: UTF8.self) }
+            return Self.decodeForm(value).map { String(decoding: $0, as: UTF8.self) }
         }
         return nil
     }
 
+    /// In a query, unlike in a path, `+` is a space (application/x-www-form-urlencoded).
+    private static func decodeForm(_ text: Substring) -> [UInt8]? {
+        PercentEncoding.decode(text, plus: UInt8(ascii: " "))
+    }
+
+    /// Identifies the client's host: its IPv4 address or IPv6 network. Nil for loopback.
+    package var remoteHost: String? {
+        let host = ConnectionGuard.host(remoteAddress)
+        return host == ConnectionGuard.loopback ? nil : host
+    }
+
     /// The announced length of the body; nil if it is chunked.
     ///
-    /// - Throws: `HTTPFailure` if the body is compressed or longer than `limit`.
+    /// - Throws: `HTTPFailure` if the body is encoded, partial or longer than `limit`.
     func bodyLength(atMost limit: Int) throws -> Int? {
         var length: Int?
-        if !headers.has(.transferEncoding) {
+        // RFC 9110, §14.5: the fragment must not be taken for the whole.
+        if headers.has(.contentRange) { throw HTTPFailure.partialBody }
+        if let coding = headers[.transferEncoding] {
+            guard coding.lowercased() == "chunked" else { throw HTTPFailure.transferCoding(coding) }
+        } else {
             guard let text = headers[.contentLength] else { return 0 }
             guard let number = Int(text) else { throw HTTPFailure.badLength(text) }
             length = number
@@ -107,14 +122,17 @@ package struct Request: Sendable {
 
 /// Percent-encoded octets (RFC 3986, §2.1).
 package enum PercentEncoding {
+    /// - Parameter plus: the byte that an unescaped `+` stands for.
     /// - Returns: nil for a malformed escape.
-    package static func decode(_ text: some StringProtocol) -> [UInt8]? {
+    package static func decode(
+        _ text: some StringProtocol, plus: UInt8 = UInt8(ascii: "+")
+    ) -> [UInt8]? {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(text.utf8.count)
         var rest = text.utf8.makeIterator()
         while let byte = rest.next() {
             guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte)
+                bytes.append(byte == UInt8(ascii: "+") ? plus : byte)
                 continue
             }
             guard let high = rest.next().flatMap(digit), let low = rest.next().flatMap(digit) else {

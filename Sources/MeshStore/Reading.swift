@@ -95,24 +95,27 @@ extension Store {
     }
 
     /// Keys that hold values, in key order, after `after`.
+    ///
+    /// - Parameter isLast: sees each key of the result, and ends it early by returning true.
     package func list(
-        _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int
+        _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int,
+        isLast: (KeyState) -> Bool = { _ in false }
     ) throws -> [KeyState] {
         try read(allOf: scope) {
-            try Self.list(scope, prefix: prefix, after: after, limit: limit, $0)
+            try Self.list(scope, prefix: prefix, after: after, limit: limit, $0, isLast: isLast)
         }
     }
 
     static func list(
         _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int,
-        _ snapshot: any RecordSnapshot
+        _ snapshot: any RecordSnapshot, isLast: (KeyState) -> Bool
     ) throws -> [KeyState] {
         var states: [KeyState] = []
         let last = after?.utf8 ?? []
         var start = prefix.lexicographicallyPrecedes(last) ? last : prefix
         var including = start != last
         while states.count < limit {
-            let count = min(256, limit - states.count)
+            let count = min(StoreLimits.keysPerRead, limit - states.count)
             let found = try snapshot.states(
                 in: scope, from: start, including: including, limit: count)
             for (bytes, versions) in found {
@@ -122,7 +125,9 @@ extension Store {
                     continue
                 }
                 let state = KeyState(key, held: versions)
-                if state.value != nil { states.append(state) }
+                guard state.value != nil else { continue }
+                states.append(state)
+                if isLast(state) { return states }
             }
             including = false
             if found.count < count { break }
@@ -143,10 +148,14 @@ extension Store {
 
     /// Keys of a scope whose values contradict each other, in key order, after `after`.
     ///
+    /// - Parameters:
+    ///   - includesLogs: whether log keys with several entries count too.
+    ///   - isLast: sees each key of the result, and ends it early by returning true.
     /// - Returns: some of them, and after which key to go on; nil where there are no more. One look
     ///   passes so many keys, whether it finds any or not, and never all of a large scope.
     package func conflicts(
-        in scope: Scope, after: RecordKey?, limit: Int
+        in scope: Scope, after: RecordKey?, limit: Int, includesLogs: Bool = false,
+        isLast: (KeyState) -> Bool = { _ in false }
     ) throws -> (states: [KeyState], next: RecordKey?) {
         try read(allOf: scope) { snapshot in
             let look = try snapshot.contested(
@@ -154,12 +163,13 @@ extension Store {
             var states: [KeyState] = []
             for (index, bytes) in look.keys.enumerated() {
                 guard let key = try? RecordKey(validating: bytes) else { continue }
+                var isFull = index + 1 == StoreLimits.statesPerLook
                 if let state = try snapshot.state(of: KeyName(scope: scope, key: key)),
-                    state.isContested
+                    state.isContested || (includesLogs && state.listed.count > 1)
                 {
                     states.append(state)
+                    isFull = isLast(state) || isFull || states.count == limit
                 }
-                let isFull = states.count == limit || index + 1 == StoreLimits.statesPerLook
                 if isFull, index + 1 < look.keys.count || look.next != nil { return (states, key) }
             }
             return (states, try look.next.map { try RecordKey(validating: $0) })

@@ -32,6 +32,8 @@ package enum StoreLimits {
     /// Records of one log that are new to a follower from another server; one that lacks more lists
     /// anew.
     static let changesResumed = 10_000
+    /// Keys that a list loads at a time, and so the most that it loads beyond its end.
+    static let keysPerRead = 32
     /// Keys that one look for conflicts passes.
     static let keysPerLook = 20_000
     /// Keys with several records that it looks at closely: of fields and counters that is usual.

@@ -120,9 +120,11 @@ extension Store {
         at position: FeedPosition, of name: String, since damage: Int, _ scopes: (Scope) -> Bool
     ) throws -> Bookmark? { try bookmarks.bookmark(at: position, of: name, since: damage, scopes) }
 
-    package func listToFollow(_ scope: Scope, prefix: [UInt8], limit: Int) throws -> (
-        states: [KeyState], bookmark: Bookmark
-    ) { try bookmarks.listToFollow(scope, prefix: prefix, limit: limit) }
+    package func listToFollow(
+        _ scope: Scope, prefix: [UInt8], limit: Int, isLast: (KeyState) -> Bool
+    ) throws -> (states: [KeyState], bookmark: Bookmark) {
+        try bookmarks.listToFollow(scope, prefix: prefix, limit: limit, isLast: isLast)
+    }
 
     package func resume(
         _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool

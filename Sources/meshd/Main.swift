@@ -107,6 +107,12 @@ struct Main: AsyncParsableCommand {
     @Option(help: "The allowed CORS origins, comma-separated, such as http://menu.example:8080.")
     var httpOrigins: String?
     @Option(
+        help: """
+            The requests per second that each client may send, or 0 for unlimited. Default: 10000 \
+            from other hosts, and unlimited from loopback.
+            """)
+    var httpRate: String?
+    @Option(
         help:
             "The URLs to advertise to clients, comma-separated, if they differ from the listen address."
     )
@@ -171,6 +177,7 @@ struct Main: AsyncParsableCommand {
         flags["metrics.listen"] = metricsListen
         flags["http.hosts"] = httpHosts
         flags["http.origins"] = httpOrigins
+        flags["http.rate"] = httpRate
         flags["http.urls"] = httpUrls
         flags["http.announce"] = httpAnnounce
         flags["site.address"] = siteAddress

@@ -31,6 +31,7 @@ struct Settings {
         "content.listen": .text,
         "http.listen": .text, "http.hosts": .list, "http.origins": .list, "http.urls": .list,
         "http.announce": .flag, "site.address": .text,
+        "http.rate": .number,
         "http.tls.certificate": .text, "http.tls.key": .text,
         "http.loopback": .text, "metrics.listen": .text, "http.plaintext": .flag,
         "store.volatile": .flag, "join.ticket": .text, "http.legacy": .flag,
@@ -212,6 +213,7 @@ struct Settings {
         let monitors = reader.string(forKey: "metrics.listen", default: "none")
         api.metricsListen = monitors == "none" ? nil : monitors
         api.contentOpen = reader.bool(forKey: "content.open", default: false)
+        api.requestsPerSecond = reader.int(forKey: "http.rate")
         api.isLegacy = reader.bool(forKey: "http.legacy", default: false)
         api.allowPlaintext = reader.bool(forKey: "http.plaintext", default: false)
         let certificate = reader.string(forKey: "http.tls.certificate")

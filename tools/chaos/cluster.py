@@ -83,7 +83,9 @@ class Host(Server):
             for record in self._pages(f"/v1/records/{namespace}?site={SITE}&limit=1000", "records"):
                 yield f"{namespace}/{record['key']}", json.loads(record["text"])
 
-        conflicts = self._pages("/v1/conflicts?limit=1000", "conflicts")
+        listed = self._pages("/v1/conflicts?limit=1000", "conflicts")
+        # Log entries that share a key are judged with the records.
+        conflicts = [item for item in listed if not item["versions"][0].get("twin")]
         return Snapshot(
             records=[record for namespace in RECORDS for record in values(namespace)],
             counters={key: body["value"] for key, body in values(COUNTERS)},

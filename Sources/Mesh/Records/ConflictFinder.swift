@@ -6,7 +6,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
 
-/// Lists keys that have concurrent values. Reads the database.
+/// Lists keys that have concurrent values or several log entries. Reads the database.
 package struct ConflictFinder: Sendable {
     package struct Page: Sendable {
         /// For each key all its versions, the visible one first.
@@ -27,10 +27,9 @@ package struct ConflictFinder: Sendable {
         let wanted = try ChangeFilter(namespaces: namespaces, site: site, access: access).namespaces
         for name in wanted { try access.requireReading(name) }
         let start = try after.map(Self.start)
-        // Log entries never conflict, and counters add up.
+        // Concurrent increments add up.
         let candidates = Set(
-            try store.policies().filter { [.register, .fields].contains($0.policy.merge) }
-                .map(\.namespace))
+            try store.policies().filter { $0.policy.merge != .counter }.map(\.namespace))
         let scopes = try store.scopes().filter { scope in
             guard candidates.contains(scope.namespace), access.mayRead(scope.namespace),
                 wanted.isEmpty || wanted.contains(scope.namespace)
@@ -38,19 +37,20 @@ package struct ConflictFinder: Sendable {
             if let start, scope < start.scope { return false }
             return site.map { scope.audience == .site($0) } ?? true
         }
-        var (page, rest) = (Page(), scopes[...])
+        var (page, rest, budget) = (Page(), scopes[...], PageBudget())
         let epoch = store.epoch
         while let scope = rest.popFirst() {
             let found = try store.conflicts(
                 in: scope, after: start?.scope == scope ? start?.key : nil,
-                limit: limit - page.conflicts.count)
+                limit: limit - page.conflicts.count, includesLogs: true
+            ) { budget.spend(on: $0) }
             page.conflicts += found.states.map { state in
                 state.versions.map { MeshRecord($0, of: state, in: scope, epoch: epoch) }
             }
             page.next = found.next.map { "\(scope):\($0)" } ?? rest.first.map { "\($0):" }
             let isFull =
                 page.conflicts.count >= limit || scopes.count - rest.count >= Self.scopesPerPage
-            if found.next != nil || isFull { break }
+            if found.next != nil || isFull || budget.isSpent { break }
         }
         return page
     }

@@ -100,4 +100,6 @@ public struct MeshRecordPage: Sendable {
     public let next: String?
     /// On the first page only: following the change feed from here misses no later change.
     public let cursor: String?
+    /// Fewer than the records if log entries share a key.
+    package let keyCount: Int
 }

@@ -20,6 +20,29 @@ package struct RecordReader: Sendable {
         package let records: [MeshRecord]
 
         package var value: MeshRecord? { records.first.flatMap { $0.isDeleted ? nil : $0 } }
+
+        /// As many of the versions as fit in a page, and the token for the next page.
+        package func page(after token: String?) throws -> (records: [MeshRecord], next: String?) {
+            let start = try token.map(index(after:)) ?? 0
+            var (end, budget) = (start, PageBudget())
+            while end < records.count, !budget.isSpent {
+                budget.spend(on: records[end].body)
+                end += 1
+            }
+            return (Array(records[start..<end]), end < records.count ? "\(tag ?? "").\(end)" : nil)
+        }
+
+        private func index(after token: String) throws -> Int {
+            let parts = token.split(separator: ".")
+            if parts.count == 2, let index = Int(parts[1]) {
+                guard String(parts[0]) == tag else {
+                    throw MeshError(
+                        .preconditionFailed, "the key changed between pages; start at the first")
+                }
+                if records.indices.contains(index) { return index }
+            }
+            throw MeshError(.badAfter, "'after' must be the 'next' of the previous page")
+        }
     }
 
     /// The keys of a scope that have a prefix, which a client is allowed to read.
@@ -72,16 +95,23 @@ package struct RecordReader: Sendable {
         let (scope, prefix, epoch) = (listing.scope, listing.prefix, store.epoch)
         let states: [KeyState]
         var cursor: String?
+        var budget = PageBudget()
         if let after {
-            states = try store.list(scope, prefix: prefix, after: Self.start(after), limit: limit)
+            states = try store.list(scope, prefix: prefix, after: Self.start(after), limit: limit) {
+                budget.spend(on: $0)
+            }
         } else {
-            let first = try store.listToFollow(scope, prefix: prefix, limit: limit)
+            let first = try store.listToFollow(scope, prefix: prefix, limit: limit) {
+                budget.spend(on: $0)
+            }
             (states, cursor) = (first.states, FeedCursor(epoch: epoch, first.bookmark).text)
         }
+        let isFull = states.count == limit || budget.isSpent
         return MeshRecordPage(
             records: states.flatMap { state in
                 state.listed.map { MeshRecord($0, of: state, in: scope, epoch: epoch) }
-            }, next: states.count == limit ? states.last?.key.description : nil, cursor: cursor)
+            }, next: isFull ? states.last?.key.description : nil, cursor: cursor,
+            keyCount: states.count)
     }
 
     /// Returns an encoded page from memory until its scope changes.

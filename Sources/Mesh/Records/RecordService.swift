@@ -45,7 +45,9 @@ public struct RecordService: Sendable {
         }
     }
 
-    /// Reads a page of 1 to 1,000 keys, in key order.
+    /// Reads a page of up to `limit` keys (1 to 1,000), in key order.
+    ///
+    /// A page ends early at 1 MiB of values, so continue until `next` is nil.
     public func list(
         _ namespace: String, prefix: String = "", after: String? = nil, limit: Int = 100,
         site: String? = nil

@@ -126,6 +126,15 @@ package struct RecordWriter: Sendable {
             throw MeshError(
                 .forbidden, "\(namespace) is reserved for the mesh; change it with meshctl")
         }
+        if let site, scope.audience != .site(site) {
+            throw MeshError(
+                .badSite,
+                """
+                '\(namespace)' is shared between sites, so this write would not stay at \(site); \
+                omit the site to write for all of them, or see "Per-site prices" in the manual \
+                (PerSitePrices.md)
+                """)
+        }
         return WriteRequest.Part(scope: scope, writes: [])
     }
 
@@ -139,7 +148,10 @@ package struct RecordWriter: Sendable {
             guard case .put = write.effect else {
                 throw MeshError.denied("changing keys of \(namespace)", needs: "\(namespace):w")
             }
-            write.condition = .both(write.condition, .holdsNone)
+            // A log refuses a taken key by itself, with the same error for every client.
+            if try ScopeResolver(node: node).policy(of: namespace).merge != .log {
+                write.condition = .both(write.condition, .holdsNone)
+            }
         case .read, nil: throw Self.denied(namespace)
         }
         part.writes.append(write)

@@ -23,9 +23,14 @@ struct RecordResource: Sendable {
         guard ["shown", "all"].contains(shown) else {
             throw Problem(.badSiblings, "siblings must be 'shown' or 'all', not '\(shown)'")
         }
+        let after = call.request.parameter("after")
+        guard after == nil || shown == "all" else {
+            throw Problem(.badAfter, "'after' continues a list of versions; add siblings=all")
+        }
         if shown == "all", found.records.contains(where: { !$0.isDeleted }) {
-            let page = RecordsView(records: found.records.map { RecordView($0) }, next: nil)
-            return .now(.json(page.write(to:)))
+            let page = try found.page(after: after)
+            let view = RecordsView(records: page.records.map { RecordView($0) }, next: page.next)
+            return .now(.json { view.write(to: &$0) })
         }
         if let value = found.value { return .now(try respond(with: value, to: call.request)) }
         var response = Response(error: Problem.notFound("\(found.scope) has no '\(key)'"))
@@ -42,11 +47,8 @@ struct RecordResource: Sendable {
             .eTag: "\"\(record.version)\"", .siblings: "\(record.siblings)",
             .author: record.dot?.author.node.description ?? "", .cacheControl: "no-cache",
         ]
-        if let field = request.headers[.ifNoneMatch] {
-            guard let known = TagList(field) else { throw Problem.badIfNoneMatch }
-            if known.contains(record.version) {
-                return Response(status: .notModified, headers: headers)
-            }
+        if try request.isNotModified(record.version) {
+            return Response(status: .notModified, headers: headers)
         }
         headers[.contentType] =
             record.contentType.isEmpty ? "application/octet-stream" : record.contentType
@@ -84,7 +86,7 @@ struct RecordResource: Sendable {
         return Response(
             status: .ok, headers: [.contentType: "application/x-ndjson", .cursor: cursor],
             body: .stream { writer in
-                var (page, left) = (first, limit - size)
+                var (page, left) = (first, limit - first.keyCount)
                 while true {
                     var lines = JSONWriter()
                     for record in page.records {
@@ -96,7 +98,7 @@ struct RecordResource: Sendable {
                     }
                     guard left > 0, let next = page.next else { return }
                     page = try reader.page(of: listing, after: next, limit: min(size, left))
-                    left -= size
+                    left -= page.keyCount
                 }
             })
     }

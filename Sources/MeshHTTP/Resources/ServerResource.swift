@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Mesh
+internal import MeshCore
+internal import MeshCrypto
 internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
@@ -9,17 +11,20 @@ internal import NIOHTTP1
 struct ServerResource: Sendable {
     private static let livenessTimeout = Duration.seconds(5)
 
-    static let browserClient: Response = {
-        let bytes = PackageResources.client_js
-        return Response(
-            status: .ok,
-            headers: [
-                .contentType: "text/javascript; charset=utf-8", .cacheControl: "no-cache",
-                .eTag: "\"\(meshVersion)-\(bytes.count)\"",
-            ], body: .bytes(ByteBuffer(bytes: bytes)))
-    }()
+    private static let clientScript = ByteBuffer(bytes: PackageResources.client_js)
+    private static let clientTag = String(
+        Blake2b.hash(PackageResources.client_js).description.prefix(32))
 
     let node: MeshNode
+
+    func browserClient(_ call: Call) throws -> Response {
+        var headers: Fields = [.cacheControl: "no-cache", .eTag: "\"\(Self.clientTag)\""]
+        if try call.request.isNotModified(Self.clientTag) {
+            return Response(status: .notModified, headers: headers)
+        }
+        headers[.contentType] = "text/javascript; charset=utf-8"
+        return Response(status: .ok, headers: headers, body: .bytes(Self.clientScript))
+    }
 
     func list() async throws -> Response { try .json(try await node.siteDirectory.servers()) }
 

@@ -11,6 +11,7 @@ internal import NIOHTTP1
 struct WriteResource: Sendable {
     let writer: RecordWriter
     let acknowledgements: AcknowledgementResource
+    let sites: KnownSites
     /// Whether `http.legacy` is set.
     let isLegacy: Bool
 
@@ -59,9 +60,14 @@ struct WriteResource: Sendable {
         let isMinimal = (call.request.headers[.prefer]?.split(separator: ",") ?? []).contains {
             $0.drop { $0 == " " } == "return=minimal"
         }
+        let warning = try sites.warning(about: options.site)
         return submit(prepared) { result in
-            guard isMinimal else { return response(result, tags: result.versions) }
-            let headers: Fields = [.preferenceApplied: "return=minimal"]
+            var headers: Fields = [:]
+            headers[.warning] = warning
+            guard isMinimal else {
+                return response(result, tags: result.versions, headers: headers)
+            }
+            headers[.preferenceApplied] = "return=minimal"
             return result.acknowledgement.isReached
                 ? Response(status: .noContent, headers: headers)
                 : response(result, tags: [], headers: headers)
@@ -73,12 +79,15 @@ struct WriteResource: Sendable {
         write.conditions = try Self.conditions(of: call.request)
         let prepared = try writer.prepare(write, try MeshWriteOptions(call), as: call.access)
         let isPut = call.request.method == .PUT
+        let warning = try sites.warning(about: call.site)
         return submit(prepared) { result in
             let tags = result.versions
             guard let tag = tags.first else { return Response(status: .noContent) }
+            var headers: Fields = [.eTag: "\"\(tag)\""]
+            if let warning { headers[.warning] = warning }
             return response(
                 result, tags: tags, status: isPut && result.isNewKey ? .created : .ok,
-                headers: [.eTag: "\"\(tag)\""])
+                headers: headers)
         }
     }
 
@@ -100,7 +109,7 @@ struct WriteResource: Sendable {
             // A weak tag matches nothing here (§13.1.1), and neither does an empty list.
             case .tags(let tags):
                 conditions.append(.matches(tags.filter { !$0.isWeak }.map { String($0.text) }))
-            case nil: throw Problem(.badIfMatch, "If-Match must be entity tags or *")
+            case nil: throw Problem.badIfMatch
             }
         }
         if let field = request.headers[.ifNoneMatch] {
@@ -123,12 +132,13 @@ struct WriteResource: Sendable {
         var headers = headers
         if let url { headers[.location] = url }
         var json = JSONWriter()
-        WriteView(
+        var view = WriteView(
             etags: tags, sequences: result.sequences,
             values: values.contains { $0 != nil } ? values : nil, ack: ack.ack,
             reached: ack.reached,
-            durableOn: ack.durableOn, ask: url
-        ).write(to: &json)
+            durableOn: ack.durableOn, ask: url)
+        view.warning = headers[.warning]
+        view.write(to: &json)
         return .json(
             bytes: ByteBuffer(bytes: json.bytes), status: ack.reached ? status : .accepted,
             headers: headers)

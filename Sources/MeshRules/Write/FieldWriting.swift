@@ -36,7 +36,8 @@ struct FieldDraft {
 
     /// Bytes of the object.
     private var byteCount: Int {
-        values.reduce(2) { $0 + $1.key.count + $1.value.count + 4 }
+        // Each member has two quotes, a colon, and a comma or the closing brace.
+        max(2, values.reduce(1) { $0 + $1.key.count + $1.value.count + 4 })
     }
 
     /// The records that bring the fields to what a write asks for. A field that stays as it is has

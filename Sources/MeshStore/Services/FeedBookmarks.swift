@@ -132,7 +132,7 @@ struct FeedBookmarks {
 
     /// A page of records, and from where to follow them.
     func listToFollow(
-        _ scope: Scope, prefix: [UInt8], limit: Int
+        _ scope: Scope, prefix: [UInt8], limit: Int, isLast: (KeyState) -> Bool
     ) throws -> (states: [KeyState], bookmark: Bookmark) {
         // Read before the records, so that nothing that comes meanwhile is left out.
         let (position, damage) = (store.lastPosition, store.damageMet)
@@ -140,7 +140,8 @@ struct FeedBookmarks {
             let checkpoint = try checkpoint(
                 of: { $0.namespace == scope.namespace }, snapshot)
             return (
-                try Store.list(scope, prefix: prefix, after: nil, limit: limit, snapshot),
+                try Store.list(
+                    scope, prefix: prefix, after: nil, limit: limit, snapshot, isLast: isLast),
                 Bookmark(position: position, checkpoint: checkpoint?.encoded)
             )
         }

@@ -254,8 +254,9 @@ struct NamespaceCommand: AsyncParsableCommand {
             abstract: "Create a namespace or change its policy.",
             discussion: """
                 Signs the policy and sends it to a central server. With --change, new writes follow the \
-                new policy. Records written under the old one remain, and a stolen server can still write \
-                under it; if that matters, create a namespace with a new name.
+                new policy. The audience and the merge kind can change only while the namespace has no \
+                records. A stolen server can still write under the old policy; if that matters, create a \
+                namespace with a new name.
 
                 Example:
                   meshctl namespace create orders --audience site --writers site --merge log --keys ./keys
@@ -329,7 +330,8 @@ struct NamespaceCommand: AsyncParsableCommand {
 
     struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the namespaces.")
+            commandName: "list", abstract: "List the namespaces.",
+            discussion: "With -o wide, it also lists the policies that were replaced.")
 
         @OptionGroup var connection: Connection
         @OptionGroup var output: Output
@@ -363,17 +365,21 @@ struct NamespaceCommand: AsyncParsableCommand {
     }
 
     static func show(_ view: NamespacesView, _ output: Output) throws {
+        let current = view.namespaces.filter { $0.current != false }
+        let header = ["NAMESPACE", "AUDIENCE", "WRITERS", "MERGE", "ACK"]
+        func row(_ policy: NamespaceView) -> [String] {
+            [policy.name, policy.audience, policy.writers, policy.merge, policy.ack ?? "local"]
+        }
         switch output.output {
         case .json: try Console.json(view)
         case .ndjson: for namespace in view.namespaces { try Console.json(namespace) }
-        case .name: for namespace in view.namespaces { Console.line(namespace.name) }
-        case .table, .wide:
+        case .name: for namespace in current { Console.line(namespace.name) }
+        case .table: Console.table(header, current.map(row), noHeaders: output.noHeaders)
+        case .wide:
             let rows = view.namespaces.map {
-                [$0.name, $0.audience, $0.writers, $0.merge, $0.ack ?? "local"]
+                row($0) + [$0.current == false ? "replaced" : "current"]
             }
-            Console.table(
-                ["NAMESPACE", "AUDIENCE", "WRITERS", "MERGE", "ACK"], rows,
-                noHeaders: output.noHeaders)
+            Console.table(header + ["POLICY"], rows, noHeaders: output.noHeaders)
         }
     }
 }

@@ -10,7 +10,10 @@ struct Conflicts: AsyncParsableCommand {
         discussion: """
             The first value listed for a key is the one that reads return. To resolve a conflict, \
             write the correct value with 'meshctl put', which replaces all the versions listed. \
-            Exits with 2 if there are any conflicts.
+            Exits with 2 if there are any conflicts to resolve.
+
+            A log key under which several servers accepted different entries is listed too. All of \
+            its entries stay valid and cannot be replaced, so it does not affect the exit code.
 
             Example:
               meshctl conflicts menu
@@ -32,7 +35,11 @@ struct Conflicts: AsyncParsableCommand {
                 after = page.next
             } while after != nil
             try await show(all, client)
-            return all.isEmpty ? .success : ExitCode(2)
+            let logKeys = all.count { $0.versions.first?.twin == true }
+            if logKeys > 0 {
+                Console.complain("log keys with several entries, which all stay valid: \(logKeys)")
+            }
+            return all.count == logKeys ? .success : ExitCode(2)
         }
     }
 

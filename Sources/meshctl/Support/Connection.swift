@@ -29,7 +29,9 @@ struct Connection: ParsableArguments {
     }
 
     func client() throws -> NodeClient {
-        NodeClient(try endpoint(), patience: .seconds(timeout))
+        var client = NodeClient(try endpoint(), patience: .seconds(timeout))
+        client.onWarning = { ServerWarnings.printOnce($0) }
+        return client
     }
 
     private func endpoint() throws -> Endpoint {

@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshReplication
+internal import MeshRules
+
+/// Bounds the memory that one page of records takes, whatever number of keys was requested.
+struct PageBudget {
+    private var remaining = 1 << 20
+
+    /// Whether the page must end.
+    var isSpent: Bool { remaining <= 0 }
+
+    /// Counts a value. A control character counts as the six bytes of its JSON escape.
+    mutating func spend(on body: [UInt8]) {
+        remaining -= body.count + 5 * body.count { $0 < 0x20 }
+    }
+
+    /// Counts all versions of a key, and returns whether the page must end after it.
+    mutating func spend(on state: KeyState) -> Bool {
+        for version in state.versions { spend(on: version.record.body) }
+        return isSpent
+    }
+}

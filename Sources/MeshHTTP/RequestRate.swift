@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import NIOCore
+
+/// Applies `http.rate`. A client is one token, or none, on one host, so a faulty terminal does not
+/// slow down others that have the same token.
+struct RequestRate: Sendable {
+    private struct Client: Hashable {
+        let host: String?
+        let owner: String
+    }
+
+    static let validSettings = 0...1_000_000
+    private static let defaultPerSecond = 10_000
+
+    private let limiter: RateLimiter<Client>?
+    private let exemptsLoopback: Bool
+    private let refused: @Sendable () -> Void
+
+    /// - Parameter setting: see `APIConfiguration.requestsPerSecond`.
+    init(setting: Int?, refused: @escaping @Sendable () -> Void) {
+        let perSecond = setting ?? Self.defaultPerSecond
+        limiter = perSecond > 0 ? RateLimiter(perSecond: perSecond) : nil
+        exemptsLoopback = setting == nil
+        self.refused = refused
+    }
+
+    /// Counts a request. Probes are exempt, so that load is never taken for a failed server.
+    func count(_ request: Request, of access: Access) throws {
+        guard let limiter, request.path != "/livez", request.path != "/readyz" else { return }
+        let host = request.remoteHost
+        if host == nil, exemptsLoopback { return }
+        if limiter.admits(Client(host: host, owner: access.owner)) { return }
+        refused()
+        throw Problem(
+            .rateLimited,
+            "this client exceeded \(limiter.perSecond) requests per second (http.rate); try again")
+    }
+}
