@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshContent
+internal import Synchronization
 
 /// The release of a channel that is served: all of it as of one moment.
 package struct ServedRelease: Sendable {
@@ -23,9 +24,22 @@ package struct ServedRelease: Sendable {
     let layout: Layout
     let folder: String
     let damaged: Set<String>
+    let unicodePaths = UnicodePathIndex()
 
-    /// Looks a file up by its path.
+    /// Looks a file up by its path, in composed or decomposed form.
     package func file(_ path: String) -> File? {
+        let files = layout.manifest.files
+        guard let index = exactIndex(of: path) ?? unicodePaths.index(of: path, in: files) else {
+            return nil
+        }
+        let file = files[index]
+        let place = "\(folder)/\(file.path)"
+        return File(
+            path: file.path, place: place, byteCount: Int(clamping: file.byteCount),
+            etag: layout.etags[index], isDamaged: damaged.contains(place))
+    }
+
+    private func exactIndex(of path: String) -> Int? {
         let wanted = Array(path.utf8)
         let files = layout.manifest.files
         var (low, high) = (0, files.count)
@@ -37,12 +51,26 @@ package struct ServedRelease: Sendable {
                 high = middle
             }
         }
-        guard low < files.count, files[low].path.utf8.elementsEqual(wanted) else { return nil }
-        let file = files[low]
-        let place = "\(folder)/\(file.path)"
-        return File(
-            path: file.path, place: place, byteCount: Int(clamping: file.byteCount),
-            etag: layout.etags[low],
-            isDamaged: damaged.contains(place))
+        return low < files.count && files[low].path.utf8.elementsEqual(wanted) ? low : nil
     }
+}
+
+/// The non-ASCII paths of one release, indexed on first use. Strings compare by canonical
+/// equivalence, and a manifest never has two equivalent paths.
+final class UnicodePathIndex: Sendable {
+    private let indexes = Mutex<[String: Int]?>(nil)
+
+    func index(of path: String, in files: [Manifest.File]) -> Int? {
+        guard !Self.isASCII(path) else { return nil }
+        return indexes.withLock { indexes in
+            if indexes == nil {
+                let pairs = files.enumerated().lazy.filter { !Self.isASCII($0.element.path) }
+                indexes = Dictionary(pairs.map { ($0.element.path, $0.offset) }) { first, _ in first
+                }
+            }
+            return indexes?[path]
+        }
+    }
+
+    private static func isASCII(_ path: String) -> Bool { path.utf8.allSatisfy { $0 < 0x80 } }
 }

@@ -30,9 +30,11 @@ struct ContentFileResource {
         let isFolder = name.isEmpty || name.hasSuffix("/")
         // Links relative to a folder's page want the slash.
         if parts.count < 2 || (!isFolder && release.file(name + "/index.html") != nil) {
-            return Response(status: .permanentRedirect, headers: [.location: path + "/"])
+            let query = request.query.isEmpty ? "" : "?\(request.query)"
+            return Response(status: .permanentRedirect, headers: [.location: "\(path)/\(query)"])
         }
-        guard let found = release.file(isFolder ? name + "index.html" : name) else {
+        let exact = release.file(isFolder ? name + "index.html" : name)
+        guard let found = exact ?? Self.fallback(for: name, in: release) else {
             throw Problem.notFound("release \(release.number) has no file '\(name)'")
         }
         guard !found.isDamaged else {
@@ -54,14 +56,17 @@ struct ContentFileResource {
         ]
         if chosen.mayDiffer { fields[.vary] = "Accept-Encoding" }
         if let coding = chosen.coding { fields[.contentEncoding] = coding }
-        if let field = request.headers[.ifNoneMatch] {
-            guard let known = TagList(field) else { throw Problem.badIfNoneMatch }
-            if known.contains(chosen.file.etag) {
-                return Response(status: .notModified, headers: fields)
-            }
+        if try request.isNotModified(chosen.file.etag) {
+            return Response(status: .notModified, headers: fields)
         }
-        fields[.contentType] = MediaType.of(found.path)
+        fields[.contentType] = MediaType.of(found.path) ?? "application/octet-stream"
         return try Self.open(chosen.file, request, fields: fields)
+    }
+
+    /// The page for a route of a single-page app. A missing script or image stays a 404.
+    private static func fallback(for path: String, in release: ServedRelease) -> ServedRelease.File?
+    {
+        MediaType.of(path) == nil ? release.file(FallbackPage.path) : nil
     }
 
     /// Endings of files that hold another one in a shorter form, with the names of their codings.
@@ -143,27 +148,5 @@ struct ContentFileResource {
         guard let first = Int(ends[0]), first < size else { return .outside }
         let last = ends[1].isEmpty ? size - 1 : min(Int(ends[1]) ?? size - 1, size - 1)
         return last < first ? .whole : .part(first..<(last + 1))
-    }
-}
-
-/// Media types by the endings of names.
-enum MediaType {
-    private static let known = [
-        "html": "text/html; charset=utf-8", "htm": "text/html; charset=utf-8",
-        "css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8",
-        "mjs": "text/javascript; charset=utf-8", "json": "application/json",
-        "txt": "text/plain; charset=utf-8", "csv": "text/csv; charset=utf-8",
-        "xml": "application/xml", "svg": "image/svg+xml", "png": "image/png",
-        "jpg": "image/jpeg", "jpeg": "image/jpeg", "gif": "image/gif", "webp": "image/webp",
-        "avif": "image/avif", "ico": "image/vnd.microsoft.icon", "mp4": "video/mp4",
-        "webm": "video/webm", "mov": "video/quicktime", "mp3": "audio/mpeg", "ogg": "audio/ogg",
-        "wav": "audio/wav", "pdf": "application/pdf", "zip": "application/zip",
-        "wasm": "application/wasm", "woff": "font/woff", "woff2": "font/woff2", "ttf": "font/ttf",
-        "apk": "application/vnd.android.package-archive", "m3u8": "application/vnd.apple.mpegurl",
-    ]
-
-    static func of(_ path: String) -> String {
-        let ending = path.split(separator: ".").last?.lowercased() ?? ""
-        return known[ending] ?? "application/octet-stream"
     }
 }

@@ -36,6 +36,9 @@ struct Publish: AsyncParsableCommand {
             release of a channel needs the mesh's root keys and creates the channel's publish \
             keys. Later releases need only the publish keys.
 
+            Version control data and system files, such as .git and .DS_Store, are left out and \
+            listed on standard error.
+
             With --stage, sites get the release in turn. A stage opens when the previous one has \
             been healthy for --hold seconds, and a failed probe halts the rollout. Sites that are \
             in no stage come last.
@@ -62,7 +65,7 @@ struct Publish: AsyncParsableCommand {
     var stage: [String] = []
     @Option(help: "Seconds that a stage must be healthy before the next opens.")
     var hold: UInt32 = 600
-    @Flag(help: "Skip symbolic links instead of failing.") var skipLinks = false
+    @OptionGroup var files: FolderOptions
     @Flag(help: "Show what would be published without publishing it.") var dryRun = false
     @Option(help: "For a new channel: the number of publish keys. All must sign each release.")
     var publishers = 1
@@ -94,10 +97,11 @@ struct Publish: AsyncParsableCommand {
         let root = try keyFolder.root()
         let latest = try await Publication.latest(client, channel, root: root)
         let bar = ProgressBar("reading")
-        let source = try ContentFolder(folder, channel: channel, skipLinks: skipLinks) {
+        let source = try ContentFolder(folder, channel: channel, options: files) {
             bar.show($0)
         }
         bar.end()
+        try await warn(about: source, after: latest, client)
         let bytes = source.manifest.encoded
         let manifest = Manifest.id(ofManifest: bytes)
         let audience = try Publication.audience(to)
@@ -126,6 +130,28 @@ struct Publish: AsyncParsableCommand {
         Console.line("\(channel) \(release.number)")
         for note in plan.notes { Console.complain(note) }
         try await signer.publish(reissues)
+    }
+
+    /// Reports what the release lacks that its publisher might expect.
+    private func warn(
+        about source: ContentFolder, after latest: SignedRelease?, _ client: NodeClient
+    ) async throws {
+        if !source.excluded.isEmpty {
+            let rest = source.excluded.dropFirst(10).count
+            let names = source.excluded.prefix(10).joined(separator: ", ").replacing("\r", with: "")
+            Console.complain(
+                "left out \(names)\(rest > 0 ? " and \(rest) more" : ""); --include-all publishes them"
+            )
+        }
+        func hasFallback(_ manifest: Manifest) -> Bool {
+            manifest.files.contains { $0.path == FallbackPage.path }
+        }
+        guard !hasFallback(source.manifest), let release = latest?.release,
+            let previous = try await client.manifest("\(release.manifest)"),
+            hasFallback(try Manifest(decoding: previous))
+        else { return }
+        Console.complain(
+            "release \(release.number) has a fallback page and this one has none; see --fallback")
     }
 
     private func charter(_ folder: KeyFolder, _ latest: SignedRelease?) throws -> Charter {

@@ -2,6 +2,7 @@
 
 import Foundation
 import Glibc
+import MeshAPI
 import MeshContent
 import MeshCore
 import MeshCrypto
@@ -19,20 +20,28 @@ struct ContentFolder {
     let root: String
     let manifest: Manifest
     let layout: Layout
+    /// The files and directories that were left out.
+    let excluded: [String]
+    /// The file that is also published as the fallback page.
+    private let fallback: String?
 
     /// Walks a folder: regular files only, the executable bit kept, links refused or left out.
     ///
     /// - Parameter progress: called with the bytes read so far.
-    init(_ root: String, channel: String, skipLinks: Bool, progress: (UInt64) -> Void) throws {
+    init(_ root: String, channel: String, options: FolderOptions, progress: (UInt64) -> Void) throws
+    {
         self.root = root
         var files: [Manifest.File] = []
         var read: UInt64 = 0
-        for path in try Self.walk(root, skipLinks: skipLinks) {
+        let found = try Self.walk(root, options)
+        excluded = found.excluded.sorted()
+        for path in found.files {
             if let fault = ContentPath.fault(Array(path.utf8)) {
                 throw Failure("cannot publish '\(path)': \(fault); rename or remove it")
             }
             files.append(try Self.cut(root, path, read: &read, progress: progress))
         }
+        fallback = try options.fallback.map { try Self.addFallback($0, to: &files, in: root) }
         guard files.count <= ContentSpecification.filesMax else {
             throw Failure(
                 "\(root) has \(files.count) files, but a release may have at most \(ContentSpecification.filesMax); split it into several channels"
@@ -46,12 +55,33 @@ struct ContentFolder {
         layout = Layout(manifest)
     }
 
-    private static func walk(_ root: String, skipLinks: Bool) throws -> [String] {
+    /// Lists a page a second time as the fallback, and returns its path as it is on disk.
+    private static func addFallback(
+        _ name: String, to files: inout [Manifest.File], in root: String
+    ) throws -> String {
+        guard let page = files.first(where: { $0.path == name }),
+            [".html", ".htm"].contains(where: name.lowercased().hasSuffix)
+        else { throw Failure("--fallback must name an HTML file within \(root), not '\(name)'") }
+        if name == FallbackPage.path { return name }
+        guard !files.contains(where: { $0.path == FallbackPage.path }) else {
+            throw Failure(
+                "\(root)/\(FallbackPage.path) is already the fallback page; remove it or --fallback"
+            )
+        }
+        files.append(
+            Manifest.File(path: FallbackPage.path, isExecutable: false, chunks: page.chunks))
+        return page.path
+    }
+
+    private static func walk(
+        _ root: String, _ options: FolderOptions
+    ) throws -> (files: [String], excluded: [String]) {
         var status = stat()
         guard stat(root, &status) == 0, status.st_mode & S_IFMT == S_IFDIR else {
             throw Failure("\(root) is not a readable directory")
         }
         var found: [String] = []
+        var excluded: [String] = []
         var folders = [""]
         while let folder = folders.popLast() {
             let names: [String]
@@ -63,6 +93,10 @@ struct ContentFolder {
             }
             for name in names {
                 let path = folder.isEmpty ? name : "\(folder)/\(name)"
+                guard !options.excludes(name) else {
+                    excluded.append(path)
+                    continue
+                }
                 guard lstat("\(root)/\(path)", &status) == 0 else {
                     throw Failure(
                         "cannot read \(root)/\(path): \(String(cString: strerror(errno)))")
@@ -70,7 +104,7 @@ struct ContentFolder {
                 switch status.st_mode & S_IFMT {
                 case S_IFDIR: folders.append(path)
                 case S_IFREG: found.append(path)
-                case S_IFLNK where skipLinks: break
+                case S_IFLNK where options.skipLinks: break
                 case S_IFLNK:
                     throw Failure(
                         "'\(path)' is a symbolic link, which a release cannot contain; replace it with a copy, or pass --skip-links"
@@ -80,7 +114,7 @@ struct ContentFolder {
                 }
             }
         }
-        return found
+        return (found, excluded)
     }
 
     private static func cut(
@@ -136,7 +170,8 @@ struct ContentFolder {
     func chunk(_ place: Int) throws -> [UInt8] {
         let chunk = layout.chunks[place]
         guard let position = layout.positions[place].first else { return [] }
-        let path = "\(root)/\(manifest.files[position.file].path)"
+        let name = manifest.files[position.file].path
+        let path = "\(root)/\(name == FallbackPage.path ? fallback ?? name : name)"
         let handle = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         defer { if handle >= 0 { close(handle) } }
         let size = Int(chunk.byteCount)

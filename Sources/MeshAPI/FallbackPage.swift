@@ -1,0 +1,7 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The page that a single-page app wants for every path that is not a file.
+package enum FallbackPage {
+    /// Its path in a release. It is an ordinary file, so older servers accept the release.
+    package static let path = "200.html"
+}
