@@ -8,6 +8,7 @@
 //   await site.put('orders', '2026/17', { soup: 2 }, { ack: 'site:2' });
 //   (await site.get('menu', 'soup/1'))?.value.cents;
 //   await site.increment('stock', 'shirt', -1);
+//   for await (const { key, value } of await site.query('menu', { selector: { cents: { $lt: 500 } } })) show(key, value);
 //   const menu = site.live('menu', records => show(records));   // now, and after each change; menu.stop()
 //
 // A request goes to the server that answered last, and to the others of the site where that one does not. A write lies in
@@ -34,13 +35,33 @@ export class Unreachable extends Error {
 
 /** What another server may take, or this one later: it has not heard of a token or a namespace yet, or is busy. */
 const passing = ['unauthorised', 'unknown_namespace', 'revoked', 'too_slow', 'not_granted'];
-const isFinal = error => error instanceof Refused && error.code && error.status < 500 && !passing.includes(error.code);
+const isFinal = error => error instanceof Refused && error.code && error.status < 500 && error.status !== 429 && !passing.includes(error.code);
 
 /** Whether an error concerns one write only, so that other writes may still be accepted. */
 const isOfWrite = error => error instanceof Refused && error.status <= 500 && ![401, 408, 429].includes(error.status) && error.code !== 'revoked';
 
-/** No server accepts a longer body. It may reset the connection instead of responding, which looks like an outage. */
+/** No server accepts a longer body, and over a slow link the attempt would look like an outage. */
 const bodyBytesMax = 4 * 960 * 1024;
+
+/** How often one request is sent to a server that responds 429, before the next server is tried. */
+const throttledAttemptsMax = 10;
+
+/** One page of a query's result: `records`, and `total` and `facets` if requested. Iterating it also reads the later pages. */
+class Page {
+  #fetchPage;
+
+  constructor(result, fetchPage) {
+    Object.assign(this, result, { records: result.records.map(readMatch) });
+    this.#fetchPage = fetchPage;
+  }
+
+  /** The next page, or null after the last. */
+  async next() { return this.page ? this.#fetchPage(this.page) : null; }
+
+  async *[Symbol.asyncIterator]() {
+    for (let page = this; page; page = await page.next()) yield* page.records;
+  }
+}
 
 export class Site {
   #first;
@@ -59,6 +80,8 @@ export class Site {
   #wanted = false;
   #lists = new Set();
   #feed = null;
+  /** For each server that responded 429, a promise that resolves when its Retry-After has passed. */
+  #pauses = new Map();
 
   /**
    * @param token     what an app was given; on the server's own host none is needed
@@ -174,6 +197,38 @@ export class Site {
     return cursor ?? null;
   }
 
+  // Queries
+
+  /** Runs a JSON query: { selector, text, sort, fields, limit, page, facets, total, site, join }. Returns a Page. */
+  query(namespace, query = {}) {
+    return this.#page((page = query.page) => ['POST', `/v1/query/${segment(namespace, 'bad_namespace')}`, stringify({ ...query, page })]);
+  }
+
+  /** Runs URL filters, such as { cents: ['gte.100', 'lt.500'], order: 'cents.desc' }. Returns a Page. */
+  find(namespace, filters = {}) {
+    // Without any query parameter, the URL would be that of a plain list.
+    const total = filters.total ?? false;
+    return this.#page((page = filters.page) => ['GET', collection(namespace) + search({ ...filters, total, page })]);
+  }
+
+  /** Runs a SELECT and returns { columns, rows }. A result that exceeds the limit is refused unless `partial` is set. */
+  async sql(sql, params = [], { seconds, partial = false } = {}) {
+    const body = stringify({ sql, params, seconds });
+    return table(await this.#ask('POST', '/v1/sql', { type: 'application/json', body, delay: (seconds ?? 0) * 1000 }), partial);
+  }
+
+  /** Runs a named statement with values for its parameters. The result is that of `sql`. */
+  async statement(name, values = {}, { partial = false } = {}) {
+    return table(await this.#ask('GET', `/v1/statements/${segment(name, 'bad_path')}${search(values)}`), partial);
+  }
+
+  /** @param request  makes [method, path, body] from a page token, which only the server that issued it must understand */
+  async #page(request, token, servers = this.servers) {
+    const [method, where, body] = request(token);
+    const answer = await this.#ask(method, where, { type: 'application/json', body, servers });
+    return new Page(parseExactly(answer.text), next => this.#page(request, next, [answer.server]));
+  }
+
   // Writing
 
   async put(namespace, key, value, options) { return this.#write('PUT', path(namespace, key), value, options); }
@@ -206,7 +261,7 @@ export class Site {
    */
   async #write(method, where, value, { type = null, match = null, ack = null, wait = null } = {}) {
     const isBinary = value instanceof Blob || value instanceof ArrayBuffer || ArrayBuffer.isView(value);
-    const body = isBinary ? new Blob([value]) : value === undefined ? null : JSON.stringify(value);
+    const body = isBinary ? new Blob([value]) : value === undefined ? null : stringify(value);
     type ??= isBinary ? value.type || 'application/octet-stream' : 'application/json';
     // A request that cannot be sent must fail here, because in the queue it would look like an outage.
     new Headers({ 'Content-Type': type, 'If-Match': match });
@@ -308,7 +363,7 @@ export class Site {
 
   // Servers
 
-  /** Asks one server after the other until one answers; every server is asked once. */
+  /** Asks one server after the other until one answers. Only a server that responds 429 is asked again. */
   async #ask(method, where, { accept = 'application/json', type, body = null, name = null, match = null, delay = 0, mayBeMissing = false, signal = null, servers = this.servers } = {}) {
     const headers = { Accept: accept };
     if (this.#token) headers.Authorization = `Bearer ${this.#token}`;
@@ -318,7 +373,11 @@ export class Site {
     const isStream = accept !== 'application/json';
     let failure = new Unreachable();
     const codes = [];
-    for (const server of servers) {
+    const queue = servers.map(server => [server, 1]);
+    while (queue.length) {
+      const [server, attempt] = queue.shift();
+      await this.#pauses.get(server);
+      signal?.throwIfAborted();
       const ends = new AbortController();
       const end = () => ends.abort();
       const timer = setTimeout(end, this.#patience + delay);
@@ -337,6 +396,11 @@ export class Site {
           const looking = this.#look();
           if (!this.#place && !isOpen) await looking;
           return { server, status: answer.status, headers: answer.headers, text, bytes, body: answer.body };
+        }
+        if (answer.status === 429) {
+          const seconds = Math.min(Number(answer.headers.get('Retry-After')) || 1, 60);
+          this.#pauses.set(server, sleep(seconds * 1000));
+          if (attempt < throttledAttemptsMax) { queue.unshift([server, attempt + 1]); continue; }
         }
         let problem = {};
         try { problem = JSON.parse(text); } catch { /* Not of ours. */ }
@@ -491,10 +555,10 @@ function segment(text, code) {
 const collection = namespace => `/v1/records/${segment(namespace, 'bad_namespace')}`;
 const path = (namespace, key) => `${collection(namespace)}/${key.split('/').map(part => segment(part, 'bad_key')).join('/')}`;
 
-/** A query string. URLSearchParams writes a space as '+', which the server takes literally. */
+/** A query string; an array repeats its parameter. A space is written as %20, because older servers take '+' literally. */
 function search(parameters) {
-  const given = Object.entries(parameters).filter(([, value]) => value !== null);
-  return given.length ? `?${given.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')}` : '';
+  const given = Object.entries(parameters).flatMap(([name, values]) => [values ?? []].flat().map(value => [name, value]));
+  return given.length ? `?${given.map(pair => pair.map(encodeURIComponent).join('=')).join('&')}` : '';
 }
 
 /** Reads '500ms' or '2s'. The server refuses any other form. */
@@ -535,6 +599,27 @@ function read(record) {
   const get = () => isText ? new TextEncoder().encode(record.text) : Uint8Array.from(atob(record.base64 ?? ''), byte => byte.charCodeAt(0));
   return Object.defineProperty({ ...record, value }, 'bytes', { get });
 }
+
+/** A record of a query's result, which has its JSON in `value`, and anything else in `text` or `base64`. */
+function readMatch(record) {
+  const value = 'value' in record ? record.value : record.text ?? record.base64;
+  return { ...record, value, ...(record.joined && { joined: record.joined.map(readMatch) }) };
+}
+
+function table(answer, isPartialAllowed) {
+  const result = parseExactly(answer.text);
+  if (!result.cut || isPartialAllowed) return result;
+  throw new Refused({ code: 'limit', detail: `the result was cut after ${result.rows.length} rows; read it in parts with WHERE and LIMIT` }, 413);
+}
+
+/** Parses JSON. An integer that a number would round becomes a BigInt, if the browser gives revivers the source text. */
+function parseExactly(text) {
+  const exact = (_, value, { source = '' } = {}) => /^-?\d+$/.test(source) && !Number.isSafeInteger(value) ? BigInt(source) : value;
+  return JSON.parse(text, /\d{16}/.test(text) ? exact : undefined);
+}
+
+/** Writes JSON. A BigInt keeps all its digits, or throws in a browser without JSON.rawJSON. */
+const stringify = value => JSON.stringify(value, (_, one) => typeof one === 'bigint' && JSON.rawJSON ? JSON.rawJSON(String(one)) : one);
 
 /** What tells a record from others: entries of a log may share a key. */
 const name = record => record.twin ? `${record.key}\n${record.author}\n${record.sequence}` : record.key;

@@ -9,6 +9,7 @@ import unittest
 from pathlib import Path
 
 from harness import Mesh, Sandbox, eventually
+from harness.browser import open_page
 
 
 class BrowserClient(unittest.TestCase):
@@ -37,17 +38,9 @@ class BrowserClient(unittest.TestCase):
             return page.status == carts.status == 200 and len(urls) == 2
 
         eventually(lambda: is_ready(self.first) and is_ready(second), "the site")
-        self.log = sandbox.path / "browser.log"
-        browser = sandbox.spawn(
-            "/usr/bin/chromium",
-            *"--headless --no-sandbox --disable-gpu --disable-dev-shm-usage --enable-logging=stderr".split(),
-            *"--remote-debugging-port=0 --user-data-dir=profile --no-proxy-server".split(),
-            "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-            f"http://127.0.0.1:{self.first.http_port}/content/page/#{token}",
-            log=self.log,
+        self.log = self.enterContext(
+            open_page(sandbox, f"http://127.0.0.1:{self.first.http_port}/content/page/#{token}")
         )
-        self.addCleanup(browser.wait, 60)
-        self.addCleanup(browser.terminate)
 
     def expect(self, name, value):
         found = eventually(lambda: re.search(f'RESULT ({{"{name}".*) END', self.log.read_text()), name)
