@@ -2,6 +2,7 @@
 """Uses a server through the client that openapi-python-client generates from its own description: tools/api/run calls it."""
 import io
 import sys
+from urllib.parse import unquote
 
 from holdfast_client import Client
 from holdfast_client.api.default import (delete_records_namespace_key, get_acknowledgements_scope_place, get_records_namespace,
@@ -38,7 +39,7 @@ expect(stale.status_code == 412 and stale.parsed.code == "precondition_failed", 
 far = delete_records_namespace_key.sync_detailed("rec", "generated/2", client=client, ack="site:2", wait="0ms")
 expect(far.status_code == 202 and not far.parsed.reached, f"202: {far}")
 scope, place = far.parsed.ask.split("?")[0].split("/")[-2:]
-later = get_acknowledgements_scope_place.sync_detailed(scope, place, client=client, ack="local")
+later = get_acknowledgements_scope_place.sync_detailed(unquote(scope), place, client=client, ack="local")
 expect(later.status_code == 200 and later.parsed.reached, f"an acknowledgement later: {later}")
 for _ in range(2):
     count = post_records_namespace_key_increment.sync_detailed("count", "generated", client=client, body=Increment(by=-3), idempotency_key="sale-1")
