@@ -114,9 +114,12 @@ let package = Package(
                 "MeshDiscovery", "MeshMembership", "MeshEngine", "MeshStore", "MeshOracle", "Mesh",
                 .product(name: "GRDBSQLite", package: "GRDB.swift"),
             ]),
+        .target(
+            name: "CICU", linkerSettings: [.linkedLibrary("icui18n"), .linkedLibrary("icuuc")]),
         target(
             "MeshIndex",
             [
+                "CICU",
                 "MeshCore", "MeshReplication", "MeshRules", "MeshQuery", "MeshStore",
                 .product(name: "GRDB", package: "GRDB.swift"),
             ]),

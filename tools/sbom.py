@@ -20,6 +20,7 @@ TEXTS = [
     ("MIT", "Permission is hereby granted, free of charge"),
 ]
 LIBRARIES = {
+    "icu": ("libicu72", "ICU"),
     "libsodium": ("libsodium23", "ISC"), "sqlite": ("libsqlite3-0", "blessing"),
     "libzstd": ("libzstd1", "BSD-3-Clause"), "zlib": ("zlib1g", "Zlib"),
     "re2": ("libre2-9", "BSD-3-Clause"),

@@ -42,9 +42,11 @@ public struct QueryResult<Value: Decodable & Sendable>: Decodable, Sendable {
     public let total: Int?
     /// The facets, if the query asked for any.
     public let facets: [Facet]?
+    /// Reasons why the result may not be what was meant; nil if there are none.
+    public let warnings: [QueryWarning]?
 
     private enum CodingKeys: String, CodingKey {
-        case records, total, facets
+        case records, total, facets, warnings
         case nextPage = "page"
     }
 

@@ -10,6 +10,10 @@ public struct IndexView: Codable, Sendable {
     public var text: [String]
     /// How that is cut: `words` or `trigrams`.
     public var parts: String
+    /// The language whose order text has, as a BCP 47 tag; nil for the default order.
+    public var locale: String?
+    /// Problems with the stored values. Only the response for a single index has them.
+    public var warnings: [QueryWarning]?
 
     /// Fills in a line.
     public init(namespace: String, fields: [String], text: [String], parts: String) {

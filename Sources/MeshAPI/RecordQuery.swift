@@ -141,6 +141,8 @@ extension RecordQuery.Filter {
         case .anyElement(let field, let inner):
             .member(field, .member("$elemMatch", inner.selector))
         case .all(let filters): .member("$and", .list(filters.map(\.selector)))
+        // An empty `$or` matches every record.
+        case .any(let filters) where filters.isEmpty: Self.not(.all([])).selector
         case .any(let filters): .member("$or", .list(filters.map(\.selector)))
         case .not(let filter): .member("$not", filter.selector)
         }

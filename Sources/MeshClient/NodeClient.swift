@@ -238,8 +238,10 @@ public struct NodeClient: Sendable {
             let fields: [String]
             let text: [String]
             let parts: String
+            let locale: String?
         }
-        let body = Definition(fields: index.fields, text: index.text, parts: index.parts)
+        let body = Definition(
+            fields: index.fields, text: index.text, parts: index.parts, locale: index.locale)
         return try await send(
             "PUT", "/v1/indexes/\(Self.escape(index.namespace))",
             body: Array(try MeshJSON.encode(body)))

@@ -13,10 +13,14 @@ extension NodeClient {
     public func run(
         statement name: String, _ values: [(String, String)], asCSV: Bool = false
     ) async throws -> [UInt8] {
-        let all = values.map { "\(Self.escape($0))=\(Self.escape($1))" }.joined(separator: "&")
-        let path = "/v1/statements/\(Self.escape(name))" + (all.isEmpty ? "" : "?\(all)")
+        let path = Self.path(ofStatement: name, values)
         let type = asCSV ? "text/csv" : "application/json"
         return try await connection.answer(Call(path: path, headers: [("Accept", type)])).body
+    }
+
+    static func path(ofStatement name: String, _ values: [(String, String)]) -> String {
+        let all = values.map { "\(escape($0))=\(escape($1))" }.joined(separator: "&")
+        return "/v1/statements/\(escape(name))" + (all.isEmpty ? "" : "?\(all)")
     }
 
     /// Writes a statement for others; only a central node takes it.

@@ -17,6 +17,7 @@ extension OpenAPI {
                 "key": text("The key."), "site": text("The site that the record belongs to."),
                 "etag": text("The entity tag of the key, for If-Match."),
                 "siblings": number("The number of other concurrent versions of the key."),
+                "twin": ["type": "boolean", "description": "Other log entries share the key."],
                 "value": ["description": "The value, if it is JSON."],
                 "text": text("The value, if it is other text."),
                 "base64": text("The value in Base64, if it is neither JSON nor text."),
@@ -31,6 +32,12 @@ extension OpenAPI {
                 "counts": list(count, "The values, most frequent first."),
             ],
             required: ["field", "counts"])
+        let warning = object(
+            [
+                "code": text("The kind of problem."), "field": text("The field."),
+                "count": number("The number of records concerned."),
+                "message": text("The cause and the remedy."),
+            ], required: ["code", "field", "message"])
         return object(
             [
                 "v": number("The version of the API."),
@@ -38,6 +45,7 @@ extension OpenAPI {
                 "page": text("Pass this as `page` to get the next page. Absent on the last page."),
                 "total": number("The total number of matches."),
                 "facets": list(facet, "How often each value occurs."),
+                "warnings": list(warning, "Why the result may not be what was meant."),
             ], required: ["v", "records"])
     }
 
@@ -100,6 +108,7 @@ extension OpenAPI {
                     "The indexed fields, such as price:number or variants[].colour."),
                 "text": words(IndexDefinition.textsMax, "The fields indexed for full-text search."),
                 "parts": ["type": "string", "enum": ["words", "trigrams"]] as Object,
+                "locale": text("The language whose order text has, such as sv or de-AT."),
             ], required: [], isClosed: true)
     }
 }

@@ -156,6 +156,7 @@ extension OpenAPI {
             "DELETE /v1/schemas/{namespace}": Description(
                 summary: "Remove the JSON Schema of a namespace.", answers: [done]),
             "GET /v1/indexes": json("List index definitions."),
+            "GET /v1/indexes/{namespace}": json("Get an index, with warnings about stored values."),
             "PUT /v1/indexes/{namespace}": Description(
                 summary: "Create or replace the index of a namespace.",
                 body: [

@@ -67,7 +67,7 @@ enum RouteTable {
         Route(
             .GET, "/v1/records/{namespace}",
             query: QueryResource.listParameters + QueryResource.parameters, takesFilters: true
-        ) { try $0.queries.find($1) ?? $0.records.list($1) },
+        ) { api, call in try api.queries.find(call) { try api.records.list(call) } },
         .later(.POST, "/v1/query/{namespace}") { try $0.queries.post($1) },
         .later(.POST, "/v1/sql") { try await $0.sql.post($1) },
         .later(.GET, "/v1/statements") { try $0.sql.list($1) },
@@ -82,6 +82,7 @@ enum RouteTable {
             try await $0.schemas.delete($1)
         },
         .later(.GET, "/v1/indexes") { try $0.indexes.list($1) },
+        .later(.GET, "/v1/indexes/{namespace}") { try $0.indexes.get($1) },
         .later(.PUT, "/v1/indexes/{namespace}", for: .operators) { try await $0.indexes.put($1) },
         .later(.DELETE, "/v1/indexes/{namespace}", for: .operators) {
             try await $0.indexes.delete($1)

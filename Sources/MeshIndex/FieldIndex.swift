@@ -3,7 +3,7 @@
 internal import Dispatch
 internal import Foundation
 internal import GRDB
-package import MeshCore
+internal import MeshCore
 package import MeshQuery
 internal import MeshReplication
 internal import MeshRules
@@ -60,14 +60,9 @@ package final class FieldIndex: Sendable {
 
     // MARK: Definitions
 
-    /// Where definitions stand.
-    package static let definitions = Scope(
-        namespace: NamespacePolicy.indexNamespace, audience: .all)
-
     /// By which fields a namespace's records are found; nil where nobody has said.
     package func definition(of namespace: String) throws -> IndexDefinition? {
-        let value = try store.get(try RecordKey(namespace), in: Self.definitions)?.value
-        return value.flatMap { try? IndexDefinition(decoding: $0.record.body) }
+        try StoredDefinition.read(namespace, in: store)
     }
 
     /// Changes whenever answers about a namespace may.
@@ -84,12 +79,20 @@ package final class FieldIndex: Sendable {
     ) throws -> (NamespaceIndex, any DatabaseWriter) {
         let definition = try definition(of: namespace) ?? IndexDefinition(fields: [])
         let end = Date(timeIntervalSinceNow: patience / .seconds(1))
-        try work.sync { try self.begin(namespace, definition) }
+        let scope = try store.policy(of: namespace)?.scope(of: namespace, site: store.site)
+        let audience = scope.map(IndexTables.audience) ?? ""
+        func isCurrent(_ index: NamespaceIndex?) -> Bool {
+            index?.tables.definition == definition && index?.tables.audience == audience
+        }
+        // Only a change has to queue behind the indexing of other namespaces.
+        if !isCurrent(state.withLock { $0.indexes[namespace] }) {
+            try work.sync { try self.begin(namespace, definition, audience: audience) }
+        }
         progress.lock()
         defer { progress.unlock() }
         while true {
             let (index, database) = state.withLock { ($0.indexes[namespace], $0.database) }
-            guard let index, let database, index.tables.definition == definition else {
+            guard let index, let database, isCurrent(index) else {
                 throw IndexIncomplete(namespace: namespace, count: 0)
             }
             if index.isWhole { return (index, database) }
@@ -110,17 +113,22 @@ package final class FieldIndex: Sendable {
     }
 
     /// Opens the database, and makes the tables of a namespace where they are not there.
-    private func begin(_ namespace: String, _ definition: IndexDefinition) throws {
+    private func begin(_ namespace: String, _ definition: IndexDefinition, audience: String) throws
+    {
         let database = try open()
         let known = state.withLock { $0.indexes[namespace] }
-        if let known, known.tables.definition == definition { return }
-        let scopes = try store.scopes().filter { $0.namespace == namespace }
+        if let known, known.tables.definition == definition, known.tables.audience == audience {
+            return
+        }
+        let scopes = try store.scopes().filter {
+            $0.namespace == namespace && IndexTables.audience(of: $0) == audience
+        }
         let tables = try database.write { db in
             if let known { try known.tables.drop(db) }
             try db.execute(
-                sql: "INSERT OR REPLACE INTO namespace(name, definition, whole) VALUES(?, ?, 0)",
-                arguments: [namespace, Data(definition.encoded)])
-            let tables = IndexTables(number: db.lastInsertedRowID, definition)
+                sql: "INSERT OR REPLACE INTO namespace VALUES(NULL, ?, ?, ?, 0)",
+                arguments: [namespace, Data(definition.encoded), audience])
+            let tables = IndexTables(number: db.lastInsertedRowID, definition, audience: audience)
             try tables.create(db)
             return tables
         }
@@ -157,7 +165,9 @@ package final class FieldIndex: Sendable {
             }
             let page = try store.list(scope, prefix: [], after: after, limit: Self.pageCount)
             try database.write { db in
-                for one in page { try Self.put(one, in: scope, tables, db: db) }
+                var writer = IndexWriter(tables, db)
+                for one in page { try writer.put(one, of: one.key, in: scope) }
+                try writer.finish()
             }
             state.withLock { $0.indexes[namespace]?.count += page.count }
             let isLast = page.count < Self.pageCount
@@ -196,15 +206,12 @@ package final class FieldIndex: Sendable {
             let reached = page.changes.isEmpty ? target : page.position
             let changed = page.changes.filter { indexes[$0.scope.namespace] != nil }
             try database.write { db in
+                var writers = indexes.mapValues { IndexWriter($0.tables, db) }
                 for change in changed {
-                    guard let index = indexes[change.scope.namespace] else { continue }
-                    if let state = change.state {
-                        try Self.put(state, in: change.scope, index.tables, db: db)
-                    } else {
-                        let (key, site) = ("\(change.key)", Self.site(of: change.scope))
-                        try index.tables.put(key, site: site, nil, isThere: false, db: db)
-                    }
+                    try writers[change.scope.namespace]?
+                        .put(change.state, of: change.key, in: change.scope)
                 }
+                for writer in writers.values { try writer.finish() }
                 try self.save(reached, epoch, db: db)
             }
             state.withLock { state in
@@ -216,24 +223,17 @@ package final class FieldIndex: Sendable {
         }
     }
 
-    private static func put(
-        _ state: KeyState, in scope: Scope, _ tables: IndexTables, db: Database
-    ) throws {
-        let record = state.value?.record
-        try tables.put(
-            "\(state.key)", site: site(of: scope), record?.body, isThere: record != nil, db: db)
-    }
-
-    /// The site whose records a scope has; empty for what several share.
-    private static func site(of scope: Scope) -> String {
-        if case .site(let name) = scope.audience { name } else { "" }
-    }
-
     // MARK: The database
+
+    /// The layout of the tables and the version of ICU. A file with another value is rebuilt.
+    private static var format: Int32 { 2 << 24 | Collation.libraryVersion }
+
+    private struct OtherFormat: Error {}
 
     private static let schema = """
         CREATE TABLE IF NOT EXISTS namespace(number INTEGER PRIMARY KEY AUTOINCREMENT,
-            name TEXT NOT NULL UNIQUE, definition BLOB NOT NULL, whole INTEGER NOT NULL);
+            name TEXT NOT NULL UNIQUE, definition BLOB NOT NULL, audience TEXT NOT NULL,
+            whole INTEGER NOT NULL);
         CREATE TABLE IF NOT EXISTS place(one INTEGER PRIMARY KEY, epoch BLOB, position TEXT);
         """
 
@@ -260,13 +260,18 @@ package final class FieldIndex: Sendable {
             // What a crash takes is followed once more.
             try db.execute(sql: "PRAGMA cache_size = -8192; PRAGMA temp_store = MEMORY")
             db.add(function: PatternFunction.function)
+            db.add(function: TextFolding.caseFunction)
+            Collation.install(in: db.sqliteConnection)
         }
         let database: any DatabaseWriter =
             try path.map { try DatabasePool(path: $0, configuration: configuration) }
             ?? DatabaseQueue(configuration: configuration)
         let epoch = store.epoch
         let found = try database.write { db -> (FeedPosition, [String: NamespaceIndex])? in
-            try db.execute(sql: Self.schema)
+            if try Int32.fetchOne(db, sql: "PRAGMA user_version") != Self.format {
+                guard try !db.tableExists("namespace") else { throw OtherFormat() }
+                try db.execute(sql: Self.schema + "PRAGMA user_version = \(Self.format)")
+            }
             // Tables that were being filled when the process ended.
             try Self.drop("WHERE whole = 0", db)
             guard let row = try Row.fetchOne(db, sql: "SELECT epoch, position FROM place"),
@@ -275,13 +280,9 @@ package final class FieldIndex: Sendable {
                 let position = try store.resume(saved, of: Array(epoch))
             else { return nil }
             var indexes: [String: NamespaceIndex] = [:]
-            for row in try Row.fetchAll(
-                db, sql: "SELECT name, number, definition FROM namespace WHERE whole = 1")
-            {
-                let (name, number, bytes): (String, Int64, Data) = (row[0], row[1], row[2])
-                let definition = try IndexDefinition(decoding: Array(bytes))
-                indexes[name] = NamespaceIndex(
-                    tables: IndexTables(number: number, definition), isWhole: true)
+            for row in try Row.fetchAll(db, sql: "SELECT * FROM namespace WHERE whole = 1") {
+                indexes[row["name"]] = NamespaceIndex(
+                    tables: try Self.tables(of: row), isWhole: true)
             }
             return (position, indexes)
         }
@@ -305,11 +306,14 @@ package final class FieldIndex: Sendable {
         }
     }
 
+    private static func tables(of row: Row) throws -> IndexTables {
+        let definition = try IndexDefinition(decoding: Array(row["definition"] as Data))
+        return IndexTables(number: row["number"], definition, audience: row["audience"])
+    }
+
     private static func drop(_ which: String, _ db: Database) throws {
-        for row in try Row.fetchAll(db, sql: "SELECT number, definition FROM namespace \(which)") {
-            let (number, bytes): (Int64, Data) = (row[0], row[1])
-            let definition = try IndexDefinition(decoding: Array(bytes))
-            try IndexTables(number: number, definition).drop(db)
+        for row in try Row.fetchAll(db, sql: "SELECT * FROM namespace \(which)") {
+            try tables(of: row).drop(db)
         }
         try db.execute(sql: "DELETE FROM namespace \(which)")
     }

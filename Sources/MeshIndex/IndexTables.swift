@@ -1,154 +1,181 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
 internal import GRDB
+internal import MeshCore
 internal import MeshQuery
 
 /// The tables in which the records of one namespace are found.
 ///
-/// `t` has a row for each key with the fields that stand once, `e` a row for each element of a
-/// list, `x` the text that is searched. They hold no values: what is shown comes from the records,
-/// which are verified, and not from here.
+/// They hold only indexed fields. Results come from the records, which are verified. Each field
+/// has two columns: `f` for the value of its `Cell`, and `s` for the shape.
 struct IndexTables: Sendable {
+    /// The columns of one field.
+    struct Column {
+        let value: String
+        let shape: String
+        let field: IndexDefinition.Field
+        /// The field's position in its table; nil for the key and the site.
+        let number: Int?
+    }
+
     let number: Int64
     let definition: IndexDefinition
+    /// The audience whose records are indexed, with an empty name for every site.
+    let audience: String
     let extraction: Extraction
 
-    init(number: Int64, _ definition: IndexDefinition) {
+    init(number: Int64, _ definition: IndexDefinition, audience: String) {
         self.number = number
         self.definition = definition
+        self.audience = audience
         extraction = Extraction(definition)
     }
 
+    /// One row for each record, and for each entry of a log.
     var rows: String { "t\(number)" }
-    var texts: String { "x\(number)" }
+    /// One row for each element of a list that has `[]` in the definition.
     func elements(_ list: Int) -> String { "e\(number)_\(list)" }
+    /// One row for each value in a list that was found in the place of a single value.
+    var members: String { "m\(number)" }
+    /// The folded text that is searched.
+    var texts: String { "x\(number)" }
+    /// The number of records with each shape, by position in `allFields`.
+    var shapes: String { "n\(number)" }
 
-    /// The column of a field that stands once in a record.
-    func column(of path: FieldPath) -> String? {
-        switch path {
-        case .key: "key"
-        case .site: "site"
-        case .value: "v"
-        default: extraction.fields.firstIndex { $0.path == path }.map { "f\($0)" }
+    var allFields: [IndexDefinition.Field] {
+        extraction.fields + extraction.lists.flatMap(\.fields)
+    }
+    var isPerSite: Bool { audience == Self.perSite }
+
+    private static let perSite = "site"
+
+    /// The same for all scopes that one policy shows.
+    static func audience(of scope: Scope) -> String {
+        if case .site = scope.audience { perSite } else { "@\(scope.audience)" }
+    }
+
+    func list(_ path: [String]?) -> Int? { extraction.lists.firstIndex { $0.path == path } }
+
+    /// - Parameter table: the alias of `rows`, or of `elements` for a path with `[]`.
+    func column(of path: FieldPath, in table: String) -> Column? {
+        if path == .key || path == .site {
+            let name = path == .key ? "key" : "site"
+            return Column(
+                value: "\(table).\(name)", shape: "0", field: .init(path, .text), number: nil)
+        }
+        let fields = list(path.list).map { extraction.lists[$0].fields } ?? extraction.fields
+        return fields.firstIndex { $0.path == path }.map {
+            Column(
+                value: "\(table).f\($0)", shape: "\(table).s\($0)", field: fields[$0], number: $0)
         }
     }
-
-    /// The column of a field of a list's elements.
-    func column(of path: FieldPath, in list: Int) -> String? {
-        extraction.lists[list].fields.firstIndex { $0.path.names == path.names }.map { "c\($0)" }
-    }
-
-    func list(_ path: [String]) -> Int? { extraction.lists.firstIndex { $0.path == path } }
 
     func create(_ db: Database) throws {
-        let fields = extraction.fields.indices.map { "f\($0)" }
-        try db.execute(
-            sql: """
-                CREATE TABLE \(rows)(\((["id INTEGER PRIMARY KEY", "key", "site", "v"] + fields)
-                    .joined(separator: ", ")));
-                CREATE UNIQUE INDEX \(rows)_key ON \(rows)(key, site);
-                CREATE INDEX \(rows)_v ON \(rows)(v) WHERE v IS NOT NULL;
-                """)
-        for field in fields {
-            try db.execute(sql: "CREATE INDEX \(rows)_\(field) ON \(rows)(\(field))")
+        let collate = "COLLATE \"\(Collation.name(of: definition.locale))\""
+        func columns(_ fields: [IndexDefinition.Field]) -> String {
+            fields.enumerated().map { "f\($0) \($1.kind.columnType) \(collate), s\($0)" }
+                .joined(separator: ", ")
+        }
+        var statements = [
+            """
+            CREATE TABLE \(rows)(id INTEGER PRIMARY KEY, key TEXT NOT NULL, site TEXT NOT NULL,
+                entry INTEGER NOT NULL, \(columns(extraction.fields)), counted)
+            """,
+            "CREATE UNIQUE INDEX \(rows)_key ON \(rows)(key, site, entry)",
+            "CREATE TABLE \(members)(doc INTEGER, field INTEGER, f \(collate), s)",
+            "CREATE INDEX \(members)_doc ON \(members)(doc)",
+            "CREATE INDEX \(members)_f ON \(members)(field, f)",
+            "CREATE TABLE \(shapes)(field, shape, count, PRIMARY KEY(field, shape)) WITHOUT ROWID",
+        ]
+        if isPerSite { statements.append("CREATE INDEX \(rows)_site ON \(rows)(site, key, entry)") }
+        for field in extraction.fields.indices {
+            // In the order of a sorted page, which then reads no other row. `_value` is rare.
+            let filter = field == 0 ? "WHERE f0 IS NOT NULL" : ""
+            statements.append(
+                "CREATE INDEX \(rows)_f\(field) ON \(rows)(f\(field), key, site, entry) \(filter)")
         }
         for (index, list) in extraction.lists.enumerated() {
-            let (table, columns) = (elements(index), list.fields.indices.map { "c\($0)" })
-            try db.execute(
-                sql: """
-                    CREATE TABLE \(table)(doc INTEGER, \(columns.joined(separator: ", ")));
-                    CREATE INDEX \(table)_doc ON \(table)(doc);
-                    """)
-            for column in columns {
-                // With the others beside it, so that a question about one element reads no row.
-                let all = [column] + columns.filter { $0 != column } + ["doc"]
-                try db.execute(
-                    sql:
-                        "CREATE INDEX \(table)_\(column) ON \(table)(\(all.joined(separator: ", ")))"
-                )
+            let (table, values) = (elements(index), list.fields.indices.map { "f\($0)" })
+            statements.append("CREATE TABLE \(table)(doc INTEGER, \(columns(list.fields)))")
+            statements.append("CREATE INDEX \(table)_doc ON \(table)(doc)")
+            for value in values {
+                // Covering, so that a condition on one element reads no row.
+                let all = ([value] + values.filter { $0 != value }).joined(separator: ", ")
+                statements.append("CREATE INDEX \(table)_\(value) ON \(table)(\(all), doc)")
             }
         }
-        guard !definition.texts.isEmpty else { return }
-        let columns = definition.texts.indices.map { "w\($0)" }.joined(separator: ", ")
-        let cutting =
-            switch definition.parts {
-            case .words: "tokenize = 'unicode61 remove_diacritics 2', prefix = '2 3 4'"
-            case .trigrams: "tokenize = 'trigram'"
-            }
-        try db.execute(sql: "CREATE VIRTUAL TABLE \(texts) USING fts5(\(columns), \(cutting))")
+        if !definition.texts.isEmpty {
+            let all = textColumns + [TextSearch.options(for: definition.parts)]
+            statements.append(
+                "CREATE VIRTUAL TABLE \(texts) USING fts5(\(all.joined(separator: ", ")))")
+        }
+        for statement in statements { try db.execute(sql: statement) }
     }
 
+    var textColumns: [String] { definition.texts.indices.map { "w\($0)" } }
+
     func drop(_ db: Database) throws {
-        let lists = extraction.lists.indices.map(elements)
-        for table in [rows, texts] + lists {
+        for table in [rows, members, texts, shapes] + extraction.lists.indices.map(elements) {
             try db.execute(sql: "DROP TABLE IF EXISTS \(table)")
         }
     }
 
-    /// Puts what is kept of a record in the place of what was; nil takes it out.
-    func put(_ key: String, site: String, _ value: [UInt8]?, isThere: Bool, db: Database) throws {
-        let known = try Int64.fetchOne(
-            db.cachedStatement(sql: "SELECT id FROM \(rows) WHERE key = ? AND site = ?"),
-            arguments: [key, site])
-        if let known {
-            try run(db, "DELETE FROM \(rows) WHERE id = ?", values: [known])
-            for list in extraction.lists.indices {
-                try run(db, "DELETE FROM \(elements(list)) WHERE doc = ?", values: [known])
+    func statistics(of namespace: String, _ db: Database) throws -> FieldStatistics {
+        var statistics = FieldStatistics(of: namespace, definition)
+        let fields = allFields
+        let cursor = try Row.fetchCursor(
+            db.cachedStatement(sql: "SELECT field, shape, count FROM \(shapes)"))
+        while let row = try cursor.next() {
+            let (field, shape): (Int, UInt8) = (
+                try row.decode(atIndex: 0), try row.decode(atIndex: 1)
+            )
+            guard fields.indices.contains(field), let shape = Cell.Shape(rawValue: shape) else {
+                continue
             }
-            if !definition.texts.isEmpty {
-                try run(db, "DELETE FROM \(texts) WHERE rowid = ?", values: [known])
-            }
+            statistics[fields[field].path, shape] = try row.decode(atIndex: 2)
         }
-        guard isThere else { return }
-        let extract = extraction.extract(value)
-        let values: [(any DatabaseValueConvertible)?] =
-            [known, key, site, extract.value.stored] + extract.fields.map(\.stored)
-        try insert(db, rows, values: values)
-        let id = known ?? db.lastInsertedRowID
-        for (list, elements) in extract.elements.enumerated() {
-            for element in elements {
-                try insert(db, self.elements(list), values: [id] + element.map(\.stored))
-            }
-        }
-        if !definition.texts.isEmpty {
-            let columns = definition.texts.indices.map { "w\($0)" }.joined(separator: ", ")
-            try insert(db, "\(texts)(rowid, \(columns))", values: [id] + extract.texts)
-        }
+        return statistics
     }
+}
 
-    private func insert(
-        _ db: Database, _ table: String, values: [(any DatabaseValueConvertible)?]
-    ) throws {
-        let places = Array(repeating: "?", count: values.count).joined(separator: ", ")
-        try run(db, "INSERT INTO \(table) VALUES(\(places))", values: values)
-    }
-
-    private func run(
-        _ db: Database, _ sql: String, values: [(any DatabaseValueConvertible)?]
-    ) throws {
-        try db.cachedStatement(sql: sql).execute(arguments: StatementArguments(values))
+extension IndexDefinition.Kind {
+    /// The affinity converts SQL operands: a text field equals a number with the same digits.
+    fileprivate var columnType: String {
+        switch self {
+        case .number: "NUMERIC"
+        case .text: "TEXT"
+        case .any, .boolean: Scalar.untypedColumn
+        }
     }
 }
 
 extension Scalar {
-    /// As SQLite orders values: numbers, then text, then what is true or false.
+    /// The declared type of columns that may hold booleans.
+    static let untypedColumn = "BLOB"
+
+    /// Whole numbers are stored as integers, which leaves the reals 0.0 and 1.0 for booleans. They
+    /// equal SQL's FALSE and TRUE, and can still be told from numbers in a result.
     var stored: DatabaseValue {
         switch self {
         case .null: .null
-        case .bool(let value): Data([value ? 1 : 0]).databaseValue
-        case .number(let value): Int64(exactly: value)?.databaseValue ?? value.databaseValue
+        case .bool(let value): (value ? 1.0 : 0.0).databaseValue
+        case .integer(let value): value.databaseValue
+        case .number(let value): value.databaseValue
         case .text(let text): text.databaseValue
         }
     }
 
+    /// Reads the value column of a field.
     init(_ stored: DatabaseValue) {
         switch stored.storage {
-        case .null: self = .null
-        case .int64(let value): self = .number(Double(value))
-        case .double(let value): self = .number(value)
+        case .null, .blob: self = .null
+        case .int64(let value): self = .integer(value)
+        case .double(let value): self.init(storedReal: value)
         case .string(let text): self = .text(text)
-        case .blob(let data): self = .bool(data.first == 1)
         }
+    }
+
+    init(storedReal value: Double) {
+        self = value == 0 || value == 1 ? .bool(value == 1) : .number(value)
     }
 }

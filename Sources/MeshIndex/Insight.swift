@@ -3,17 +3,7 @@
 internal import GRDBSQLite
 internal import Glibc
 internal import MeshCrypto
-package import MeshQuery
-internal import MeshStore
-internal import Synchronization
-
-/// What a statement gave.
-package struct InsightRows: Sendable {
-    package let columns: [String]
-    package let rows: [[Scalar]]
-    /// Whether there were more than are given.
-    package let isCut: Bool
-}
+internal import MeshQuery
 
 /// Why a statement was refused, or ended before its time.
 package struct InsightRefusal: Error, Sendable {
@@ -30,9 +20,6 @@ package struct InsightRefusal: Error, Sendable {
 ///
 /// Source: sqlite.org, "Defense Against The Dark Arts".
 final class Insight {
-    /// Most rows of an answer, and most bytes.
-    static let rowsMax = 10_000
-    static let bytesMax = 4 << 20
     /// Steps of SQLite's machine between two looks at the clock.
     private static let stepsBetweenLooks: Int32 = 50
     /// By how much SQLite's memory may grow meanwhile, that of all connections together.
@@ -45,13 +32,15 @@ final class Insight {
     private var roots: Set<Int64> = []
     /// The views by which tables may be read.
     private var doors: Set<String> = []
-    /// The names of the others, in small letters.
-    private var names: Set<String> = []
+    /// The views that statements name, by their names in lower case.
+    private var views: [String: SQLView] = [:]
     /// The tables behind them.
     private var tables: Set<String> = []
+    /// The columns that the statement uses, by namespace.
+    private(set) var columnsRead: [String: [SQLView.Column]] = [:]
 
     /// Opens a connection to the file of the indexes.
-    init(_ path: String, _ views: [String: IndexTables], within time: Duration) throws {
+    init(_ path: String, _ indexes: [String: IndexTables], within time: Duration) throws {
         let (seconds, atto) = time.components
         end =
             Self.clock + UInt64(clamping: seconds) * 1_000_000_000
@@ -60,8 +49,14 @@ final class Insight {
         guard code == SQLITE_OK else { throw refusal() }
         // Said later, this would drop the views.
         try run("PRAGMA temp_store = MEMORY")
-        for (name, tables) in views.sorted(by: { $0.key < $1.key }) { try open(name, tables) }
-        for (name, tables) in views.sorted(by: { $0.key < $1.key }) { try openLists(name, tables) }
+        Collation.install(in: connection)
+        let sorted = indexes.sorted { $0.key < $1.key }
+        for (name, index) in sorted { try create(SQLView(name, index)) }
+        for (name, index) in sorted {
+            let lists = index.extraction.lists.indices
+            for list in lists { try create(SQLView(name, index, list: list)) }
+            tables.formUnion([index.rows] + lists.map(index.elements))
+        }
         // What is looked at now is what is read later.
         try run("PRAGMA query_only = 1; PRAGMA trusted_schema = 0; BEGIN")
         try each("SELECT tbl_name, rootpage FROM main.sqlite_schema") { row in
@@ -86,45 +81,26 @@ final class Insight {
 
     // MARK: What is to be seen
 
-    /// A view of a namespace's fields, and one of each list's elements.
-    private func open(_ name: String, _ tables: IndexTables) throws {
-        let fields = tables.extraction.fields.enumerated().map {
-            "f\($0.offset) AS \(quoted($0.element.path.description))"
-        }
-        let columns = (["key", "site", "v AS value"] + fields).joined(separator: ", ")
-        self.tables.formUnion([tables.rows] + tables.extraction.lists.indices.map(tables.elements))
-        try view(name, "SELECT \(columns) FROM main.\(tables.rows)")
-    }
-
-    private func quoted(_ text: String) -> String { "\"\(text)\"" }
-
-    private func openLists(_ name: String, _ tables: IndexTables) throws {
-        for (index, list) in tables.extraction.lists.enumerated() {
-            let fields = list.fields.enumerated().map { place, field in
-                let title =
-                    field.path.names.isEmpty ? "value" : field.path.names.joined(separator: ".")
-                return "e.c\(place) AS \(quoted(title))"
-            }
-            try view(
-                ([name] + list.path).joined(separator: "_"),
-                """
-                SELECT d.key, d.site, \(fields.joined(separator: ", "))
-                FROM main.\(tables.elements(index)) e JOIN main.\(tables.rows) d ON d.id = e.doc
-                """)
-        }
-    }
-
     /// SQLite takes names for equal that differ in case alone, and keeps some for itself.
-    private func view(_ name: String, _ select: String) throws {
-        var name = name.lowercased().hasPrefix("sqlite_") ? "_" + name : name
-        while !names.insert(name.lowercased()).inserted { name += "_" }
+    private func create(_ view: SQLView) throws {
+        var name = view.name.lowercased().hasPrefix("sqlite_") ? "_\(view.name)" : view.name
+        while views[name.lowercased()] != nil { name += "_" }
+        views[name.lowercased()] = view
         let door =
             "_"
             + Sodium.random(16).map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }
             .joined()
         doors.insert(door)
-        try run("CREATE TEMP VIEW \(door) AS \(select)")
-        try run("CREATE TEMP VIEW \"\(name)\" AS SELECT * FROM \(door)")
+        try run("CREATE TEMP VIEW \(door) AS \(view.select)")
+        try run("CREATE TEMP VIEW \(SQLView.quoted(name)) AS SELECT * FROM \(door)")
+    }
+
+    private func noteRead(of name: String, in view: String) {
+        guard let view = views[view.lowercased()],
+            let column = view.columns.first(where: { $0.name == name }),
+            columnsRead[view.namespace]?.contains(where: { $0.path == column.path }) != true
+        else { return }
+        columnsRead[view.namespace, default: []].append(column)
     }
 
     /// Visits the rows of a statement of our own.
@@ -193,11 +169,14 @@ final class Insight {
         case SQLITE_READ:
             if name.lowercased().hasPrefix("sqlite_") { return SQLITE_DENY }
             // The views are of this connection alone, and all else is what they show.
-            if let database, String(cString: database) == "temp" { return SQLITE_OK }
-            // Of a table whose rows are only counted no column is named, and no view.
-            if second.map({ $0.pointee == 0 }) ?? true {
-                return insight.tables.contains(name) ? SQLITE_OK : SQLITE_DENY
+            let column = second.map { String(cString: $0) } ?? ""
+            if let database, String(cString: database) == "temp" {
+                insight.noteRead(of: column, in: name)
+                return SQLITE_OK
             }
+            // Counting rows names no column and no view, and the table may be the statement's own
+            // `WITH` table. `checkWhatOpens` refuses any other.
+            if column.isEmpty { return SQLITE_OK }
             let view = inside.map { String(cString: $0) } ?? ""
             return insight.doors.contains(view) ? SQLITE_OK : SQLITE_DENY
         default: return SQLITE_DENY
@@ -220,7 +199,29 @@ final class Insight {
 
     // MARK: The statement
 
-    func rows(of sql: String, _ arguments: [Scalar]) throws -> InsightRows {
+    func run(_ call: SQLCall, into sink: inout some RowSink) throws -> [FieldWarning] {
+        var warnings: [FieldWarning] = []
+        let statement: OpaquePointer
+        // SQLite would read a misspelt name in double quotes as a string.
+        _disableDoubleQuotedStringLiterals(connection)
+        do { statement = try prepare(call.sql) } catch let refusal as InsightRefusal
+            where call.isStored
+        {
+            _enableDoubleQuotedStringLiterals(connection)
+            statement = try prepare(call.sql)
+            let message = "\(refusal.reason); it was read as a string, which needs single quotes"
+            warnings.append(FieldWarning(.ambiguousName, field: "", message: message))
+        }
+        defer { sqlite3_finalize(statement) }
+        try check(statement, call)
+        for (index, value) in call.arguments.enumerated() {
+            bind(value, Int32(index + 1), statement: statement)
+        }
+        try read(statement, into: &sink)
+        return warnings
+    }
+
+    private func prepare(_ sql: String) throws -> OpaquePointer {
         var (statement, rest): (OpaquePointer?, UnsafePointer<CChar>?)
         let text = Array(sql.utf8CString)
         let (code, left) = text.withUnsafeBufferPointer { buffer -> (Int32, String) in
@@ -229,103 +230,74 @@ final class Insight {
         }
         guard code == SQLITE_OK else { throw refusal() }
         guard let statement else { throw InsightRefusal(reason: "the statement is empty") }
-        defer { sqlite3_finalize(statement) }
         guard left.allSatisfy({ $0.isWhitespace || $0 == ";" }) else {
+            sqlite3_finalize(statement)
             throw InsightRefusal(reason: "only one statement is allowed per request")
         }
+        return statement
+    }
+
+    private func check(_ statement: OpaquePointer, _ call: SQLCall) throws {
         guard sqlite3_stmt_isexplain(statement) == 0, sqlite3_stmt_readonly(statement) != 0 else {
             throw InsightRefusal(reason: "only SELECT is answered")
         }
-        guard Int(sqlite3_bind_parameter_count(statement)) == arguments.count else {
+        guard Int(sqlite3_bind_parameter_count(statement)) == call.arguments.count else {
             throw InsightRefusal(
                 reason:
                     "wrong number of params: the statement takes \(sqlite3_bind_parameter_count(statement))"
             )
         }
-        try checkWhatOpens(sql)
-        for (index, value) in arguments.enumerated() {
-            bind(value, Int32(index + 1), statement: statement)
-        }
-        return try read(statement)
+        try checkWhatOpens(call.sql)
     }
 
     private func bind(_ value: Scalar, _ place: Int32, statement: OpaquePointer) {
         let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
         switch value {
         case .null: sqlite3_bind_null(statement, place)
-        case .bool(let value):
-            sqlite3_bind_blob(statement, place, [value ? UInt8(1) : 0], 1, transient)
-        case .number(let value):
-            if let whole = Int64(exactly: value) {
-                sqlite3_bind_int64(statement, place, whole)
-            } else {
-                sqlite3_bind_double(statement, place, value)
-            }
-        case .text(let text): sqlite3_bind_text(statement, place, text, -1, transient)
+        case .bool(let value): sqlite3_bind_int64(statement, place, value ? 1 : 0)
+        case .integer(let value): sqlite3_bind_int64(statement, place, value)
+        case .number(let value): sqlite3_bind_double(statement, place, value)
+        case .text(let text):
+            sqlite3_bind_text(statement, place, text, Int32(clamping: text.utf8.count), transient)
         }
     }
 
-    private func read(_ statement: OpaquePointer) throws -> InsightRows {
-        let count = sqlite3_column_count(statement)
-        let columns = (0..<count).map { place in
-            sqlite3_column_name(statement, place).map { String(cString: $0) } ?? ""
+    private func read(_ statement: OpaquePointer, into sink: inout some RowSink) throws {
+        let places = 0..<sqlite3_column_count(statement)
+        func text(_ pointer: UnsafePointer<CChar>?) -> String {
+            pointer.map { String(cString: $0) } ?? ""
         }
-        var (rows, bytes): ([[Scalar]], Int) = ([], 0)
+        try sink.begin(columns: places.map { text(sqlite3_column_name(statement, $0)) })
+        let mayBeBoolean = places.map {
+            text(sqlite3_column_decltype(statement, $0)) == Scalar.untypedColumn
+        }
         while true {
             switch sqlite3_step(statement) {
-            case SQLITE_DONE: return InsightRows(columns: columns, rows: rows, isCut: false)
+            case SQLITE_DONE: return
             case SQLITE_ROW: break
             case SQLITE_INTERRUPT:
                 throw InsightRefusal(reason: "the statement exceeded its time or memory limit")
             default: throw refusal()
             }
-            guard rows.count < Self.rowsMax, bytes < Self.bytesMax else {
-                return InsightRows(columns: columns, rows: rows, isCut: true)
-            }
-            rows.append((0..<count).map { Self.value(statement, $0) })
-            bytes += (0..<count).reduce(0) { $0 + Int(sqlite3_column_bytes(statement, $1)) }
+            let row = zip(places, mayBeBoolean).map { Self.value(statement, $0, mayBeBoolean: $1) }
+            guard try sink.append(row) else { return }
         }
     }
 
-    private static func value(_ statement: OpaquePointer, _ place: Int32) -> Scalar {
+    private static func value(
+        _ statement: OpaquePointer, _ place: Int32, mayBeBoolean: Bool
+    ) -> Scalar {
         switch sqlite3_column_type(statement, place) {
-        case SQLITE_INTEGER, SQLITE_FLOAT: .number(sqlite3_column_double(statement, place))
-        case SQLITE_TEXT:
-            .text(sqlite3_column_text(statement, place).map { String(cString: $0) } ?? "")
-        case SQLITE_BLOB:
-            .bool(sqlite3_column_blob(statement, place)?.load(as: UInt8.self) == 1)
-        default: .null
+        case SQLITE_INTEGER: return .integer(sqlite3_column_int64(statement, place))
+        case SQLITE_FLOAT:
+            let number = sqlite3_column_double(statement, place)
+            return mayBeBoolean ? Scalar(storedReal: number) : .number(number)
+        case SQLITE_TEXT, SQLITE_BLOB:
+            let start = sqlite3_column_text(statement, place)
+            let count = start == nil ? 0 : Int(sqlite3_column_bytes(statement, place))
+            let bytes = UnsafeBufferPointer(start: start, count: count)
+            return .text(String(decoding: bytes, as: UTF8.self))
+        default: return .null
         }
-    }
-}
-
-extension FieldIndex {
-    /// Answers a statement over those of some namespaces that it names; what they hold by their
-    /// indexes.
-    package func insight(
-        _ sql: String, _ arguments: [Scalar], over namespaces: [String], within time: Duration
-    ) throws -> InsightRows {
-        guard let path else {
-            throw InsightRefusal(
-                reason:
-                    "SQL is not available on a server with encryption at rest, which keeps its indexes in memory; use another server"
-            )
-        }
-        // The others are built when somebody asks for them.
-        let text = sql.lowercased()
-        var views: [String: IndexTables] = [:]
-        for name in namespaces where text.contains(name.lowercased()) {
-            guard try definition(of: name) != nil else { continue }
-            try store.requireComplete(namespace: name, site: nil)
-            views[name] = try index(name).0.tables
-        }
-        guard !views.isEmpty else {
-            throw InsightRefusal(
-                reason:
-                    "the statement uses no indexed namespace that you may read (see: meshctl index create)"
-            )
-        }
-        try catchUp()
-        return try Insight(path, views, within: time).rows(of: sql, arguments)
     }
 }

@@ -1,13 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a field is compared with.
-package enum Scalar: Hashable, Sendable {
-    case null
-    case bool(Bool)
-    case number(Double)
-    case text(String)
-}
-
 /// What a field has to be.
 package enum Test: Hashable, Sendable {
     /// How two values are compared. Values of different kinds are never equal, and of no order.
@@ -17,14 +9,37 @@ package enum Test: Hashable, Sendable {
 
     case equals(Scalar)
     case compares(Order, Scalar)
+    /// Compares numbers and numeric text by value: digits in a URL may stand for either.
+    case comparesDigits(Order, Scalar)
     case among([Scalar])
-    /// Text that begins so, in any case of its letters where that is said.
+    /// Text with this prefix.
     case begins(String)
-    /// Text by a pattern in which `*` stands for anything.
+    /// A `LIKE` pattern, in which `*` may stand for `%`.
     case matches(String, ignoresCase: Bool)
     /// Text in which an expression is found.
     case contains(Pattern)
+    /// Whether the record has the member, whatever its value.
     case exists(Bool)
+    /// Null, missing or invalid.
+    case isNull
+    /// A value that does not fit the field's type.
+    case isInvalid
+
+    /// The values that the field is compared with.
+    package var operands: [Scalar] {
+        switch self {
+        case .equals(let value), .compares(_, let value), .comparesDigits(_, let value): [value]
+        case .among(let values): values
+        case .begins, .matches, .contains, .exists, .isNull, .isInvalid: []
+        }
+    }
+
+    package var isRange: Bool {
+        switch self {
+        case .compares, .comparesDigits: true
+        default: false
+        }
+    }
 }
 
 /// What is asked of a record.
@@ -41,14 +56,45 @@ package indirect enum Condition: Hashable, Sendable {
     package static let nothing = Condition.all([])
 
     /// The fields that it speaks of, as a definition of an index names them.
-    package var paths: Set<FieldPath> {
+    package var paths: Set<FieldPath> { Set(uses.map(\.path)) }
+
+    /// Every test, with the full path of its field.
+    package var uses: [FieldUse] {
         switch self {
-        case .all(let parts), .any(let parts):
-            return parts.reduce(into: []) { $0.formUnion($1.paths) }
-        case .not(let part): return part.paths
-        case .field(let path, _): return [path]
+        case .all(let parts), .any(let parts): parts.flatMap(\.uses)
+        case .not(let part): part.uses
+        case .field(let path, let test): [FieldUse(path, .test(test))]
         case .element(let list, let part):
-            return Set(part.paths.map { FieldPath(list: list, names: $0.names) })
+            part.uses.map { FieldUse(FieldPath(list: list, names: $0.path.names), $0.purpose) }
         }
     }
+
+    /// The number of levels below this one.
+    package var depth: Int {
+        switch self {
+        case .all(let parts), .any(let parts): 1 + (parts.map(\.depth).max() ?? 0)
+        case .not(let part), .element(_, let part): 1 + part.depth
+        case .field: 0
+        }
+    }
+}
+
+/// What a query does with a field. Index advice and warnings depend on it.
+package struct FieldUse: Sendable {
+    package enum Purpose: Hashable, Sendable {
+        case test(Test)
+        case sort, facet, joinKey
+        /// Unknown, as for a column in SQL.
+        case any
+    }
+
+    package let path: FieldPath
+    package let purpose: Purpose
+
+    package init(_ path: FieldPath, _ purpose: Purpose) {
+        self.path = path
+        self.purpose = purpose
+    }
+
+    var test: Test? { if case .test(let test) = purpose { test } else { nil } }
 }

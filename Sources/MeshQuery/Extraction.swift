@@ -3,187 +3,165 @@
 internal import MeshCore
 
 /// What an index keeps of a record.
-package struct Extract: Hashable, Sendable {
-    /// The value as a whole, where it is no object and no list.
-    package var value = Scalar.null
-    /// The fields that are in no list, in the order of `Extraction.fields`.
-    package var fields: [Scalar]
-    /// For each list its elements, each with its fields in the order of `Extraction.lists`.
-    package var elements: [[[Scalar]]]
+package struct Extract: Sendable {
+    /// One cell for each of `Extraction.fields`.
+    package var fields: [Cell]
+    /// The values of fields that hold a list although their path has no `[]`.
+    package var members: [(field: Int, cell: Cell)] = []
+    /// For each of `Extraction.lists` its elements, each with one cell per field.
+    package var elements: [[[Cell]]]
     /// The text of each field that is searched.
     package var texts: [String]
 }
 
-/// Takes out of records what an index names, in one pass over their bytes.
+/// Takes the indexed fields out of a record, in one pass over its bytes.
 package struct Extraction: Sendable {
-    /// A list, and what is kept of its elements.
+    /// A list, and the indexed fields of its elements.
     package struct List: Hashable, Sendable {
         package let path: [String]
         package var fields: [IndexDefinition.Field]
     }
 
-    /// A place in a value on the way to what is wanted.
-    private struct Place {
-        var below: [String: Place] = [:]
-        var field: Int?
+    /// A node in the tree of all indexed paths.
+    private struct Node {
+        var children: [String: Node] = [:]
+        var fields: [Int] = []
+        /// Fields of the list whose element is being read.
+        var elementFields: [(list: Int, field: Int)] = []
         var text: Int?
         var list: Int?
-        /// Whether what stands here counts as the value as a whole.
-        var isValue = false
+
+        mutating func update(_ names: some Collection<String>, _ change: (inout Node) -> Void) {
+            guard let name = names.first else { return change(&self) }
+            children[name, default: Node()].update(names.dropFirst(), change)
+        }
     }
 
+    /// The lists that enclose the value being read.
+    private struct Context {
+        var depth = 0
+        /// The indexed lists whose current element this is, and the depth of that element.
+        var elementDepths: [Int: Int] = [:]
+    }
+
+    /// `_value`, then the fields outside lists.
     package let fields: [IndexDefinition.Field]
     package let lists: [List]
     private let textCount: Int
-    private var top = Place()
-    private var elements: [Place] = []
+    private var root = Node()
 
-    /// Prepares for a definition.
     package init(_ definition: IndexDefinition) {
-        fields = definition.fields.filter { $0.path.list == nil }
-        var lists: [List] = []
-        for field in definition.fields {
-            guard let path = field.path.list else { continue }
-            if let index = lists.firstIndex(where: { $0.path == path }) {
-                lists[index].fields.append(field)
-            } else {
-                lists.append(List(path: path, fields: [field]))
-            }
+        fields = [.init(.value)] + definition.fields.filter { $0.path.list == nil }
+        lists = definition.fields.compactMap(\.path.list).distinct.map { path in
+            List(path: path, fields: definition.fields.filter { $0.path.list == path })
         }
-        self.lists = lists
         textCount = definition.texts.count
         for (index, field) in fields.enumerated() {
-            Self.change(&top, field.path.names) { $0.field = index }
+            // A counter is an object with the member `value`.
+            root.update(index == 0 ? ["value"] : field.path.names) { $0.fields.append(index) }
         }
         for (index, text) in definition.texts.enumerated() {
-            Self.change(&top, text.names) { $0.text = index }
+            root.update(text.names) { $0.text = index }
         }
-        // A counter is shown as an object with this member.
-        Self.change(&top, ["value"]) { $0.isValue = true }
         for (index, list) in lists.enumerated() {
-            Self.change(&top, list.path) { $0.list = index }
-            var element = Place()
-            for (index, field) in list.fields.enumerated() {
-                Self.change(&element, field.path.names) { $0.field = index }
+            root.update(list.path) { $0.list = index }
+            for (number, field) in list.fields.enumerated() {
+                root.update(list.path + field.path.names) {
+                    $0.elementFields.append((index, number))
+                }
             }
-            elements.append(element)
         }
     }
 
-    private static func change(
-        _ place: inout Place, _ names: some Collection<String>, change: (inout Place) -> Void
-    ) {
-        guard let name = names.first else { return change(&place) }
-        Self.change(&place.below[name, default: Place()], names.dropFirst(), change: change)
-    }
-
-    /// What is wanted of a record; of one whose value is no JSON nothing.
-    ///
-    /// Where a list stands in the place of a field, the field has no value.
-    package func extract(_ bytes: [UInt8]?) -> Extract {
+    /// Every field of a value that is not JSON is missing.
+    package func extract(_ bytes: [UInt8]) -> Extract {
         let empty = Extract(
-            fields: Array(repeating: .null, count: fields.count),
+            fields: Array(repeating: Cell(.null, .missing), count: fields.count),
             elements: Array(repeating: [], count: lists.count),
             texts: Array(repeating: "", count: textCount))
-        guard let bytes else { return empty }
         var found = empty
         do {
             var json = try StrictJSON(bytes)
-            if ![.object, .array].contains(json.kind) {
-                found.value = try Self.scalar(&json)
-            } else {
-                try read(&json, top, found: &found)
-            }
+            let node = json.kind == .object ? root : Node(fields: [0])
+            try read(&json, node, in: Context(), into: &found)
             try json.end()
             return found
         } catch { return empty }
     }
 
+    /// Reads the value of a member. Each element of a list is read as if it were that value.
     private func read(
-        _ json: inout StrictJSON, _ place: Place, found: inout Extract
+        _ json: inout StrictJSON, _ node: Node, in context: Context, into found: inout Extract
     ) throws(StrictJSON.Failure) {
+        guard json.kind == .array else {
+            // A single value where a list is expected counts as its only element.
+            let list = json.kind == .null ? nil : node.list
+            return try readItem(&json, node, elementOf: list, in: context, into: &found)
+        }
+        for field in node.fields { found.fields[field] = Cell(.null, .list) }
+        setElementFields(of: node, in: context, into: &found) { _ in Cell(.null, .list) }
+        var (items, inner) = (try json.beginArray(), context)
+        inner.depth += 1
+        while try json.nextElement(&items) {
+            try readItem(&json, node, elementOf: node.list, in: inner, into: &found)
+        }
+    }
+
+    private func readItem(
+        _ json: inout StrictJSON, _ node: Node, elementOf list: Int?, in context: Context,
+        into found: inout Extract
+    ) throws(StrictJSON.Failure) {
+        var context = context
+        if let list {
+            let cells = Array(repeating: Cell(.null, .missing), count: lists[list].fields.count)
+            found.elements[list].append(cells)
+            context.elementDepths[list] = context.depth
+        }
         switch json.kind {
-        case .object:
-            var members = try json.beginObject()
-            while let name = try json.nextMember(&members) {
-                if let below = place.below[name] {
-                    try read(&json, below, found: &found)
-                } else {
-                    try json.skipValue()
-                }
-            }
         case .array:
-            guard let list = place.list else { return try json.skipValue() }
-            var items = try json.beginArray()
-            while try json.nextElement(&items) {
-                var row = [Scalar](repeating: .null, count: lists[list].fields.count)
-                try element(&json, elements[list], fields: lists[list].fields, row: &row)
-                found.elements[list].append(row)
-            }
-        case .text, .number, .bool, .null:
-            let scalar = try Self.scalar(&json)
-            if place.isValue { found.value = scalar }
-            if let field = place.field {
-                found.fields[field] = scalar.taken(for: fields[field].kind)
-            }
-            if let text = place.text { found.texts[text] = scalar.words }
-        }
-    }
-
-    private func element(
-        _ json: inout StrictJSON, _ place: Place, fields: [IndexDefinition.Field],
-        row: inout [Scalar]
-    ) throws(StrictJSON.Failure) {
-        switch json.kind {
+            store(node, in: context, into: &found) { _ in Cell(.null, .list) }
+            try json.skipValue()
         case .object:
+            store(node, in: context, into: &found) { _ in Cell(.null, .object) }
             var members = try json.beginObject()
             while let name = try json.nextMember(&members) {
-                if let below = place.below[name] {
-                    try element(&json, below, fields: fields, row: &row)
+                if let child = node.children[name] {
+                    try read(&json, child, in: context, into: &found)
                 } else {
                     try json.skipValue()
                 }
             }
-        case .array: try json.skipValue()
-        case .text, .number, .bool, .null:
-            let scalar = try Self.scalar(&json)
-            if let field = place.field { row[field] = scalar.taken(for: fields[field].kind) }
+        case .number:
+            let digits = String(decoding: try json.raw(), as: UTF8.self)
+            store(node, in: context, into: &found) { Cell(digits: digits, as: $0) }
+            if let text = node.text { found.texts[text] += digits + " " }
+        case .text, .bool, .null:
+            let value = try Scalar(reading: &json)
+            store(node, in: context, into: &found) { Cell(value, as: $0) }
+            if let text = node.text { found.texts[text] += value.words + " " }
         }
     }
 
-    private static func scalar(_ json: inout StrictJSON) throws(StrictJSON.Failure) -> Scalar {
-        switch json.kind {
-        case .text: return .text(try json.text())
-        case .bool: return .bool(try json.bool())
-        case .null:
-            _ = try json.isNull()
-            return .null
-        case .number, .object, .array:
-            let text = String(decoding: try json.raw(), as: UTF8.self)
-            return Double(text).map { .number($0) } ?? .null
+    private func store(
+        _ node: Node, in context: Context, into found: inout Extract,
+        cell: (IndexDefinition.Kind) -> Cell
+    ) {
+        for field in node.fields {
+            let cell = cell(fields[field].kind)
+            found.fields[field] = context.depth == 0 ? cell : Cell(.null, .list)
+            if context.depth > 0 { found.members.append((field, cell)) }
         }
-    }
-}
-
-extension Scalar {
-    /// The value as a field of a kind has it: tables that were imported hold numbers as text.
-    fileprivate func taken(for kind: IndexDefinition.Kind) -> Scalar {
-        switch (kind, self) {
-        case (.number, .text(let text)):
-            guard let number = Double(text), number.isFinite else { return self }
-            return .number(number)
-        case (.text, .number): return .text(words)
-        default: return self
-        }
+        setElementFields(of: node, in: context, into: &found, cell: cell)
     }
 
-    /// What a person reads.
-    package var words: String {
-        switch self {
-        case .null: return ""
-        case .bool(let value): return "\(value)"
-        case .number(let value): return Int64(exactly: value).map { "\($0)" } ?? "\(value)"
-        case .text(let text): return text
+    private func setElementFields(
+        of node: Node, in context: Context, into found: inout Extract,
+        cell: (IndexDefinition.Kind) -> Cell
+    ) {
+        for (list, field) in node.elementFields {
+            guard let depth = context.elementDepths[list] else { continue }
+            found.elements[list][found.elements[list].count - 1][field] =
+                depth == context.depth ? cell(lists[list].fields[field].kind) : Cell(.null, .list)
         }
     }
 }

@@ -6,7 +6,7 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
     /// Most names of a path.
     package static let namesMax = 8
     /// Longest name, in bytes.
-    package static let nameBytesMax = 64
+    package static let nameBytesMax = 256
 
     /// The names that lead to a list; nil where the path goes through none.
     package let list: [String]?
@@ -26,16 +26,18 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
         self.names = names
     }
 
-    /// Reads a path as people write it; nil where it is none.
+    /// Parses a path; nil if it is invalid. A name may be in double quotes: `"No. of items"`.
     package init?(_ text: some StringProtocol) {
-        let parts = text.split(omittingEmptySubsequences: false) { $0 == "." }.map { String($0) }
-        guard (1...Self.namesMax).contains(parts.count) else { return nil }
+        guard let parts = String(text).splitOutsideQuotes(at: "."), parts.count <= Self.namesMax
+        else { return nil }
         var (list, names): ([String]?, [String]) = (nil, [])
         for part in parts {
-            let isList = part.hasSuffix("[]")
-            let name = isList ? String(part.dropLast(2)) : part
-            guard !name.isEmpty, name.utf8.count <= Self.nameBytesMax,
-                name.utf8.allSatisfy(Self.isPlain), !isList || list == nil
+            let isList = part.utf8.suffix(2).elementsEqual("[]".utf8)
+            let word = isList ? String(Substring(part.utf8.dropLast(2))) : part
+            let name = word.unquoted ?? word
+            guard (1...Self.nameBytesMax).contains(name.utf8.count), !isList || list == nil,
+                name.utf8.allSatisfy({ $0 >= 0x20 }),
+                word.unquoted != nil || !word.utf8.contains(UInt8(ascii: "\""))
             else { return nil }
             names.append(name)
             if isList { (list, names) = (names, []) }
@@ -43,20 +45,43 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
         self.init(list: list, names: names)
     }
 
-    /// What would have to be quoted in SQL, in a path of JSON or in a URL is in no name.
-    private static func isPlain(_ byte: UInt8) -> Bool {
-        byte >= 0x80 || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-")
-            || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
-            || (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
+    /// Parses a path in a query.
+    package static func parse(_ text: String) throws(QueryRefusal) -> FieldPath {
+        guard let path = FieldPath(text) else {
+            throw QueryRefusal("'\(text)' is not a valid field path")
+        }
+        return path
+    }
+
+    /// Whether release 0.1.0 can parse it: all names consist of letters, digits, `_` and `-`.
+    var isPlain: Bool {
+        ((list ?? []) + names).allSatisfy { name in
+            name.utf8.count <= 64
+                && name.utf8.allSatisfy {
+                    $0 >= 0x80 || $0.isDigit || $0.isLetter || "_-".utf8.contains($0)
+                }
+        }
     }
 
     /// Whether every record has it, without an index that names it.
     package var isBuiltIn: Bool { self == .key || self == .site || self == .value }
 
-    /// As people write it.
+    /// The form that `init` parses.
     package var description: String {
-        let head = list.map { $0.joined(separator: ".") + "[]" }
-        return ([head].compactMap(\.self) + names).joined(separator: ".")
+        joined { name in
+            let needsQuotes =
+                name.utf8.contains { ".,:\"".utf8.contains($0) }
+                || name.utf8.suffix(2).elementsEqual("[]".utf8)
+            return needsQuotes ? name.quoted : name
+        }
+    }
+
+    /// The path without quotes, which labels the field in results.
+    package var title: String { joined { $0 } }
+
+    private func joined(_ spell: (String) -> String) -> String {
+        let head = list.map { [$0.map(spell).joined(separator: ".") + "[]"] } ?? []
+        return (head + names.map(spell)).joined(separator: ".")
     }
 
     /// The same path, seen from the elements of its list.

@@ -3,130 +3,119 @@
 /// Reads conditions from the parameters of a URL, with the operators of PostgREST: `price=lt.4000`.
 package enum FilterReader {
     private static let valuesMax = 200
+    private static let ranges: [String: Test.Order] = [
+        "lt": .less, "lte": .atMost, "gt": .more, "gte": .atLeast,
+    ]
 
     /// Reads one parameter.
     ///
     /// - Parameters:
     ///   - name: the field.
     ///   - text: operator and operand: `eq.blue`, `not.in.(jeans,shirt)`.
-    ///   - kind: what the index takes the field for: a number finds no text.
+    ///   - kind: the declared type of a field, which decides what the operand means.
     package static func condition(
         _ name: String, _ text: String, kind: (FieldPath) -> IndexDefinition.Kind?
     ) throws(QueryRefusal) -> Condition {
-        guard let path = FieldPath(name) else {
-            throw QueryRefusal("'\(name)' is not a valid field path")
+        let path = try FieldPath.parse(name)
+        var (rest, isNegated) = (text.utf8[...], false)
+        while rest.starts(with: "not.".utf8) {
+            rest = rest.dropFirst(4)
+            isNegated.toggle()
         }
-        return try condition(path, text, kind: kind(path) ?? .any)
-    }
-
-    private static func condition(
-        _ path: FieldPath, _ text: String, kind: IndexDefinition.Kind
-    ) throws(QueryRefusal) -> Condition {
-        let parts = text.split(separator: ".", maxSplits: 1, omittingEmptySubsequences: false)
-        guard parts.count == 2 else {
+        guard let dot = rest.firstIndex(of: UInt8(ascii: ".")) else {
             throw QueryRefusal(
                 "\(path)=\(text): the operator is missing; for equality, use \(path)=eq.\(text)")
         }
-        let (word, operand) = (parts[0], String(parts[1]))
-        func value() -> Scalar { scalars(operand, kind)[0] }
-        func equality(_ values: [Scalar]) -> Condition {
-            .field(path, values.count == 1 ? .equals(values[0]) : .among(values))
+        let word = String(Substring(rest[..<dot]))
+        let operand = String(Substring(rest[dot...].dropFirst()))
+        do {
+            let kind = kind(path) ?? (path == .key || path == .site ? .text : .any)
+            let field = Condition.field(path, try test(word, operand, kind: kind))
+            return isNegated != (word == "neq") ? .not(field) : field
+        } catch { throw QueryRefusal("\(path)=\(text): \(error)") }
+    }
+
+    private static func test(
+        _ word: String, _ operand: String, kind: IndexDefinition.Kind
+    ) throws(QueryRefusal) -> Test {
+        if let order = ranges[word] {
+            guard kind == .any, let number = Scalar(decimal: operand) else {
+                return .compares(order, values(operand, kind)[0])
+            }
+            return .comparesDigits(order, number)
         }
         switch word {
-        case "not": return .not(try condition(path, operand, kind: kind))
-        case "eq": return equality(scalars(operand, kind))
-        case "neq": return .not(equality(scalars(operand, kind)))
-        case "lt": return .field(path, .compares(.less, value()))
-        case "lte": return .field(path, .compares(.atMost, value()))
-        case "gt": return .field(path, .compares(.more, value()))
-        case "gte": return .field(path, .compares(.atLeast, value()))
-        case "like": return .field(path, .matches(operand, ignoresCase: false))
-        case "ilike": return .field(path, .matches(operand, ignoresCase: true))
-        case "match": return .field(path, .contains(try Pattern(operand)))
+        case "eq", "neq":
+            let values = values(operand, kind)
+            return values.count == 1 ? .equals(values[0]) : .among(values)
+        case "in": return .among(try items(operand).flatMap { values($0, kind) })
+        case "like": return .matches(operand, ignoresCase: false)
+        case "ilike": return .matches(operand, ignoresCase: true)
+        case "match": return .contains(try Pattern(operand))
         case "is":
-            switch operand {
-            case "null": return .field(path, .exists(false))
-            case "true": return .field(path, .equals(.bool(true)))
-            case "false": return .field(path, .equals(.bool(false)))
-            default: throw QueryRefusal("\(path)=\(text): 'is' takes null, true or false")
-            }
-        case "in":
-            let all = try items(operand).flatMap { scalars($0, kind) }
-            return .field(path, .among(all))
+            if operand == "null" { return .isNull }
+            if operand == "invalid" { return .isInvalid }
+            if let flag = Bool(operand) { return .equals(.bool(flag)) }
+            throw QueryRefusal("'is' takes null, true, false or invalid")
         default:
             throw QueryRefusal(
-                "\(path)=\(text): unknown operator '\(word)'; use eq, neq, lt, lte, gt, gte, in, is, like, ilike, match or not"
+                "unknown operator '\(word)'; use eq, neq, lt, lte, gt, gte, in, is, like, ilike, match or not"
             )
         }
     }
 
-    /// `(a,"b,c",d)`.
+    /// Splits `(a,"b,c",d)`. The items keep their quotes.
     private static func items(_ text: String) throws(QueryRefusal) -> [String] {
-        guard text.hasPrefix("("), text.hasSuffix(")"), text.count >= 2 else {
-            throw QueryRefusal("expected a list such as (one,two), not '\(text)'")
+        guard text.utf8.first == UInt8(ascii: "("), text.utf8.last == UInt8(ascii: ")") else {
+            throw QueryRefusal("expected a list such as (one,two)")
         }
-        var (all, item, isQuoted) = ([String](), "", false)
-        for character in text.dropFirst().dropLast() {
-            switch character {
-            case "\"": isQuoted.toggle()
-            case "," where !isQuoted:
-                all.append(item)
-                item = ""
-            default: item.append(character)
-            }
-        }
-        guard !isQuoted else { throw QueryRefusal("'\(text)': unterminated quote") }
-        all.append(item)
-        guard all.count <= valuesMax else {
+        let inner = String(Substring(text.utf8.dropFirst().dropLast()))
+        let items = inner.isEmpty ? [] : try split(inner)
+        guard items.count <= valuesMax else {
             throw QueryRefusal("a list can have at most \(valuesMax) values")
         }
-        return all
+        return items
     }
 
-    /// What a text in a URL may mean: digits are a number, and text too where the index does not
-    /// say which of both the field holds.
-    private static func scalars(_ text: String, _ kind: IndexDefinition.Kind) -> [Scalar] {
-        if text.count >= 2, text.hasPrefix("\""), text.hasSuffix("\"") {
-            return [.text(String(text.dropFirst().dropLast()))]
+    private static func split(_ text: String) throws(QueryRefusal) -> [String] {
+        guard let parts = text.splitOutsideQuotes(at: ",") else {
+            throw QueryRefusal("'\(text)': unterminated quote")
         }
-        guard kind != .text, let number = Double(text), number.isFinite else {
-            return [.text(text)]
+        return parts
+    }
+
+    /// The values that a word may stand for. Without a declared type, `5` and `true` are also text.
+    private static func values(_ word: String, _ kind: IndexDefinition.Kind) -> [Scalar] {
+        if let text = word.unquoted { return [.text(text)] }
+        guard kind == .any else {
+            let cell = Cell(.text(word), as: kind)
+            return [cell.shape == .invalid ? .text(word) : cell.value]
         }
-        return kind == .number ? [.number(number)] : [.number(number), .text(text)]
+        if let flag = Bool(word) { return [.text(word), .bool(flag)] }
+        return Scalar(decimal: word).map { [$0, .text(word)] } ?? [.text(word)]
     }
 
     /// Reads `price.desc,name`.
     package static func orders(_ text: String) throws(QueryRefusal) -> [Query.Order] {
-        var orders: [Query.Order] = []
-        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let words = part.split(separator: ".", omittingEmptySubsequences: false)
-            let isDirected = ["asc", "desc"].contains(words.last)
-            let name = (isDirected ? words.dropLast() : words[...]).joined(separator: ".")
-            guard let path = FieldPath(name) else {
-                throw QueryRefusal("'\(part)' is not a valid field path")
-            }
-            orders.append(
-                try QueryReader.order(path, isDirected ? words.last.map(String.init) : nil))
-        }
-        guard orders.count <= Query.ordersMax else {
+        let parts = try split(text)
+        guard parts.count <= Query.ordersMax else {
             throw QueryRefusal("a query can sort by at most \(Query.ordersMax) fields")
         }
-        return orders
+        return try parts.map { part throws(QueryRefusal) in
+            var words = part.splitOutsideQuotes(at: ".") ?? [part]
+            let isDirected = words.count > 1 && ["asc", "desc"].contains(words.last)
+            let direction = isDirected ? words.removeLast() : nil
+            return try QueryReader.order(try .parse(words.joined(separator: ".")), direction)
+        }
     }
 
     /// Reads `name,price`; a field counts once.
     package static func paths(
         _ text: String, atMost most: Int = Query.fieldsMax
     ) throws(QueryRefusal) -> [FieldPath] {
-        var paths: [FieldPath] = []
-        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            guard let path = FieldPath(part) else {
-                throw QueryRefusal("'\(part)' is not a valid field path")
-            }
-            if !paths.contains(path) { paths.append(path) }
-            guard paths.count <= most else {
-                throw QueryRefusal("too many fields; the limit is \(most)")
-            }
+        let paths = try split(text).map(FieldPath.parse).distinct
+        guard paths.count <= most else {
+            throw QueryRefusal("too many fields; the limit is \(most)")
         }
         return paths
     }

@@ -21,6 +21,8 @@ package struct IndexDefinition: Hashable, Sendable {
         case number
         /// Text, also where they stand as numbers.
         case text
+        /// Booleans, also where they are written as true, false, yes, no, 1 or 0.
+        case boolean
     }
 
     /// A field.
@@ -36,10 +38,10 @@ package struct IndexDefinition: Hashable, Sendable {
 
         /// Reads `price` or `price:number`; nil where it is no field.
         package init?(_ text: String) {
-            let parts = text.split(separator: ":", omittingEmptySubsequences: false)
-            guard (1...2).contains(parts.count), let path = FieldPath(parts[0]), !path.isBuiltIn
+            guard let parts = text.splitOutsideQuotes(at: ":"), parts.count <= 2,
+                let path = FieldPath(parts[0]), !path.isBuiltIn
             else { return nil }
-            let kind = parts.count == 1 ? .any : Kind(rawValue: String(parts[1]))
+            let kind = parts.count == 1 ? .any : Kind(rawValue: parts[1])
             guard let kind else { return nil }
             self.init(path, kind)
         }
@@ -62,24 +64,35 @@ package struct IndexDefinition: Hashable, Sendable {
     package let texts: [FieldPath]
     /// How it is cut.
     package let parts: Parts
+    /// The BCP 47 tag of the collation; nil for the order that most languages share.
+    package let locale: String?
 
     /// Names all; the caller has checked the counts.
-    package init(fields: [Field], texts: [FieldPath] = [], parts: Parts = .words) {
+    package init(
+        fields: [Field], texts: [FieldPath] = [], parts: Parts = .words, locale: String? = nil
+    ) {
         self.fields = fields
         self.texts = texts
         self.parts = parts
+        self.locale = locale
     }
 
     /// The body of a record.
     package var encoded: [UInt8] {
-        // No path needs an escape.
-        func list(_ all: [String]) -> String {
-            "[\(all.map { "\"\($0)\"" }.joined(separator: ","))]"
+        func list(_ all: [some CustomStringConvertible]) -> String {
+            "[\(all.map(\.description.quoted).joined(separator: ","))]"
         }
-        let (fields, texts) = (fields.map(\.description), texts.map(\.description))
+        let rest = locale.map { ",\"locale\":\($0.quoted)" } ?? ""
         let text =
-            "{\"fields\":\(list(fields)),\"text\":\(list(texts)),\"parts\":\"\(parts.rawValue)\"}"
+            "{\"fields\":\(list(fields)),\"text\":\(list(texts)),\"parts\":\"\(parts)\"\(rest)}"
         return Array(text.utf8)
+    }
+
+    /// The part that release 0.1.0 can parse. It ignores a definition with anything else.
+    package var baseline: IndexDefinition {
+        IndexDefinition(
+            fields: fields.filter(\.path.isPlain).map { $0.kind == .boolean ? Field($0.path) : $0 },
+            texts: texts.filter(\.isPlain), parts: parts)
     }
 
     /// Why a definition is refused.
@@ -102,13 +115,17 @@ package struct IndexDefinition: Hashable, Sendable {
 
     private static func read(_ json: inout StrictJSON) throws -> IndexDefinition {
         var (fields, texts, parts): ([Field], [FieldPath], Parts) = ([], [], .words)
+        var locale: String?
         var members = try json.beginObject()
         while let name = try json.nextMember(&members) {
             switch name {
             case "fields":
                 fields = try list(&json, atMost: fieldsMax) {
                     guard let field = Field($0) else {
-                        throw Refusal(description: "'\($0)' is not a valid field path")
+                        throw Refusal(
+                            description:
+                                "'\($0)' is not a valid field; use a path with an optional :number, :text or :boolean, and put a name that contains a colon in double quotes"
+                        )
                     }
                     return field
                 }
@@ -125,13 +142,21 @@ package struct IndexDefinition: Hashable, Sendable {
                     throw Refusal(description: "parts must be words or trigrams, not '\(word)'")
                 }
                 parts = known
+            case "locale":
+                let tag = try json.text()
+                guard (2...64).contains(tag.utf8.count),
+                    tag.utf8.allSatisfy({ $0.isLetter || $0.isDigit || $0 == UInt8(ascii: "-") })
+                else {
+                    throw Refusal(description: "'\(tag)' is not a language tag such as sv or de-AT")
+                }
+                locale = tag
             default: throw Refusal(description: "unknown member '\(name)'")
             }
         }
         if let twice = fields.map(\.path).firstTwice ?? texts.firstTwice {
             throw Refusal(description: "'\(twice)' is listed twice")
         }
-        return IndexDefinition(fields: fields, texts: texts, parts: parts)
+        return IndexDefinition(fields: fields, texts: texts, parts: parts, locale: locale)
     }
 
     private static func list<T>(
@@ -146,7 +171,11 @@ package struct IndexDefinition: Hashable, Sendable {
 
     /// The kind of a field; nil where it is not named.
     package func kind(of path: FieldPath) -> Kind? {
-        path.isBuiltIn ? .any : fields.first { $0.path == path }?.kind
+        switch path {
+        case .key, .site: .text
+        case .value: .any
+        default: fields.first { $0.path == path }?.kind
+        }
     }
 }
 

@@ -88,16 +88,3 @@ package struct NamedStatement: Hashable, Sendable {
         return parameters.compactMap { values[$0.name] }
     }
 }
-
-extension Scalar {
-    /// What a word of a URL means where nothing says of which kind it is.
-    package init(word: String) {
-        if word.count >= 2, word.hasPrefix("\""), word.hasSuffix("\"") {
-            self = .text(String(word.dropFirst().dropLast()))
-        } else if let number = Double(word), number.isFinite {
-            self = .number(number)
-        } else {
-            self = .text(word)
-        }
-    }
-}

@@ -4,7 +4,7 @@
 package struct Query: Hashable, Sendable {
     /// Most records of one answer.
     package static let limitMax = 1000
-    /// How far into the answer pages reach.
+    /// The most rows that a page token skips.
     package static let offsetMax = 100_000
     /// Most fields that are wanted of a value.
     package static let fieldsMax = 64
@@ -31,6 +31,8 @@ package struct Query: Hashable, Sendable {
             self.path = path
             self.descends = descends
         }
+
+        var description: String { "\(path)\(descends ? ".desc" : "")" }
     }
 
     /// The key of another record, made from a field: `{sku}`, or `price/{sku}/eur`.
@@ -71,7 +73,7 @@ package struct Query: Hashable, Sendable {
     /// The fields that are wanted; none for the whole value.
     package var fields: [FieldPath] = []
     package var limit = 20
-    package var offset = 0
+    package var page = PageToken()
     /// The fields of which it is counted how many records have each value.
     package var facets: [FieldPath] = []
     /// Whether all that is found is counted.
@@ -87,39 +89,54 @@ package struct Query: Hashable, Sendable {
     /// The namespaces that it reads.
     package var namespaces: [String] { [namespace] + (join.map { [$0.namespace] } ?? []) }
 
-    /// What is not answered without an index.
-    package struct Missing: Error, Equatable {
-        package let namespace: String
-        package let fields: [FieldPath]
-        package let needsText: Bool
+    /// What it does with the fields of its own namespace.
+    package var uses: [FieldUse] {
+        condition.uses + orders.map { FieldUse($0.path, .sort) }
+            + facets.map { FieldUse($0, .facet) }
+            + (join.map { [FieldUse($0.key.path, .joinKey)] } ?? [])
     }
 
-    /// Finds out whether the indexes answer it without reading every record.
+    /// The parts of a query that the index of a namespace does not cover.
+    package struct Missing: Error {
+        package let namespace: String
+        package let uses: [FieldUse]
+        package let needsText: Bool
+
+        /// Nil if the definition covers everything.
+        package init?(
+            _ namespace: String, uses: [FieldUse], wantsText: Bool, in definition: IndexDefinition?
+        ) {
+            self.namespace = namespace
+            self.uses = uses.filter { !$0.path.isBuiltIn && definition?.kind(of: $0.path) == nil }
+            needsText = wantsText && definition?.texts.isEmpty ?? true
+            if self.uses.isEmpty, !needsText { return nil }
+        }
+
+        /// Each field once, in the order of use.
+        package var fields: [FieldPath] { uses.map(\.path).distinct }
+    }
+
+    /// Throws `Missing` unless the indexes cover the query.
     ///
     /// - Parameter definition: gives that of a namespace; nil where there is none.
     package func check(_ definition: (String) throws -> IndexDefinition?) throws {
-        var wanted = condition.paths.union(orders.map(\.path)).union(facets)
-        if let join { wanted.insert(join.key.path) }
-        try Self.check(
-            wanted, text != nil, namespace: namespace, definition: try definition(namespace))
-        if let join {
-            let theirs = try definition(join.namespace)
-            try Self.check(
-                join.condition.paths, false, namespace: join.namespace, definition: theirs)
+        let own = try definition(namespace)
+        if let missing = Missing(namespace, uses: uses, wantsText: text != nil, in: own) {
+            throw missing
+        }
+        guard let join else { return }
+        let (uses, other) = (join.condition.uses, try definition(join.namespace))
+        if let missing = Missing(join.namespace, uses: uses, wantsText: false, in: other) {
+            throw missing
         }
     }
+}
 
-    private static func check(
-        _ wanted: Set<FieldPath>, _ wantsText: Bool, namespace: String,
-        definition: IndexDefinition?
-    ) throws(Missing) {
-        let missing = wanted.filter { !$0.isBuiltIn && definition?.kind(of: $0) == nil }
-        let needsText = wantsText && definition?.texts.isEmpty ?? true
-        guard missing.isEmpty, !needsText else {
-            throw Missing(
-                namespace: namespace, fields: missing.sorted { $0.description < $1.description },
-                needsText: needsText)
-        }
+extension Array where Element: Hashable {
+    /// The first occurrence of each element.
+    var distinct: [Element] {
+        var seen: Set<Element> = []
+        return filter { seen.insert($0).inserted }
     }
 }
 

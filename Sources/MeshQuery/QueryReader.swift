@@ -36,24 +36,13 @@ package struct QueryReader {
             case "fields": query.fields = try paths(atMost: Query.fieldsMax)
             case "facets": query.facets = try paths(atMost: Query.facetsMax)
             case "limit": query.limit = try number(1...Query.limitMax, name)
-            case "page": query.offset = try Self.offset(try json.text())
+            case "page": query.page = try PageToken(parsing: try json.text())
             case "total": query.wantsTotal = try json.bool()
             case "site": query.sites = try Self.sites(try json.text())
             default: throw QueryRefusal("unknown member '\(name)'")
             }
         }
         return query
-    }
-
-    /// What an answer calls its next page.
-    package static func page(at offset: Int) -> String { "p\(offset)" }
-
-    /// Reads that word.
-    package static func offset(_ page: String) throws(QueryRefusal) -> Int {
-        guard page.hasPrefix("p"), let offset = Int(page.dropFirst()),
-            (0...Query.offsetMax).contains(offset)
-        else { throw QueryRefusal("'\(page)' is not a valid page token") }
-        return offset
     }
 
     /// Reads the site of a question: `*` stands for all that are here.
@@ -80,19 +69,10 @@ package struct QueryReader {
 
     /// Some fields, each once.
     private mutating func paths(atMost most: Int) throws -> [FieldPath] {
-        try list(atMost: most) { try $0.path() }.reduce(into: []) { all, path in
-            if !all.contains(path) { all.append(path) }
-        }
+        try list(atMost: most) { try $0.path() }.distinct
     }
 
-    private mutating func path() throws -> FieldPath { try Self.path(try json.text()) }
-
-    private static func path(_ text: String) throws(QueryRefusal) -> FieldPath {
-        guard let path = FieldPath(text) else {
-            throw QueryRefusal("'\(text)' is not a valid field path")
-        }
-        return path
-    }
+    private mutating func path() throws -> FieldPath { try .parse(try json.text()) }
 
     /// `"price"`, or `{"price":"desc"}`.
     private mutating func order() throws -> Query.Order {
@@ -101,7 +81,7 @@ package struct QueryReader {
         guard let name = try json.nextMember(&members) else {
             throw QueryRefusal("sort: an object must name a field")
         }
-        let order = try Self.order(try Self.path(name), try json.text())
+        let order = try Self.order(try .parse(name), try json.text())
         guard try json.nextMember(&members) == nil else {
             throw QueryRefusal("sort: each object must have exactly one field")
         }
@@ -163,13 +143,16 @@ package struct QueryReader {
             }
             switch name {
             case "$and": parts.append(.all(try conditions(depth)))
-            case "$or": parts.append(.any(try conditions(depth)))
+            case "$or":
+                // As in CouchDB, an empty list restricts nothing.
+                let options = try conditions(depth)
+                parts.append(options.isEmpty ? .nothing : .any(options))
             case "$nor": parts.append(.not(.any(try conditions(depth))))
             case "$not": parts.append(.not(try object(above, depth: depth + 1)))
             case _ where name.hasPrefix("$"): throw QueryRefusal("'\(name)' is not allowed here")
             default:
                 let text = (above + [name]).joined(separator: ".")
-                parts.append(try field(try Self.path(text), depth: depth))
+                parts.append(try field(try .parse(text), depth: depth))
             }
         }
         return parts.count == 1 ? parts[0] : .all(parts)
@@ -186,10 +169,10 @@ package struct QueryReader {
             switch name {
             case "$eq": parts.append(.field(path, .equals(try scalar())))
             case "$ne": parts.append(.not(.field(path, .equals(try scalar()))))
-            case "$lt": parts.append(.field(path, .compares(.less, try scalar())))
-            case "$lte": parts.append(.field(path, .compares(.atMost, try scalar())))
-            case "$gt": parts.append(.field(path, .compares(.more, try scalar())))
-            case "$gte": parts.append(.field(path, .compares(.atLeast, try scalar())))
+            case "$lt": parts.append(.field(path, .compares(.less, try bound())))
+            case "$lte": parts.append(.field(path, .compares(.atMost, try bound())))
+            case "$gt": parts.append(.field(path, .compares(.more, try bound())))
+            case "$gte": parts.append(.field(path, .compares(.atLeast, try bound())))
             case "$in": parts.append(.field(path, .among(try scalars())))
             case "$nin": parts.append(.not(.field(path, .among(try scalars()))))
             case "$exists": parts.append(.field(path, .exists(try json.bool())))
@@ -204,17 +187,21 @@ package struct QueryReader {
                     try isOfElements()
                     ? try field(FieldPath(list: nil, names: []), depth: depth + 1)
                     : try object([], depth: depth + 1)
+                guard !inner.uses.isEmpty, inner.uses.allSatisfy({ $0.path.list == nil }) else {
+                    throw QueryRefusal("$elemMatch needs a condition, and cannot contain an array")
+                }
                 parts.append(.element(path.names, inner))
             case _ where name.hasPrefix("$"): throw QueryRefusal("unknown operator '\(name)'")
             default:
                 // An object without operators describes what is below.
                 let below = "\(path).\(name)"
-                parts.append(try field(try Self.path(below), depth: depth + 1))
+                parts.append(try field(try .parse(below), depth: depth + 1))
             }
             guard parts.count <= Self.partsMax, depth < Self.depthMax else {
                 throw QueryRefusal("the selector is too long or nested too deeply")
             }
         }
+        guard !parts.isEmpty else { throw Self.notScalar }
         return parts.count == 1 ? parts[0] : .all(parts)
     }
 
@@ -238,21 +225,17 @@ package struct QueryReader {
         try list(atMost: Self.valuesMax) { try $0.scalar() }
     }
 
+    private static let notScalar = QueryRefusal(
+        "a field can be compared only with a string, a number, true, false or null")
+
     private mutating func scalar() throws -> Scalar {
-        switch json.kind {
-        case .text: return .text(try json.text())
-        case .bool: return .bool(try json.bool())
-        case .null:
-            _ = try json.isNull()
-            return .null
-        case .number:
-            guard let number = Double(String(decoding: try json.raw(), as: UTF8.self)) else {
-                throw QueryRefusal("invalid number")
-            }
-            return .number(number)
-        case .object, .array:
-            throw QueryRefusal(
-                "a field can be compared only with a string, a number, true, false or null")
-        }
+        guard json.kind != .object, json.kind != .array else { throw Self.notScalar }
+        return try Scalar(reading: &json)
+    }
+
+    /// The operand of a range, where a number of any size remains a number.
+    private mutating func bound() throws -> Scalar {
+        let (isNumber, value) = (json.kind == .number, try scalar())
+        return isNumber && value.isText ? Double(value.words).map { .number($0) } ?? value : value
     }
 }

@@ -24,7 +24,7 @@ import Testing
                 ]))
         #expect(
             try FilterReader.condition("sku", "eq.4711") { _ in nil }
-                == .field(path("sku"), .among([.number(4711), .text("4711")])))
+                == .field(path("sku"), .among([.integer(4711), .text("4711")])))
         #expect(
             try FilterReader.orders("price.desc,name")
                 == [.init(path("price"), descends: true), .init(path("name"))])
@@ -47,7 +47,7 @@ import Testing
 
     @Test(arguments: [
         (#"{"selector":{"price":{"$near":1}}}"#, "unknown operator '$near'"),
-        (#"{"selector":{"a b":1}}"#, "'a b' is not a valid field path"),
+        (#"{"selector":{"a..b":1}}"#, "'a..b' is not a valid field path"),
         (#"{"selectr":{}}"#, "unknown member 'selectr'"),
         (#"{"sort":["sizes[]"]}"#, "several values"),
         (#"{"limit":0}"#, "limit must be 1 to 1000"),
@@ -87,15 +87,15 @@ import Testing
         let value =
             #"{"name":"Tomaten","price":"4.5","size":{"width":7,"x":[1]},"v":[{"c":"r","n":1},{"n":2,"z":{}}],"tags":["a",true]}"#
         let extract = Extraction(definition).extract(Array(value.utf8))
-        #expect(extract.fields == [.number(4.5), .number(7)])
+        #expect(extract.fields.map(\.value) == [.null, .number(4.5), .integer(7)])
         #expect(
-            extract.elements == [
+            extract.elements.map { $0.map { $0.map(\.value) } } == [
                 [[.text("r"), .text("1")], [.null, .text("2")]], [[.text("a")], [.bool(true)]],
             ])
-        #expect(extract.texts == ["Tomaten"])
-        #expect(Extraction(definition).extract(Array("17".utf8)).value == .number(17))
-        #expect(
-            Extraction(definition).extract(Array("{\"price\":1".utf8)).fields == [.null, .null])
+        #expect(extract.texts == ["Tomaten "])
+        #expect(Extraction(definition).extract(Array("17".utf8)).fields[0].value == .integer(17))
+        let broken = Extraction(definition).extract(Array("{\"price\":1".utf8))
+        #expect(broken.fields.allSatisfy { $0.shape == .missing })
     }
 
     @Test(arguments: [

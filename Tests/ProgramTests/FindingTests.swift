@@ -123,7 +123,7 @@ import Testing
         #expect(try Self.keys(ask("{\(join)}").body) == ["b", "c"])
         #expect(try ask(#"{"selector":{"v":{"$near":1}}}"#).status == 400)
         let first = try ask(#"{"limit":2}"#)
-        #expect(Self.keys(first.body) == ["a", "b"] && first.body.contains(#""page":"p2""#))
+        #expect(Self.keys(first.body) == ["a", "b"] && first.body.contains(#""page":"k"#))
         #expect(try Self.keys(ask(#"{"limit":2,"page":"p2"}"#).body) == ["c"])
     }
 

@@ -19,14 +19,39 @@ package struct Indexes: Sendable {
 
     /// The indexes of the namespaces that a client may read.
     package func all(as access: Access) throws -> [IndexView] {
-        try definitions.all().compactMap { name, document in
-            guard access.mayRead(name), let index = try? IndexDefinition(decoding: document) else {
-                return nil
-            }
-            return IndexView(
-                namespace: name, fields: index.fields.map(\.description),
-                text: index.texts.map(\.description), parts: index.parts.rawValue)
+        try definitions.all().compactMap { name, _ in
+            guard access.mayRead(name) else { return nil }
+            return try definition(of: name).map { Self.view(of: $0, name) }
         }
+    }
+
+    /// One index, with warnings about the stored values. Builds the index if necessary.
+    package func inspect(_ namespace: String, as access: Access) throws -> IndexView {
+        try access.requireReading(namespace)
+        guard let index = try definition(of: namespace) else {
+            throw MeshError(.notFound, "no index is defined for '\(namespace)'")
+        }
+        let statistics: FieldStatistics
+        do { statistics = try node.queryEngine.index.statistics(of: namespace) } catch {
+            throw node.queries.explain(error)
+        }
+        var view = Self.view(of: index, namespace)
+        // Whether a list or an object matters depends on the query.
+        view.warnings = statistics.warnings(for: index.fields.map { FieldUse($0.path, .any) })
+            .filter { $0.code != .notScalar }
+            .map {
+                QueryWarning(
+                    code: $0.code.rawValue, field: $0.field, count: $0.count, message: $0.message)
+            }
+        return view
+    }
+
+    private static func view(of index: IndexDefinition, _ namespace: String) -> IndexView {
+        var view = IndexView(
+            namespace: namespace, fields: index.fields.map(\.description),
+            text: index.texts.map(\.description), parts: index.parts.rawValue)
+        view.locale = index.locale
+        return view
     }
 
     /// Creates or replaces the index of a namespace.
@@ -37,11 +62,20 @@ package struct Indexes: Sendable {
         {
             throw MeshError(.badIndex, error.description)
         }
-        try await definitions.define(
-            namespace, as: index.encoded, contentType: IndexDefinition.contentType)
+        if let locale = index.locale, !Collation.isKnown(locale: locale) {
+            throw MeshError(.badIndex, "unknown locale '\(locale)'; use a tag such as sv or de-AT")
+        }
+        try await store(index, for: namespace)
     }
 
     package func remove(of namespace: String) async throws {
-        try await definitions.remove(namespace)
+        _ = try definitions.document(namespace)
+        try await store(nil, for: namespace)
+    }
+
+    private func store(_ index: IndexDefinition?, for namespace: String) async throws {
+        try await definitions.replace(
+            StoredDefinition.documents(of: index, for: namespace),
+            contentType: IndexDefinition.contentType)
     }
 }

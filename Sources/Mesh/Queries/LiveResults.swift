@@ -12,7 +12,7 @@ internal import Synchronization
 /// The result of a live query at one moment.
 package struct LiveResult: Sendable {
     package struct Row: Equatable, Sendable {
-        /// The record's audience and key.
+        /// The record's audience and key, and its number among log entries with that key.
         let identity: [UInt8]
         package let json: [UInt8]
     }
@@ -90,11 +90,13 @@ final class QueryEngine: Sendable {
     }
 
     let index: FieldIndex
+    let spoolSpace: SpoolSpace
     private let entries = Mutex<[Query: Entry]>([:])
 
     init(_ store: Store, directory: String) {
         // The index holds values in the clear, so with encrypted records it stays in memory.
         index = FieldIndex(of: store, path: store.seal == nil ? directory + "/index.sqlite" : nil)
+        spoolSpace = SpoolSpace(directory: directory)
     }
 
     /// Waits for the disk, but not for an index that is being built.
@@ -117,11 +119,13 @@ final class QueryEngine: Sendable {
 
     private func compute(_ query: Query) throws -> LiveResult {
         var answer = try index.answer(query, patience: .zero)
+        // Edits carry no page token, so it must not depend on which row is last.
+        answer.next = answer.nextByOffset
         var result = LiveResult()
         for (hit, joined) in answer.hits {
             var json: [UInt8] = []
             QueryWriter.record(hit, joined, query: query, bytes: &json)
-            let identity = Array("\(hit.scope.audience) \(hit.state.key)".utf8)
+            let identity = Array("\(hit.scope.audience) \(hit.entry) \(hit.state.key)".utf8)
             result.rows.append(LiveResult.Row(identity: identity, json: json))
         }
         result.json = QueryWriter.json(answer, query)

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import MeshAPI
+internal import MeshCore
 internal import MeshIndex
 package import MeshQuery
+internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 
 /// Finds records by their content, through the indexes that operators define.
@@ -84,15 +87,24 @@ public struct QueryService: Sendable {
     private func advice(on missing: Query.Missing) -> String {
         let name = missing.namespace
         let known = try? indexes.definition(of: name)
+        let samples = (try? samples(of: name)) ?? []
+        let index = IndexAdvice.definition(adding: missing, to: known, samples: samples)
         let lacking = missing.fields.map(\.description)
-        let fields = (known?.fields.map(\.description) ?? []) + lacking
-        let texts = missing.needsText ? ["FIELD"] : known?.texts.map(\.description) ?? []
-        let arguments = [name] + fields + texts.map { "--text \($0)" }
         let cause =
             lacking.isEmpty
             ? "\(name) has no full-text index"
-            : "\(name) has no index of \(lacking.joined(separator: " "))"
-        return
-            "\(cause) (on a central server: meshctl index create \(arguments.joined(separator: " ")))"
+            : "\(name) has no index of \(lacking.joined(separator: ", "))"
+        return "\(cause) (on a central server: \(IndexAdvice.command(index, of: name)))"
+    }
+
+    private func samples(of namespace: String) throws -> [[UInt8]] {
+        var samples: [[UInt8]] = []
+        for scope in try node.store.scopes() where scope.namespace == namespace {
+            let count = IndexAdvice.sampleSize - samples.count
+            guard count > 0 else { break }
+            samples += try node.store.list(scope, prefix: [], after: nil, limit: count)
+                .compactMap { $0.value?.record.body }
+        }
+        return samples
     }
 }

@@ -18,22 +18,29 @@ package enum QueryWriter {
             record(one.hit, one.joined, query: query, bytes: &bytes)
         }
         if let next = answer.next {
-            bytes += Array(",\"page\":\"\(QueryReader.page(at: next))\"".utf8)
+            bytes += Array(",\"page\":\"\(next)\"".utf8)
         }
         if query.wantsTotal, let total = answer.total { bytes += Array(",\"total\":\(total)".utf8) }
         if !query.facets.isEmpty {
             bytes += Array(",\"facets\":".utf8)
             array(answer.facets, &bytes) { facet, bytes in
-                bytes += Array("{\"field\":\"\(facet.path)\",\"counts\":".utf8)
+                bytes += "{\"field\":\(Scalar.text(facet.path.title).json),\"counts\":".utf8
                 array(facet.counts, &bytes) { one, bytes in
-                    bytes += Array("{\"value\":".utf8)
-                    append(one.value, &bytes)
-                    bytes += Array(",\"count\":\(one.count)}".utf8)
+                    bytes += "{\"value\":\(one.value.json),\"count\":\(one.count)}".utf8
                 }
                 bytes.append(UInt8(ascii: "}"))
             }
         }
-        return bytes + Array(",\"v\":\(meshAPIVersion)}".utf8)
+        end(&bytes, warnings: answer.warnings)
+        return bytes
+    }
+
+    /// Closes the object of a query's or a statement's result.
+    package static func end(_ bytes: inout [UInt8], warnings: [FieldWarning]) {
+        if !warnings.isEmpty {
+            bytes += ",\"warnings\":[\(warnings.map(\.json).joined(separator: ","))]".utf8
+        }
+        bytes += ",\"v\":\(meshAPIVersion)}".utf8
     }
 
     /// Names an answer by all that it says, for `If-None-Match` and for who connects again.
@@ -65,26 +72,17 @@ package enum QueryWriter {
         bytes += Array(",\"etag\":\"\(hit.state.etag)\"".utf8)
         let others = hit.state.versions.count - 1
         if others > 0 { bytes += Array(",\"siblings\":\(others)".utf8) }
-        guard let record = hit.state.value?.record else { return }
+        if others > 0, hit.state.listed.count > 1 { bytes += ",\"twin\":true".utf8 }
+        let record = hit.version.record
         if ValueSchema.isJSON(record.contentType) {
             let value = fields.isEmpty ? nil : Projection.object(of: record.body, with: fields)
-            bytes += Array(",\"value\":".utf8) + (value ?? record.body)
+            bytes += ",\"value\":".utf8
+            bytes += value ?? record.body
         } else if String(validating: record.body, as: UTF8.self) != nil {
             bytes += Array(",\"text\":".utf8)
             JSONText.append(record.body, to: &bytes)
         } else {
             bytes += Array(",\"base64\":\"\(Data(record.body).base64EncodedString())\"".utf8)
-        }
-    }
-
-    package static func append(_ value: Scalar, _ bytes: inout [UInt8]) {
-        if case .text(let text) = value {
-            JSONText.append(Array(text.utf8), to: &bytes)
-        } else {
-            // JSON has no number without end.
-            let isNone =
-                if case .number(let number) = value { !number.isFinite } else { value == .null }
-            bytes += Array((isNone ? "null" : value.words).utf8)
         }
     }
 

@@ -8,10 +8,33 @@ internal import MeshReplication
 
 /// Read-only SQL over the indexed fields: ad hoc, or as a named statement. Every method blocks.
 package struct SQLStatements: Sendable {
-    package struct Table: Sendable {
-        package let columns: [String]
-        package let rows: [[Scalar]]
-        package let isTruncated: Bool
+    /// The first rows of a result, in memory.
+    package struct Table: RowSink, Sendable {
+        private static let rowsMax = 10_000
+        private static let bytesMax = 4 << 20
+
+        package private(set) var columns: [String] = []
+        package private(set) var rows: [[Scalar]] = []
+        package private(set) var isTruncated = false
+        private var bytes = 0
+
+        package mutating func begin(columns: [String]) { self.columns = columns }
+
+        package mutating func append(_ row: [Scalar]) -> Bool {
+            isTruncated = rows.count >= Self.rowsMax || bytes >= Self.bytesMax
+            if isTruncated { return false }
+            rows.append(row)
+            bytes += row.reduce(0) { $0 + $1.words.utf8.count }
+            return true
+        }
+    }
+
+    /// A statement that a client may run.
+    package struct Job: Sendable {
+        fileprivate let call: SQLCall
+        /// Whose permissions decide which namespaces it sees.
+        fileprivate let reader: Access
+        fileprivate let client: Access
     }
 
     private static let adHocTimeout = Duration.milliseconds(250)
@@ -30,19 +53,20 @@ package struct SQLStatements: Sendable {
         throw MeshError(.forbidden, "SQL needs the admin socket, or a token that allows _sql")
     }
 
-    /// Runs a `SELECT` over the namespaces that the client may read.
-    package func run(
+    /// A `SELECT` over the namespaces that the client may read.
+    package func job(
         _ sql: String, arguments: [Scalar], timeout: Duration?, as access: Access
-    ) async throws -> Table {
+    ) throws -> Job {
         try Self.requireAdHoc(access)
-        return try await run(
-            sql, arguments, visibleTo: access, for: access, timeout: timeout ?? Self.adHocTimeout)
+        let call = SQLCall(
+            sql, arguments: arguments, timeout: timeout ?? Self.adHocTimeout, isStored: false)
+        return Job(call: call, reader: access, client: access)
     }
 
-    /// Runs a named statement. It sees every namespace: its author decided what it reveals.
-    package func run(
+    /// A named statement. It sees every namespace: its author decided what it reveals.
+    package func job(
         named name: String, values: [(name: String, value: String)], as access: Access
-    ) async throws -> Table {
+    ) throws -> Job {
         guard Self.mayRun(name, access) else {
             throw MeshError.denied(
                 "running '\(name)'", needs: "\(NamespacePolicy.statementNamespace):r:\(name)")
@@ -52,8 +76,17 @@ package struct SQLStatements: Sendable {
         do { arguments = try statement.arguments(from: values) } catch {
             throw node.queries.explain(error)
         }
-        return try await run(
-            statement.sql, arguments, visibleTo: .admin, for: access, timeout: Self.namedTimeout)
+        let call = SQLCall(
+            statement.sql, arguments: arguments, timeout: Self.namedTimeout, isStored: true)
+        return Job(call: call, reader: .admin, client: access)
+    }
+
+    package func table(of job: Job) async throws -> (Table, [FieldWarning]) {
+        try await run(job, into: Table())
+    }
+
+    package func csv(of job: Job, _ writer: CSVWriter) async throws -> (CSVSpool, [FieldWarning]) {
+        try await run(job, into: CSVSpool(writer, in: node.queryEngine.spoolSpace))
     }
 
     /// The named statements that a client may run.
@@ -75,17 +108,17 @@ package struct SQLStatements: Sendable {
 
     package func remove(named name: String) async throws { try await definitions.remove(name) }
 
-    private func run(
-        _ sql: String, _ arguments: [Scalar], visibleTo reader: Access, for client: Access,
-        timeout: Duration
-    ) async throws -> Table {
-        let namespaces = try node.queries.indexes.all(as: reader).map(\.namespace)
+    private func run<Sink: RowSink & Sendable>(
+        _ job: Job, into empty: Sink
+    ) async throws -> (Sink, [FieldWarning]) {
+        let namespaces = try node.queries.indexes.all(as: job.reader).map(\.namespace)
         let index = node.queryEngine.index
         do {
-            let found = try await index.turns.take(isOperator: client.isAdmin) {
-                try index.insight(sql, arguments, over: namespaces, within: timeout)
+            return try await index.turns.take(isOperator: job.client.isAdmin) {
+                var sink = empty
+                let warnings = try index.run(job.call, over: namespaces, into: &sink)
+                return (sink, warnings)
             }
-            return Table(columns: found.columns, rows: found.rows, isTruncated: found.isCut)
         } catch { throw node.queries.explain(error) }
     }
 

@@ -42,20 +42,32 @@ struct Definitions: Sendable {
     }
 
     func define(_ name: String, as document: [UInt8], contentType: String) async throws {
-        try await write(Write(.put, try RecordKey(name), contentType: contentType, body: document))
+        try await replace([(name, document)], contentType: contentType)
     }
 
     func remove(_ name: String) async throws {
         _ = try document(name)
-        try await write(Write(.delete, try RecordKey(name)))
+        try await write([Write(.delete, try RecordKey(name))])
     }
 
-    private func write(_ write: Write) async throws {
+    /// Changes several documents in one commit; nil removes one that exists.
+    func replace(_ documents: [(name: String, document: [UInt8]?)], contentType: String)
+        async throws
+    {
+        let writes = try documents.compactMap { name, document in
+            let key = try RecordKey(name)
+            if let document { return Write(.put, key, contentType: contentType, body: document) }
+            return try state(of: name)?.value == nil ? nil : Write(.delete, key)
+        }
+        try await write(writes)
+    }
+
+    private func write(_ writes: [Write]) async throws {
         guard store.mayAsk else {
             throw MeshError(
                 .forbidden,
                 "only a central server can change this \(kind); repeat the request there")
         }
-        _ = try await store.write(WriteRequest(scope: scope, writes: [write]))
+        _ = try await store.write(WriteRequest(scope: scope, writes: writes))
     }
 }

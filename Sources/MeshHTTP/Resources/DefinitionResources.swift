@@ -37,6 +37,10 @@ struct IndexResource: Sendable {
         try .json(IndexesView(indexes: try indexes.all(as: call.access)))
     }
 
+    func get(_ call: Call) throws -> Response {
+        try .json(try indexes.inspect(call.name, as: call.access))
+    }
+
     func put(_ call: Call) async throws -> Response {
         try await indexes.define(call.request.body, for: call.name)
         return try list(call)

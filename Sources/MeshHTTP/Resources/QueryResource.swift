@@ -9,61 +9,52 @@ internal import NIOHTTP1
 
 /// Queries, as filters in the URL of a list or as JSON, and their live results.
 struct QueryResource: Sendable {
-    /// The parameters that turn a list into a query, besides filters on fields.
-    static let parameters = ["order", "select", "text", "facets", "total", "page"]
-    static let listParameters = ["site", "prefix", "after", "limit"]
+    static let parameters = QueryParameters.queryNames
+    static let listParameters = QueryParameters.listNames
 
     let queries: QueryService
     let feeds: Allowance
 
-    /// Runs the query in the URL of a list; nil if the request is for a plain list.
-    func find(_ call: Call) throws -> Answer? {
+    /// Runs the query in the URL of a list, or `list` if there is none.
+    func find(_ call: Call, orList list: @escaping @Sendable () throws -> Answer) throws -> Answer {
         let parameters = try call.request.parameters()
-        if parameters.allSatisfy({ Self.listParameters.contains($0.name) }) { return nil }
-        return .read { try respond(to: try query(parameters, call), call) }
+        let isPlain = parameters.allSatisfy {
+            Self.listParameters.contains($0.name) && !QueryParameters.resemblesFilter($0)
+        }
+        if isPlain { return try list() }
+        return .blocking {
+            let definition = try queries.indexes.definition(of: call.name)
+            let isList = parameters.allSatisfy {
+                Self.listParameters.contains($0.name) && !QueryParameters.isFilter($0, definition)
+            }
+            if isList { return try list() }
+            let query = try query(parameters, in: call.name, definition: definition)
+            return .now(try respond(to: query, call))
+        }
     }
 
     func post(_ call: Call) throws -> Response {
         try respond(to: try queries.parse(call.request.body, in: call.name), call)
     }
 
-    private func query(_ parameters: [(name: String, value: String)], _ call: Call) throws -> Query
-    {
-        let namespace = call.name
-        let definition = try queries.indexes.definition(of: namespace)
-        var (query, parts) = (Query(namespace, at: .one(queries.defaultSite)), [Condition]())
+    private func query(
+        _ parameters: [QueryParameters.Parameter], in namespace: String,
+        definition: IndexDefinition?
+    ) throws -> Query {
+        var query = Query(namespace, at: .one(queries.defaultSite))
         do {
-            for (name, value) in parameters {
-                switch name {
-                case "site": query.sites = try QueryReader.sites(value)
-                case "prefix": parts.append(.field(.key, .begins(value)))
-                case "after": throw QueryRefusal("a query continues with 'page', not 'after'")
-                case "limit": query.limit = try call.limit() ?? query.limit
-                case "order": query.orders = try FilterReader.orders(value)
-                case "select": query.fields = try FilterReader.paths(value)
-                case "text": query.text = value
-                case "facets":
-                    query.facets = try FilterReader.paths(value, atMost: Query.facetsMax)
-                case "total":
-                    guard let flag = Bool(value) else {
-                        throw QueryRefusal("total must be true or false, not '\(value)'")
-                    }
-                    query.wantsTotal = flag
-                case "page": query.offset = try QueryReader.offset(value)
-                default:
-                    guard value.contains(".") else {
-                        let known = (Self.listParameters + Self.parameters).sorted()
-                        throw Problem(
-                            .unknownParameter,
-                            "'\(name)' is neither a filter, such as \(name)=eq.\(value), nor one of the parameters: \(known.joined(separator: ", "))"
-                        )
-                    }
-                    parts.append(
-                        try FilterReader.condition(name, value) { definition?.kind(of: $0) })
-                }
-            }
-        } catch let refusal as QueryRefusal { throw Problem(.badSelector, refusal.description) }
-        query.condition = .all(parts)
+            try QueryParameters.apply(parameters, to: &query, definition)
+        } catch let refusal as QueryRefusal {
+            throw Problem(.badSelector, refusal.description)
+        } catch QueryParameters.Failure.limit(let text) {
+            throw Problem(.badLimit, "limit must be 1 to \(Query.limitMax), not '\(text)'")
+        } catch QueryParameters.Failure.unknown(let name, let value) {
+            let known = (Self.listParameters + Self.parameters).sorted().joined(separator: ", ")
+            throw Problem(
+                .unknownParameter,
+                "'\(name)' is neither a filter, such as \(name)=eq.\(value), nor one of the parameters: \(known)"
+            )
+        }
         return query
     }
 

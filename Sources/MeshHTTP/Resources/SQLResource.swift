@@ -20,11 +20,13 @@ struct SQLResource: Sendable {
         {
             throw Problem(.badSelector, refusal.description)
         }
-        let table = try await statements.run(
-            request.sql, arguments: request.parameters,
-            timeout: request.seconds.map { .seconds($0) },
+        // An export may take long.
+        let seconds =
+            request.seconds ?? (call.accepts("text/csv") ? Int(SQLRequest.secondsMax) : nil)
+        let job = try statements.job(
+            request.sql, arguments: request.parameters, timeout: seconds.map { .seconds($0) },
             as: call.access)
-        return respond(with: table, to: call)
+        return try await respond(to: call, with: job)
     }
 
     func list(_ call: Call) throws -> Response {
@@ -32,9 +34,9 @@ struct SQLResource: Sendable {
     }
 
     func run(_ call: Call) async throws -> Response {
-        let table = try await statements.run(
+        let job = try statements.job(
             named: call.name, values: try call.request.parameters(), as: call.access)
-        return respond(with: table, to: call)
+        return try await respond(to: call, with: job)
     }
 
     func put(_ call: Call) async throws -> Response {
@@ -47,13 +49,50 @@ struct SQLResource: Sendable {
         return Response(status: .noContent)
     }
 
-    private func respond(with table: SQLStatements.Table, to call: Call) -> Response {
+    private func respond(to call: Call, with job: SQLStatements.Job) async throws -> Response {
         guard call.accepts("text/csv") else {
-            return .json(bytes: ByteBuffer(bytes: TableWriter.json(table)))
+            let (table, warnings) = try await statements.table(of: job)
+            return .json(bytes: ByteBuffer(bytes: Self.json(table, warnings)))
         }
-        return Response(
-            status: .ok, headers: [.contentType: "text/csv"],
-            body: .bytes(ByteBuffer(bytes: TableWriter.csv(table))))
+        let options = call.request.headers[.accept]?.lowercased().split { ",; ".contains($0) }
+        let writer = CSVWriter(escapesFormulas: options?.contains("escape=none") != true)
+        let (spool, warnings) = try await statements.csv(of: job, writer)
+        var headers: Fields = [.contentType: "text/csv; charset=utf-8"]
+        if !warnings.isEmpty { headers[FieldName("Mesh-Warnings")] = Self.header(of: warnings) }
+        let body: Response.Body =
+            spool.bytes.map { .bytes(ByteBuffer(bytes: $0)) }
+            ?? .stream { writer in
+                try await spool.forEachChunk { try await writer.write(ByteBuffer(bytes: $0)) }
+            }
+        return Response(status: .ok, headers: headers, body: body)
+    }
+
+    private static func json(_ table: SQLStatements.Table, _ warnings: [FieldWarning]) -> [UInt8] {
+        func list(_ values: [Scalar]) -> String { "[\(values.map(\.json).joined(separator: ","))]" }
+        var bytes = Array("{\"columns\":\(list(table.columns.map { .text($0) })),\"rows\":[".utf8)
+        for (index, row) in table.rows.enumerated() {
+            if index > 0 { bytes.append(UInt8(ascii: ",")) }
+            bytes += list(row).utf8
+        }
+        bytes += "],\"cut\":\(table.isTruncated)".utf8
+        QueryWriter.end(&bytes, warnings: warnings)
+        return bytes
+    }
+
+    /// A JSON array in ASCII, of as many warnings as proxies let through.
+    private static func header(of warnings: [FieldWarning]) -> String {
+        var (items, size) = ([String](), 0)
+        for warning in warnings {
+            let item = warning.json.utf16.map { unit in
+                unit < 0x7f
+                    ? String(Unicode.Scalar(UInt8(unit)))
+                    : "\\u" + String(0x10000 + Int(unit), radix: 16).dropFirst()
+            }.joined()
+            size += item.utf8.count
+            guard items.isEmpty || size <= 3 << 10 else { break }
+            items.append(item)
+        }
+        return "[\(items.joined(separator: ","))]"
     }
 }
 
@@ -84,46 +123,5 @@ struct SQLRequest {
             default: throw QueryRefusal("unknown member '\(name)'")
             }
         }
-    }
-}
-
-/// Encodes the rows of a statement.
-private enum TableWriter {
-    static func json(_ table: SQLStatements.Table) -> [UInt8] {
-        var bytes = Array("{\"columns\":".utf8)
-        list(table.columns.map { .text($0) }, &bytes)
-        bytes += Array(",\"rows\":[".utf8)
-        for (index, row) in table.rows.enumerated() {
-            if index > 0 { bytes.append(UInt8(ascii: ",")) }
-            list(row, &bytes)
-        }
-        return bytes + Array("],\"cut\":\(table.isTruncated),\"v\":\(meshAPIVersion)}".utf8)
-    }
-
-    private static func list(_ values: [Scalar], _ bytes: inout [UInt8]) {
-        bytes.append(UInt8(ascii: "["))
-        for (index, value) in values.enumerated() {
-            if index > 0 { bytes.append(UInt8(ascii: ",")) }
-            QueryWriter.append(value, &bytes)
-        }
-        bytes.append(UInt8(ascii: "]"))
-    }
-
-    /// RFC 4180.
-    static func csv(_ table: SQLStatements.Table) -> [UInt8] {
-        func line(_ cells: [String]) -> String {
-            cells.map { cell in
-                // With an accent behind it a quote is another character to Swift, not to others.
-                let scalars = cell.unicodeScalars
-                guard scalars.contains(where: { ",\"\r\n".unicodeScalars.contains($0) }) else {
-                    return cell
-                }
-                var quoted = String.UnicodeScalarView()
-                for scalar in scalars { quoted += scalar == "\"" ? [scalar, scalar] : [scalar] }
-                return "\"\(String(quoted))\""
-            }.joined(separator: ",") + "\r\n"
-        }
-        return Array(
-            (line(table.columns) + table.rows.map { line($0.map(\.words)) }.joined()).utf8)
     }
 }

@@ -6,7 +6,7 @@ import MeshClient
 import MeshQuery
 
 extension IndexCommand {
-    /// Which index answers a question.
+    /// Suggests an index for a query.
     struct Suggest: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Suggest an index for a query.",
@@ -28,54 +28,47 @@ extension IndexCommand {
         @Option(help: "A field to index for full-text search. Repeatable.") var text: [String] = []
 
         func run() async throws {
-            let all = try await connection.client().indexes().indexes
-            let known = all.first { $0.namespace == namespace }
-            var fields = known?.fields ?? []
-            var paths = Set(fields.compactMap { IndexDefinition.Field($0)?.path })
-            for (path, isNumber) in try wanted()
-            where !path.isBuiltIn && paths.insert(path).inserted {
-                fields.append(isNumber ? "\(path):number" : "\(path)")
-            }
-            let texts = (known?.text ?? []) + text.filter { known?.text.contains($0) != true }
-            if fields == known?.fields, texts == known?.text { return }
-            let words = [namespace] + fields + texts.map { "--text \($0)" }
-            let parts = known?.parts == "trigrams" ? " --trigrams" : ""
-            Console.line("meshctl index create \(words.joined(separator: " "))\(parts)")
-        }
-
-        /// The fields of the question, and whether they are compared with a number.
-        private func wanted() throws -> [(FieldPath, Bool)] {
-            do {
-                var all: [(FieldPath, Bool)] = []
-                for filter in filters {
-                    let sides = filter.split(
-                        separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-                    guard sides.count == 2 else {
-                        throw ValidationError(
-                            "invalid filter '\(filter)'; expected FIELD=OPERATOR.VALUE, such as price=lt.4000"
-                        )
-                    }
-                    let condition = try FilterReader.condition(
-                        String(sides[0]), String(sides[1])
-                    ) { _ in nil }
-                    let isNumber = condition.isOfNumbers
-                    all += condition.paths.sorted { "\($0)" < "\($1)" }.map { ($0, isNumber) }
+            let client = try connection.client()
+            let known = try await client.indexes().indexes.first { $0.namespace == namespace }
+                .map(Self.definition)
+            var index = known ?? IndexDefinition(fields: [])
+            do throws(QueryRefusal) {
+                if let missing = Query.Missing(
+                    namespace, uses: try uses(), wantsText: false, in: known)
+                {
+                    // Without samples, the query alone decides the types.
+                    let page = try? await client.list(namespace, limit: IndexAdvice.sampleSize)
+                    let samples = page?.records.compactMap { $0.text.map { Array($0.utf8) } }
+                    index = IndexAdvice.definition(
+                        adding: missing, to: known, samples: samples ?? [])
                 }
-                all += try order.map { try FilterReader.orders($0).map { ($0.path, false) } } ?? []
-                all += try facets.map { try FilterReader.paths($0).map { ($0, false) } } ?? []
-                return all
-            } catch let refusal as QueryRefusal { throw Failure(refusal.description) }
+                var texts = index.texts
+                for path in try text.map(FieldPath.parse) where !texts.contains(path) {
+                    texts.append(path)
+                }
+                index = IndexDefinition(
+                    fields: index.fields, texts: texts, parts: index.parts, locale: index.locale)
+            } catch { throw Failure(error.description) }
+            if index != known { Console.line(IndexAdvice.command(index, of: namespace)) }
         }
-    }
-}
 
-extension Condition {
-    /// Whether a field is compared with a number: then text that is one counts too.
-    fileprivate var isOfNumbers: Bool {
-        switch self {
-        case .not(let part): part.isOfNumbers
-        case .field(_, .compares(_, .number)): true
-        default: false
+        func validate() throws { try QueryCommand.validate(filters) }
+
+        private static func definition(_ view: IndexView) -> IndexDefinition {
+            IndexDefinition(
+                fields: view.fields.compactMap { .init($0) },
+                texts: view.text.compactMap { FieldPath($0) },
+                parts: .init(rawValue: view.parts) ?? .words, locale: view.locale)
+        }
+
+        private func uses() throws(QueryRefusal) -> [FieldUse] {
+            var uses: [FieldUse] = []
+            for (name, value) in filters.map(QueryCommand.sides) {
+                uses += try FilterReader.condition(name, value) { _ in nil }.uses
+            }
+            if let order { uses += try FilterReader.orders(order).map { FieldUse($0.path, .sort) } }
+            if let facets { uses += try FilterReader.paths(facets).map { FieldUse($0, .facet) } }
+            return uses
         }
     }
 }

@@ -2,7 +2,9 @@
 
 import ArgumentParser
 import Foundation
+import MeshAPI
 import MeshClient
+import MeshQuery
 
 /// By which fields records are found.
 struct IndexCommand: AsyncParsableCommand {
@@ -16,9 +18,11 @@ struct IndexCommand: AsyncParsableCommand {
             abstract: "Create or replace the index of a namespace.",
             discussion: """
                 A field is a path into the JSON value: price, size.width, or variants[].colour for \
-                a field of every array element. Append ':number' to index numeric strings (as a \
-                CSV import produces) as numbers, or ':text' for the reverse. Run this against a \
-                central server. Each server builds the index when it is first queried.
+                a field of every array element. Append ':number', ':boolean' or ':text' to convert \
+                the values, which a CSV import stores as text. A value that does not fit counts as \
+                null and is reported. Put a name that contains a dot, comma or colon in double \
+                quotes. Run this against a central server. Each server builds the index when it \
+                is first queried.
 
                 Example:
                   meshctl index create menu cents:number name --text name
@@ -29,13 +33,19 @@ struct IndexCommand: AsyncParsableCommand {
         @Argument(help: "The fields to index, such as price:number variants[].colour.")
         var fields: [String] = []
         @Option(help: "A field to index for full-text search. Repeatable.") var text: [String] = []
-        @Flag(help: "Match any substring of three or more characters, instead of word prefixes.")
+        @Flag(help: "Match any substring, instead of word prefixes.")
         var trigrams = false
+        @Option(help: "Sort text by the rules of this language, such as sv or de-u-co-phonebk.")
+        var locale: String?
 
         func run() async throws {
+            let client = try connection.client()
             let parts = trigrams ? "trigrams" : "words"
-            _ = try await connection.client().defineIndex(
-                IndexView(namespace: namespace, fields: fields, text: text, parts: parts))
+            var index = IndexView(namespace: namespace, fields: fields, text: text, parts: parts)
+            index.locale = locale
+            _ = try await client.defineIndex(index)
+            // A large index is still being built; its queries will carry the warnings.
+            QueryOutput.report(try? await client.index(of: namespace).warnings)
         }
     }
 
@@ -53,9 +63,11 @@ struct IndexCommand: AsyncParsableCommand {
                 [
                     one.namespace, one.fields.joined(separator: " "),
                     one.text.isEmpty ? "-" : "\(one.text.joined(separator: " ")) (\(one.parts))",
+                    one.locale ?? "-",
                 ]
             }
-            Console.table(["NAMESPACE", "FIELDS", "TEXT"], rows, noHeaders: output.noHeaders)
+            Console.table(
+                ["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows, noHeaders: output.noHeaders)
         }
     }
 
@@ -101,11 +113,20 @@ struct QueryCommand: AsyncParsableCommand {
     ) var site: String?
     @Option(help: "The complete query as JSON, or - for standard input.") var selector: String?
 
-    func validate() throws {
+    static func validate(_ filters: [String]) throws {
         for filter in filters where !filter.contains("=") {
             throw ValidationError(
                 "invalid filter '\(filter)'; expected FIELD=OPERATOR.VALUE, such as price=lt.4000")
         }
+    }
+
+    static func sides(of filter: String) -> (name: String, value: String) {
+        let name = filter.prefix { $0 != "=" }
+        return (String(name), String(filter[name.endIndex...].dropFirst()))
+    }
+
+    func validate() throws {
+        try Self.validate(filters)
         let others: [Any?] = [text, order, select, facets, site, filters.first]
         guard selector == nil || others.allSatisfy({ $0 == nil }) else {
             throw ValidationError(
@@ -116,16 +137,15 @@ struct QueryCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try connection.client()
+        let body = selector.map {
+            $0 == "-" ? Array(FileHandle.standardInput.readDataToEndOfFile()) : Array($0.utf8)
+        }
         try await output.show {
-            let answer: [UInt8]
-            if let selector {
-                let body =
-                    selector == "-"
-                    ? Array(FileHandle.standardInput.readDataToEndOfFile()) : Array(selector.utf8)
-                answer = try await client.query(namespace, body)
-            } else {
-                answer = try await client.find(namespace, parameters)
+            let answer = try await QueryOutput.whenIndexed {
+                if let body { return try await client.query(namespace, body) }
+                return try await client.find(namespace, parameters)
             }
+            defer { QueryOutput.report(notesIn: answer) }
             return try show(answer)
         }
     }
@@ -136,10 +156,12 @@ struct QueryCommand: AsyncParsableCommand {
             ("site", site), ("limit", "\(limit)"), ("total", "true"),
         ].compactMap { name, value in value.map { (name, $0) } }
         return named
-            + filters.map { filter in
-                let parts = filter.split(
-                    separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-                return (String(parts[0]), String(parts[1]))
+            + filters.map(Self.sides).map { name, value in
+                // Quotes tell a field from the option with the same name.
+                let isOption = (QueryParameters.listNames + QueryParameters.queryNames).contains(
+                    name)
+                let isField = isOption && QueryParameters.resemblesFilter((name, value))
+                return (isField ? "\"\(name)\"" : name, value)
             }
     }
 
@@ -162,7 +184,7 @@ struct QueryCommand: AsyncParsableCommand {
                 ?? ["value": record["value"] ?? record["text"] ?? record["base64"] ?? ""]
         }
         let most = output.output == .wide ? 20 : 6
-        let wanted = select?.split(separator: ",").map(String.init)
+        let wanted = select.flatMap { try? FilterReader.paths($0) }?.map(\.title)
         // A list or an object is no cell.
         let simple = Set(
             values.flatMap { $0.filter { !($0.value is [Any] || $0.value is [String: Any]) }.keys })
@@ -208,29 +230,33 @@ struct SQLCommand: AsyncParsableCommand {
     @OptionGroup var connection: Connection
     @OptionGroup var output: Output
     @Argument(help: "One SELECT statement, with ? for each parameter.") var statement: String
-    @Argument(help: "The parameter values. Numeric values are bound as numbers.")
+    @Argument(
+        help:
+            "The parameter values. Numbers, true and false are bound as such; codes such as 007 and words in double quotes as text."
+    )
     var parameters: [String] = []
     @Option(
         name: [.customLong("time-limit"), .long],
-        help: "The time limit for the statement in seconds (1 to 30).") var seconds = 5
-    @Flag(help: "Print CSV.") var csv = false
+        help: "The time limit for the statement in seconds (1 to 30). Default: 5, or 30 with --csv."
+    ) var seconds: Int?
+    @OptionGroup var format: CSVOptions
 
     func run() async throws {
         let client = try connection.client()
-        let values = parameters.map { text -> Any in
-            Double(text).map { $0 as Any } ?? text
-        }
-        let question: [String: Any] = ["sql": statement, "params": values, "seconds": seconds]
-        let body = Array(try JSONSerialization.data(withJSONObject: question))
+        let values = parameters.map { Scalar(word: $0).json }.joined(separator: ",")
+        let (sql, seconds) = (Scalar.text(statement).json, seconds ?? (format.csv ? 30 : 5))
+        let body = Array("{\"sql\":\(sql),\"params\":[\(values)],\"seconds\":\(seconds)}".utf8)
         try await output.show {
-            let answer = try await client.sql(body, asCSV: csv)
-            return try Self.show(answer, output, asCSV: csv)
+            if format.csv { return try await format.print(.request(body), from: client) }
+            return try Self.show(
+                try await QueryOutput.whenIndexed { try await client.sql(body) }, output)
         }
     }
 
     /// Shows the rows of a statement.
-    static func show(_ answer: [UInt8], _ output: Output, asCSV: Bool) throws -> ExitCode {
-        if asCSV || !output.isTable {
+    static func show(_ answer: [UInt8], _ output: Output) throws -> ExitCode {
+        defer { QueryOutput.report(notesIn: answer) }
+        guard output.isTable else {
             Console.write(answer)
             return .success
         }
@@ -241,10 +267,6 @@ struct SQLCommand: AsyncParsableCommand {
             columns.map { $0.uppercased() },
             rows.map { $0.map { $0 is NSNull ? "-" : QueryCommand.text($0) } },
             noHeaders: output.noHeaders)
-        if object["cut"] as? Bool == true {
-            Console.complain(
-                "the result was truncated; narrow the statement, or page with LIMIT and OFFSET")
-        }
         return rows.isEmpty ? ExitCode(4) : .success
     }
 }

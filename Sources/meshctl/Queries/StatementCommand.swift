@@ -55,7 +55,7 @@ struct StatementCommand: AsyncParsableCommand {
         @OptionGroup var output: Output
         @Argument(help: "The name of the statement.") var name: String
         @Argument(help: "The parameters, as NAME=VALUE.") var values: [String] = []
-        @Flag(help: "Print CSV.") var csv = false
+        @OptionGroup var format: CSVOptions
 
         func run() async throws {
             let given = try values.map { value in
@@ -69,8 +69,13 @@ struct StatementCommand: AsyncParsableCommand {
             }
             let client = try connection.client()
             try await output.show {
-                let answer = try await client.run(statement: name, given, asCSV: csv)
-                return try SQLCommand.show(answer, output, asCSV: csv)
+                if format.csv {
+                    return try await format.print(.statement(name, given), from: client)
+                }
+                let answer = try await QueryOutput.whenIndexed {
+                    try await client.run(statement: name, given)
+                }
+                return try SQLCommand.show(answer, output)
             }
         }
     }

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+public import MeshAPI
+
+/// SQL results of any size, and the state of an index.
+extension NodeClient {
+    /// The statement whose result is wanted.
+    public enum SQLSource: Sendable {
+        /// The body of `POST /v1/sql`.
+        case request([UInt8])
+        /// A saved statement and the values of its parameters.
+        case statement(String, [(String, String)])
+    }
+
+    /// Passes the result of a statement to `receive` as CSV, piece by piece.
+    ///
+    /// - Parameter escapingFormulas: whether text that a spreadsheet would evaluate gets a leading
+    ///   apostrophe.
+    /// - Throws: if the statement fails or the response is incomplete.
+    public func csv(
+        of source: SQLSource, escapingFormulas: Bool = true, receive: ([UInt8]) throws -> Void
+    ) async throws -> [QueryWarning] {
+        var call =
+            switch source {
+            case .request(let body):
+                Call(
+                    method: "POST", path: "/v1/sql",
+                    headers: [("Content-Type", "application/json")], body: body)
+            case .statement(let name, let values): Call(path: Self.path(ofStatement: name, values))
+            }
+        call.headers.append(("Accept", escapingFormulas ? "text/csv" : "text/csv; escape=none"))
+        var (status, problem, warnings) = (0, [UInt8](), String?.none)
+        for try await part in try await connection.parts(call) {
+            switch part {
+            case .head(let code, let headers):
+                status = code
+                warnings = Answer(status: code, headers: headers, body: []).header("Mesh-Warnings")
+            case .bytes(let bytes) where status == 200: try receive(bytes)
+            case .bytes(let bytes): if problem.count < 1 << 20 { problem += bytes }
+            }
+        }
+        guard status == 200 else {
+            throw Answer(status: status, headers: [], body: problem).problem
+        }
+        return try warnings.map { try MeshJSON.decode([QueryWarning].self, from: Data($0.utf8)) }
+            ?? []
+    }
+
+    /// The definition of one index, with warnings about the values that the server holds.
+    public func index(of namespace: String) async throws -> IndexView {
+        try await get("/v1/indexes/\(Self.escape(namespace))")
+    }
+}

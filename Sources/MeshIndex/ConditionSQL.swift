@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshQuery
+
+/// The arguments of a statement. Nothing from a query becomes part of the SQL text.
+struct Bindings {
+    private(set) var values: [DatabaseValue] = []
+
+    /// - Returns: the placeholder.
+    mutating func add(_ value: Scalar) -> String {
+        values.append(value.stored)
+        return "?\(values.count)"
+    }
+}
+
+/// Translates conditions on one namespace into SQL.
+///
+/// The statistics leave out the terms for kinds of values that a field does not hold, so that
+/// uniform data gets a plain index range.
+struct ConditionSQL {
+    let tables: IndexTables
+    let statistics: FieldStatistics
+    /// The alias of the namespace's rows. Elements are `e`.
+    let row: String
+
+    /// - Parameter list: the list at whose element the paths begin.
+    func sql(_ condition: Condition, list: [String]? = nil, bind: inout Bindings) -> String {
+        switch condition {
+        case .all(let parts), .any(let parts):
+            let isAll = if case .all = condition { true } else { false }
+            if parts.isEmpty { return isAll ? "1" : "0" }
+            // With the deepest part first, each level takes one entry of SQLite's parser stack.
+            let terms = parts.sorted { $0.depth > $1.depth }.map {
+                sql($0, list: list, bind: &bind)
+            }
+            return "(\(terms.joined(separator: isAll ? " AND " : " OR ")))"
+        case .not(let part): return "(\(sql(part, list: list, bind: &bind)) IS NOT TRUE)"
+        case .field(let path, let test):
+            if let list {
+                let column = tables.column(of: FieldPath(list: list, names: path.names), in: "e")
+                return column.map { sql(test, $0, bind: &bind) } ?? "0"
+            }
+            guard let list = path.list else { return field(path, test, bind: &bind) }
+            // A record without elements has no value either.
+            if test == .exists(false) { return sql(.not(.field(path, .exists(true))), bind: &bind) }
+            return sql(.element(list, .field(path.inElement, test)), bind: &bind)
+        case .element(let path, let part):
+            guard let list = tables.list(path) else { return "0" }
+            let inner = sql(part, list: path, bind: &bind)
+            return "(\(row).id IN (SELECT e.doc FROM \(tables.elements(list)) e WHERE \(inner)))"
+        }
+    }
+
+    /// A field that holds a list matches if one of its values does.
+    private func field(_ path: FieldPath, _ test: Test, bind: inout Bindings) -> String {
+        guard let column = tables.column(of: path, in: row) else { return "0" }
+        let own = sql(test, column, bind: &bind)
+        guard let number = column.number, statistics[path, .list] > 0,
+            ![.isNull, .exists(true), .exists(false)].contains(test)
+        else { return own }
+        let member = IndexTables.Column(
+            value: "m.f", shape: "m.s", field: column.field, number: nil)
+        return """
+            (\(own) OR \(row).id IN (SELECT m.doc FROM \(tables.members) m \
+            WHERE m.field = \(number) AND \(sql(test, member, bind: &bind))))
+            """
+    }
+
+    private func sql(_ test: Test, _ column: IndexTables.Column, bind: inout Bindings) -> String {
+        let value = column.value
+        switch test {
+        case .equals, .among: return among(test.operands, column, bind: &bind)
+        case .compares(let order, let operand):
+            return range(column, order, operand: operand, bind: &bind)
+        case .comparesDigits(let order, let operand):
+            let numbers = range(column, order, operand: operand, bind: &bind)
+            guard statistics[column.field.path, .numericText] > 0 else { return numbers }
+            let text = "CAST(\(value) AS NUMERIC) \(order.sign) \(bind.add(operand))"
+            return "(\(numbers) OR \(column.has(.numericText)) AND \(text))"
+        case .begins(let prefix):
+            let exact =
+                "typeof(\(value)) = 'text' AND instr(\(value), \(bind.add(.text(prefix)))) = 1"
+            return "(\(bounds(of: prefix, column, bind: &bind))\(exact))"
+        case .matches(let pattern, let ignoresCase):
+            let glob = Self.glob(ignoresCase ? TextFolding.foldCase(pattern) : pattern)
+            let head = String(glob.unicodeScalars.prefix { $0 != "*" && $0 != "?" && $0 != "[" })
+            // Numbers match by their digits, and lie outside a range of text.
+            let isText = column.field.kind == .text || head.first?.isLetter == true
+            let range = ignoresCase || !isText ? "" : bounds(of: head, column, bind: &bind)
+            let subject = ignoresCase ? "fold_case(\(value))" : "+\(value)"
+            return "(\(range)\(subject) GLOB \(bind.add(.text(glob)))\(noBooleans(column)))"
+        case .contains(let pattern):
+            return "\(PatternFunction.name)(\(bind.add(.text(pattern.text))), \(value))"
+        case .exists(true): return "(NOT \(column.has(.missing)))"
+        case .exists(false): return column.isNull(.missing)
+        case .isNull: return column.isNull(.missing, .null, .invalid)
+        case .isInvalid: return column.isNull(.invalid)
+        }
+    }
+
+    private func among(
+        _ operands: [Scalar], _ column: IndexTables.Column, bind: inout Bindings
+    ) -> String {
+        let cells = operands.map { Cell($0, as: column.field.kind) }
+        var terms = cells.contains { $0.shape == .null } ? [column.isNull(.null, .invalid)] : []
+        let values = cells.map(\.value).filter { $0 != .null }
+        for isBool in [false, true] {
+            let places = values.filter { $0.isBool == isBool }.map { bind.add($0) }
+            guard !places.isEmpty else { continue }
+            let test =
+                places.count == 1 ? "= \(places[0])" : "IN (\(places.joined(separator: ", ")))"
+            let type = isBool ? " AND \(column.has(.boolean))" : noBooleans(column)
+            terms.append("\(column.value) \(test)\(type)")
+        }
+        return terms.isEmpty ? "0" : "(\(terms.joined(separator: " OR ")))"
+    }
+
+    /// Numbers are compared only with numbers, and text with text. All text sorts after numbers.
+    private func range(
+        _ column: IndexTables.Column, _ order: Test.Order, operand: Scalar, bind: inout Bindings
+    ) -> String {
+        let operand = Cell(operand, as: column.field.kind).value
+        guard operand.isNumber || operand.isText else { return "0" }
+        let test = "\(column.value) \(order.sign) \(bind.add(operand))"
+        guard column.field.kind == .any else { return "(\(test))" }
+        let isUpward = order == .more || order == .atLeast
+        if operand.isText { return isUpward ? "(\(test))" : "(\(test) AND \(column.value) >= '')" }
+        return "(\(test)\(isUpward ? " AND \(column.value) < ''" : "")\(noBooleans(column)))"
+    }
+
+    /// An index range that contains all text with a prefix, followed by `AND`; or nothing.
+    ///
+    /// A collation may sort a prefix apart from its extensions, as Czech does `c` and `ch`. The
+    /// default collation has no such contraction that begins in ASCII, and sorts U+FFFF last.
+    private func bounds(
+        of prefix: String, _ column: IndexTables.Column, bind: inout Bindings
+    ) -> String {
+        let isBytewise = column.field.path == .key || column.field.path == .site
+        guard isBytewise || tables.definition.locale == nil, column.field.kind != .number else {
+            return ""
+        }
+        let head = isBytewise ? prefix : String(prefix.unicodeScalars.prefix(while: \.isASCII))
+        guard !head.isEmpty else { return "" }
+        let end = head + String(repeating: isBytewise ? "\u{10FFFF}" : "\u{FFFF}", count: 4)
+        return "\(column.value) BETWEEN \(bind.add(.text(head))) AND \(bind.add(.text(end))) AND "
+    }
+
+    private func noBooleans(_ column: IndexTables.Column) -> String {
+        statistics[column.field.path, .boolean] > 0 ? " AND NOT \(column.has(.boolean))" : ""
+    }
+
+    /// Translates a `LIKE` pattern, because SQLite's own `LIKE` always ignores ASCII case.
+    private static func glob(_ pattern: String) -> String {
+        var (glob, rest) = ("", pattern.unicodeScalars[...])
+        while let scalar = rest.popFirst() {
+            switch scalar {
+            case "*", "%": glob += "*"
+            case "_": glob += "?"
+            default:
+                let literal = scalar == "\\" ? rest.popFirst() ?? scalar : scalar
+                glob += "*?[".unicodeScalars.contains(literal) ? "[\(literal)]" : String(literal)
+            }
+        }
+        return glob
+    }
+}
+
+extension IndexTables.Column {
+    fileprivate func has(_ wanted: Cell.Shape) -> String { "(\(shape) = \(wanted.rawValue))" }
+
+    fileprivate func isNull(_ shapes: Cell.Shape...) -> String {
+        let all = shapes.map { "\($0.rawValue)" }.joined(separator: ", ")
+        return "(\(value) IS NULL AND \(shape) IN (\(all)))"
+    }
+}
+
+extension Test.Order {
+    fileprivate var sign: String {
+        switch self {
+        case .less: "<"
+        case .atMost: "<="
+        case .more: ">"
+        case .atLeast: ">="
+        }
+    }
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshQuery
+internal import MeshStore
+
+/// Receives the result of an SQL statement row by row.
+package protocol RowSink {
+    mutating func begin(columns: [String]) throws
+    /// - Returns: false to stop the statement.
+    mutating func append(_ row: [Scalar]) throws -> Bool
+}
+
+/// An SQL statement to run.
+package struct SQLCall: Sendable {
+    let sql: String
+    let arguments: [Scalar]
+    let timeout: Duration
+    /// A stored statement may predate the rule that double quotes always name a column.
+    let isStored: Bool
+
+    package init(_ sql: String, arguments: [Scalar], timeout: Duration, isStored: Bool) {
+        (self.sql, self.arguments, self.timeout, self.isStored) = (
+            sql, arguments, timeout, isStored
+        )
+    }
+}
+
+extension FieldIndex {
+    /// Runs a statement over those of the namespaces that it names.
+    ///
+    /// - Returns: the warnings about the columns that it read.
+    package func run(
+        _ call: SQLCall, over namespaces: [String], into sink: inout some RowSink
+    ) throws -> [FieldWarning] {
+        guard let path else {
+            throw InsightRefusal(
+                reason:
+                    "SQL is not available on a server with encryption at rest, which keeps its indexes in memory; use another server"
+            )
+        }
+        // In a new epoch this gives up the indexes, which must not be taken before.
+        try catchUp()
+        // The others are built when somebody asks for them.
+        let text = call.sql.lowercased()
+        var indexes: [String: IndexTables] = [:]
+        for name in namespaces where text.contains(name.lowercased()) {
+            guard try definition(of: name) != nil else { continue }
+            try store.requireComplete(namespace: name, site: nil)
+            indexes[name] = try index(name).0.tables
+        }
+        guard !indexes.isEmpty else {
+            throw InsightRefusal(
+                reason:
+                    "the statement uses no indexed namespace that you may read (see: meshctl index create)"
+            )
+        }
+        try catchUp()
+        let insight = try Insight(path, indexes, within: call.timeout)
+        var warnings = try insight.run(call, into: &sink)
+        for (namespace, columns) in insight.columnsRead.sorted(by: { $0.key < $1.key }) {
+            warnings += try statistics(of: namespace).warnings(
+                for: columns.map { .init($0.path, .any) })
+            warnings += columns.compactMap(Self.ambiguity)
+        }
+        return warnings
+    }
+
+    private static func ambiguity(of column: SQLView.Column) -> FieldWarning? {
+        column.hides.map { path, name in
+            FieldWarning(
+                .ambiguousName, field: path.title,
+                message:
+                    "the column \(column.name) is \(column.path); the field '\(path)' is the column \(SQLView.quoted(name))"
+            )
+        }
+    }
+}

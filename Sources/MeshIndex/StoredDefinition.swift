@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+package import MeshQuery
+internal import MeshReplication
+internal import MeshRules
+package import MeshStore
+
+/// How index definitions are stored in `_indexes@all`.
+///
+/// The key `NAME` holds the part that release 0.1.0 can parse, so such servers keep answering
+/// queries on those fields. If that is not everything, `NAME/2` holds the whole definition. It
+/// counts only while the two agree, because an older central server replaces `NAME` alone.
+package enum StoredDefinition {
+    private static let scope = Scope(namespace: NamespacePolicy.indexNamespace, audience: .all)
+
+    package static func read(_ namespace: String, in store: Store) throws -> IndexDefinition? {
+        guard Name.isValidNamespace(namespace), let baseline = try document(namespace, store) else {
+            return nil
+        }
+        let whole = try document(fullKey(namespace), store)
+        return whole?.baseline == baseline ? whole : baseline
+    }
+
+    /// The documents to write together, by key; nil deletes one.
+    ///
+    /// - Parameter definition: nil to remove the index.
+    package static func documents(
+        of definition: IndexDefinition?, for namespace: String
+    ) -> [(name: String, document: [UInt8]?)] {
+        let whole = definition == definition?.baseline ? nil : definition
+        return [(namespace, definition?.baseline.encoded), (fullKey(namespace), whole?.encoded)]
+    }
+
+    private static func fullKey(_ namespace: String) -> String { namespace + "/2" }
+
+    private static func document(_ key: String, _ store: Store) throws -> IndexDefinition? {
+        let value = try store.get(try RecordKey(key), in: scope)?.value
+        return value.flatMap { try? IndexDefinition(decoding: $0.record.body) }
+    }
+}

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A reason why a result may not be what its author meant.
+package struct FieldWarning: Hashable, Sendable {
+    package enum Code: String, Sendable {
+        case invalidValue = "invalid_value"
+        case invalidOperand = "invalid_operand"
+        case notScalar = "not_scalar"
+        case untypedText = "untyped_text"
+        case localDate = "local_date"
+        case ambiguousName = "ambiguous_name"
+    }
+
+    package let code: Code
+    package let field: String
+    /// The number of records concerned, of all that the server holds in the namespace.
+    package let count: Int?
+    package let message: String
+
+    package init(_ code: Code, field: String, count: Int? = nil, message: String) {
+        self.code = code
+        self.field = field
+        self.count = count
+        self.message = message
+    }
+
+    package var json: String {
+        let count = count.map { ",\"count\":\($0)" } ?? ""
+        return
+            "{\"code\":\"\(code.rawValue)\",\"field\":\(field.quoted)\(count),\"message\":\(message.quoted)}"
+    }
+}
+
+/// How many records of a namespace have each shape in each field.
+package struct FieldStatistics: Sendable {
+    private let namespace: String
+    private let definition: IndexDefinition
+    private var counts: [FieldPath: [Cell.Shape: Int]] = [:]
+
+    package init(of namespace: String, _ definition: IndexDefinition) {
+        self.namespace = namespace
+        self.definition = definition
+    }
+
+    package subscript(path: FieldPath, shape: Cell.Shape) -> Int {
+        get { counts[path]?[shape] ?? 0 }
+        set { counts[path, default: [:]][shape] = newValue }
+    }
+
+    /// The warnings that apply to these uses of fields, each once.
+    package func warnings(for uses: [FieldUse]) -> [FieldWarning] {
+        uses.flatMap { operandWarnings($0) + valueWarnings($0) }.distinct
+    }
+
+    private func operandWarnings(_ use: FieldUse) -> [FieldWarning] {
+        let kind = definition.kind(of: use.path) ?? .any
+        let invalid = use.test?.operands.first { Cell($0, as: kind).shape == .invalid }
+        guard let invalid else { return [] }
+        let message = "\(invalid.json) is not a \(kind), so it matches no value of '\(use.path)'"
+        return [FieldWarning(.invalidOperand, field: use.path.title, message: message)]
+    }
+
+    private func valueWarnings(_ use: FieldUse) -> [FieldWarning] {
+        shapes(thatAffect: use).compactMap { shape in
+            let count = self[use.path, shape]
+            guard count > 0, let (code, text) = explain(shape, use.path) else { return nil }
+            let records = count == 1 ? "1 record" : "\(count) records"
+            return FieldWarning(
+                code, field: use.path.title, count: count,
+                message: "in \(records) of \(namespace), '\(use.path)' is \(text)")
+        }
+    }
+
+    private func shapes(thatAffect use: FieldUse) -> [Cell.Shape] {
+        let unusable: [Cell.Shape] = [.invalid, .object]
+        switch use.purpose {
+        case .any:
+            return unusable + [.list, .numericText, .formattedNumber, .booleanText, .localDate]
+        case .sort: return unusable + [.list, .numericText, .formattedNumber, .localDate]
+        case .joinKey: return unusable + [.list]
+        case .facet: return unusable
+        case .test(.exists), .test(.isInvalid): return []
+        case .test(.isNull): return [.invalid]
+        case .test(let test):
+            var shapes = unusable + (use.path.list == nil ? [] : [.list])
+            let operands = test.operands
+            if test.isRange { shapes.append(.localDate) }
+            if operands.contains(where: \.isBool) { shapes.append(.booleanText) }
+            guard operands.contains(where: \.isNumber) else { return shapes }
+            shapes += [.formattedNumber] + (test.isRange ? [.otherText] : [])
+            if case .comparesDigits = test { return shapes }
+            return shapes + [.numericText]
+        }
+    }
+
+    private func explain(_ shape: Cell.Shape, _ path: FieldPath) -> (FieldWarning.Code, String)? {
+        let kind = definition.kind(of: path) ?? .any
+        switch shape {
+        case .invalid where kind == .any:
+            return (
+                .invalidValue, "an integer beyond 64 bits and counts as null; index it as :text"
+            )
+        case .invalid:
+            let filter = IndexAdvice.shellWord("\(path)=is.invalid")
+            return (
+                .invalidValue,
+                "not a \(kind) and counts as null (see: meshctl query \(namespace) \(filter))"
+            )
+        // The type of a built-in field cannot be declared.
+        case _ where path.isBuiltIn: return nil
+        case .list: return (.notScalar, "a list and counts as null here; use a path with []")
+        case .object: return (.notScalar, "an object and counts as null; index one of its members")
+        case .numericText:
+            return (.untypedText, "a number stored as text; index it as :number or :text")
+        case .formattedNumber:
+            return (
+                .untypedText,
+                "a formatted number, which is text; import it with --types, or index it as :text"
+            )
+        case .booleanText:
+            return (.untypedText, "a boolean stored as text; index it as :boolean or :text")
+        case .otherText: return (.untypedText, "text, which a numeric range never matches")
+        case .localDate:
+            return (.localDate, "a date that does not sort by time; store dates as YYYY-MM-DD")
+        case .plain, .missing, .null, .boolean: return nil
+        }
+    }
+}

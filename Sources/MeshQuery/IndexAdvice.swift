@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Chooses the index for a query, with the types that the query and the stored values call for.
+package enum IndexAdvice {
+    /// How many values the caller should sample.
+    package static let sampleSize = 100
+
+    /// The existing definition with the missing fields added.
+    ///
+    /// - Parameter samples: some values of the namespace.
+    package static func definition(
+        adding missing: Query.Missing, to known: IndexDefinition?, samples: [[UInt8]]
+    ) -> IndexDefinition {
+        let paths = missing.fields
+        let probe = Extraction(IndexDefinition(fields: paths.map { .init($0) }))
+        let extracts = samples.map(probe.extract)
+        let added = paths.map { path in
+            let uses = missing.uses.filter { $0.path == path }
+            let cells = extracts.flatMap { probe.cells(of: path, in: $0) }
+            return IndexDefinition.Field(path, kind(for: uses.compactMap(\.test), cells))
+        }
+        return IndexDefinition(
+            fields: (known?.fields ?? []) + added,
+            texts: missing.needsText ? textFields(in: samples) : known?.texts ?? [],
+            parts: known?.parts ?? .words, locale: known?.locale)
+    }
+
+    /// The shell command that creates an index.
+    package static func command(_ definition: IndexDefinition, of namespace: String) -> String {
+        var words = ["meshctl", "index", "create", namespace]
+        let fields = definition.fields.map(\.description)
+        let needsSeparator = fields.contains { $0.hasPrefix("-") }
+        if !needsSeparator { words += fields }
+        for text in definition.texts.map(\.description) {
+            words += text.hasPrefix("-") ? ["--text=\(text)"] : ["--text", text]
+        }
+        if definition.parts == .trigrams { words.append("--trigrams") }
+        if let locale = definition.locale { words += ["--locale", locale] }
+        if needsSeparator { words += ["--"] + fields }
+        return words.map(shellWord).joined(separator: " ")
+    }
+
+    static func shellWord(_ word: String) -> String {
+        let isSafe = word.utf8.allSatisfy {
+            $0 >= 0x80 || $0.isLetter || $0.isDigit || "_-.:=".utf8.contains($0)
+        }
+        if isSafe { return word }
+        return "'" + word.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
+    }
+
+    private static func kind(for tests: [Test], _ cells: [Cell]) -> IndexDefinition.Kind {
+        let operands = tests.flatMap(\.operands).filter { $0 != .null }
+        let texts = cells.filter { $0.value.isText && $0.shape != .plain }
+        func allFit(_ values: [Scalar], _ kind: IndexDefinition.Kind) -> Bool {
+            values.allSatisfy { Cell($0, as: kind).shape != .invalid }
+        }
+        let needsText = tests.contains {
+            switch $0 {
+            case .begins, .matches, .contains, .compares(_, .text): true
+            default: false
+            }
+        }
+        let hasLongIntegers = cells.contains { $0.shape == .invalid }
+        if needsText {
+            return hasLongIntegers || cells.contains(where: \.value.isNumber) ? .text : .any
+        }
+        if tests.contains(where: \.isRange) {
+            // `at=gte.2026` is meant for ISO 8601 dates.
+            let areDates = !texts.isEmpty && texts.allSatisfy { isISODate($0.value.words) }
+            return areDates ? .text : .number
+        }
+        if hasLongIntegers { return .text }
+        let values = cells.map(\.value) + operands
+        if texts.isEmpty { return .any }
+        if operands.contains(where: \.isBool) { return allFit(values, .boolean) ? .boolean : .any }
+        guard allFit(values, .number) else {
+            let comparesNumbers = !operands.isEmpty && operands.allSatisfy(\.isNumber)
+            return comparesNumbers ? .text : .any
+        }
+        return texts.contains(where: \.value.words.isCode) ? .text : .number
+    }
+
+    private static func isISODate(_ text: String) -> Bool {
+        text.utf8.prefix(4).allSatisfy(\.isDigit) && text.utf8.dropFirst(4).first == 0x2d
+    }
+
+    /// The top-level members that hold words; a placeholder if no sample has any.
+    private static func textFields(in samples: [[UInt8]]) -> [FieldPath] {
+        var names: [String] = []
+        for sample in samples {
+            guard var json = try? StrictJSON(sample), var members = try? json.beginObject() else {
+                continue
+            }
+            while let name = try? json.nextMember(&members) {
+                guard json.kind == .text else {
+                    try? json.skipValue()
+                    continue
+                }
+                guard let text = try? json.text() else { break }
+                let isWords = Cell(.text(text), as: .any).shape == .otherText && !isISODate(text)
+                if isWords { names.append(name) }
+            }
+        }
+        let paths = names.distinct.compactMap { FieldPath($0.quoted) }.filter { !$0.isBuiltIn }
+        let placeholder = FieldPath(list: nil, names: ["FIELD"])
+        return paths.isEmpty ? [placeholder] : Array(paths.prefix(IndexDefinition.textsMax))
+    }
+}
+
+extension Extraction {
+    /// Every value that a record has for a field.
+    package func cells(of path: FieldPath, in extract: Extract) -> [Cell] {
+        if let field = fields.firstIndex(where: { $0.path == path }) {
+            return [extract.fields[field]]
+                + extract.members.filter { $0.field == field }.map(\.cell)
+        }
+        guard let list = lists.firstIndex(where: { $0.path == path.list }),
+            let field = lists[list].fields.firstIndex(where: { $0.path == path })
+        else { return [] }
+        return extract.elements[list].map { $0[field] }
+    }
+}
