@@ -6,6 +6,7 @@
 kiosks that follow an answer. Beside the server the same questions go to a
 hand-made SQLite database with the best indexes for them: what is left is the price of HTTP, of verified records and of an
 index that nobody made by hand. The last line is one JSON object; times are medians, in milliseconds.
+'tools/bench query browse' stops after the queries that browse and search.
 """
 import asyncio
 import http.client
@@ -15,6 +16,7 @@ import random
 import resource
 import socket
 import sqlite3
+import sys
 import threading
 import time
 
@@ -110,6 +112,22 @@ def browse_by_hand(table, colour, size, price):
             counts[hit[place]] = counts.get(hit[place], 0) + 1
     page = sorted(hits, key=lambda hit: (hit[4], hit[1]))[:20]
     return [table.execute("SELECT key, name, price FROM product WHERE id = ?", (hit[0],)).fetchone() for hit in page]
+
+
+def paging(server, table):
+    """Every page of a filtered, sorted list. With keyset cursors the last pages cost as much as the first."""
+    ours, theirs, page, last = [], [], "p0", (-1, "")
+    table.execute("CREATE INDEX d ON product(kind, price, key)")
+    while page:
+        found, time_taken = timed(lambda: server.ask("GET", f"/v1/records/products?kind=eq.jeans&order=price&select=name,price&page={page}"))
+        ours.append(time_taken)
+        same, time_taken = timed(lambda: table.execute(
+            "SELECT price, key, name FROM product WHERE kind = 'jeans' AND (price, key) > (?, ?) ORDER BY price, key LIMIT 20", last).fetchall())
+        theirs.append(time_taken)
+        if [record["key"] for record in found["records"]] != [row[1] for row in same]:
+            raise SystemExit(f"the page after {last} differs from SQLite's")
+        page, last = found.get("page"), same[-1][:2]
+    return {"first_pages_ms": median(ours[:10]), "last_pages_ms": median(ours[-10:]), "page_sqlite_ms": median(theirs)}
 
 
 def timed(act):
@@ -271,11 +289,15 @@ def main():
             known = [row[0] for row in table.execute("SELECT site FROM stock WHERE sku = ? ORDER BY site", (sku,))]
             if [record["site"] for record in shops["records"]] != known:
                 raise SystemExit(f"{sku}: the server names other shops than SQLite")
-        print(json.dumps({
+        figures = {
             "load_before": load, "products": PRODUCTS, "stock": PRODUCTS * len(SHOPS), "browse_ms": median(ours),
-            "browse_sqlite_ms": median(theirs), "text_ms": median(text), "elsewhere_ms": median(elsewhere),
-            "write_ratio": round(writes(client) / plain, 2), "live_told_ms": live(client), "first_answer_ms": round(building),
-            **asyncio.run(crowd(server.pid, client)), **insight(bed, client, local), "rss_mib": round(memory_mib(server.pid), 1)}))
+            "browse_sqlite_ms": median(theirs), "browse_ratio": round(median(ours) / median(theirs), 2), **paging(client, table),
+            "text_ms": median(text), "elsewhere_ms": median(elsewhere), "first_answer_ms": round(building)}
+        if sys.argv[1:] != ["browse"]:
+            figures |= {
+                "write_ratio": round(writes(client) / plain, 2), "live_told_ms": live(client),
+                **asyncio.run(crowd(server.pid, client)), **insight(bed, client, local)}
+        print(json.dumps(figures | {"rss_mib": round(memory_mib(server.pid), 1)}))
 
 
 main()

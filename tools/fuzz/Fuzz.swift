@@ -29,6 +29,7 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         if let honours = try? Honours(decoding: bytes) { check(honours.encoded, bytes) }
     },
     "secret": { _ = try? SecretDocument(decoding: $0, root: Fixed.root) },
+    "query": { fuzzQuery($0) },
     "ticket": { _ = try? TicketFile(text: String(decoding: $0, as: UTF8.self)) },
     "ticket-body": { bytes in
         if let ticket = try? Ticket(decodingBody: bytes) { check(ticket.body, bytes) }
