@@ -49,7 +49,10 @@ let package = Package(
         .systemLibrary(name: "CZstd", providers: [.apt(["libzstd-dev"])]),
         .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
         .target(name: "CRE2", linkerSettings: [.linkedLibrary("re2")]),
+        .systemLibrary(name: "CZip", providers: [.apt(["libzip-dev"])]),
+        .systemLibrary(name: "CExpat", providers: [.apt(["libexpat1-dev"])]),
         target("MeshCore"),
+        target("MeshTable", ["MeshCore"]),
         target("MeshCrypto", ["CSodium", "MeshCore"]),
         target("MeshTrust", ["MeshCore", "MeshCrypto"]),
         target("MeshReplication", ["MeshCore", "MeshCrypto", "MeshTrust"]),
@@ -71,6 +74,7 @@ let package = Package(
         target("MeshOracle"),
         // Above the line: async, sockets, disks, clocks.
         target("MeshProcess"),
+        target("MeshTableIO", ["CExpat", "CZip", "CZlib", "MeshTable"]),
         target("MeshIdentity", ["MeshCore", "MeshCrypto", "MeshTrust"]),
         target(
             "MeshStore",
@@ -183,6 +187,7 @@ let package = Package(
         .executableTarget(
             name: "meshctl",
             dependencies: [
+                "MeshTable", "MeshTableIO",
                 "MeshIdentity", "MeshProcess",
                 "MeshClient", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
                 "MeshContent", "MeshStore", "MeshQuery", "MeshSetup", "MeshSchema4",
@@ -230,6 +235,7 @@ let package = Package(
         .testTarget(
             name: "MeshQueryTests", dependencies: ["MeshCore", "MeshQuery"],
             swiftSettings: settings),
+        .testTarget(name: "MeshTableTests", dependencies: ["MeshTable"], swiftSettings: settings),
         .testTarget(
             name: "MeshTrustTests",
             dependencies: ["MeshTesting", "CSodium", "MeshCore", "MeshCrypto", "MeshTrust"],

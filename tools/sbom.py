@@ -24,6 +24,7 @@ LIBRARIES = {
     "libsodium": ("libsodium23", "ISC"), "sqlite": ("libsqlite3-0", "blessing"),
     "libzstd": ("libzstd1", "BSD-3-Clause"), "zlib": ("zlib1g", "Zlib"),
     "re2": ("libre2-9", "BSD-3-Clause"),
+    "libzip": ("libzip4", "BSD-3-Clause"), "expat": ("libexpat1", "MIT"),
 }
 
 

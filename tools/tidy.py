@@ -20,6 +20,7 @@ PURE = {
     "MeshRules": {"MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshContent"},
     "MeshQuery": {"CRE2", "MeshCore"},
     "MeshOracle": set(),
+    "MeshTable": {"MeshCore"},
     "MeshHealth": {"MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine"},
     "MeshLink": {"CZstd", "MeshCore", "MeshCrypto", "MeshTrust"},
     "MeshDiscovery": {"MeshCore", "MeshCrypto"},

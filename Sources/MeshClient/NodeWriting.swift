@@ -136,11 +136,14 @@ extension NodeClient {
     /// Takes a batch whose JSON is written already; says nothing of its writes but that they are
     /// durable.
     public func batch(json: [UInt8], idempotencyKey: String) async throws {
+        try await batch(json: json, optionalKey: idempotencyKey)
+    }
+
+    /// Without an idempotency key, the server stores nothing to recognise a retry.
+    package func batch(json: [UInt8], optionalKey: String?) async throws {
         var call = Call(method: "POST", path: "/v1/batch", body: json)
-        call.headers = [
-            ("Content-Type", "application/json"), ("Prefer", "return=minimal"),
-            ("Idempotency-Key", idempotencyKey),
-        ]
+        call.headers = [("Content-Type", "application/json"), ("Prefer", "return=minimal")]
+        if let optionalKey { call.headers.append(("Idempotency-Key", optionalKey)) }
         _ = try await connection.answer(call)
     }
 }

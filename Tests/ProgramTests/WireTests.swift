@@ -176,7 +176,7 @@ import Testing
                 == #"{"id":"1","what":"two\r\nlines; one \"field\""}"#)
         #expect(try node.curl("/v1/records/menu/2").body == #"{"id":"2","what":"plain"}"#)
         let latin = Array("id,what\n3,caf".utf8) + [0xe9, 10]
-        let refused = try imported("b.csv", latin)
+        let refused = try imported("b.csv", latin, "--encoding", "utf8")
         #expect(refused.code == 1 && refused.errors.contains("b.csv:2: not valid UTF-8"))
         #expect(try imported("b.csv", latin, "--encoding", "latin1").code == 0)
         #expect(try node.curl("/v1/records/menu/3").body == #"{"id":"3","what":"café"}"#)

@@ -9,10 +9,11 @@ import MeshTrust
 /// Tickets for a fleet.
 struct TicketBatch: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "batch", abstract: "Create a ticket for each row of a CSV file.",
+        commandName: "batch", abstract: "Create a ticket for each row of a table.",
         discussion: """
-            The first line names the columns. site and node are required. central and approval \
-            (yes or no), and groups and seeds (space-separated), are optional:
+            The file is read like that of 'meshctl import'. The columns site and node are \
+            required. central and approval (yes or no), and groups and seeds (space-separated), \
+            are optional. Other columns are ignored with a warning:
 
               site,node,seeds
               s12,server1,hq.example:7374
@@ -27,12 +28,15 @@ struct TicketBatch: ParsableCommand {
               meshctl ticket batch servers.csv --out-dir tickets
             """)
 
-    @Argument(help: "The CSV file.") var file: String
+    @Argument(help: "A CSV, TSV, xlsx or JSON file, or - for standard input.") var file: String
     @OptionGroup var keys: KeysOption
     @Option(help: "The directory to write the tickets to.") var outDir: String
+    @OptionGroup var table: TableFlags
+    @Flag(help: "List the rows as they were understood, and create no tickets.") var dryRun = false
 
     func run() throws {
-        let orders = try FleetTable.orders(in: file)
+        let orders = try FleetTable.orders(in: file, options: table.options())
+        if dryRun { return FleetTable.show(orders) }
         let missing = orders.filter { !FileManager.default.fileExists(atPath: path(of: $0)) }
         guard !missing.isEmpty else {
             return Console.complain("all \(orders.count) tickets already exist in \(outDir)")
@@ -53,62 +57,5 @@ struct TicketBatch: ParsableCommand {
 
     private func path(of order: TicketOrder) -> String {
         "\(outDir)/\(order.site)/\(order.node).ticket"
-    }
-}
-
-/// The table of `ticket batch`.
-enum FleetTable {
-    private static let columns = ["site", "node", "central", "approval", "groups", "seeds"]
-
-    /// Reads all rows; what is wrong is named with its line, before anything is made.
-    static func orders(in file: String) throws -> [TicketOrder] {
-        var reader = try CSVReader(file, separator: UInt8(ascii: ","), encoding: .utf8)
-        guard let titles = try reader.next()?.map(text) else { throw Failure("\(file) is empty") }
-        if let unknown = titles.first(where: { !columns.contains($0) }) {
-            throw Failure("\(file):1: unknown column '\(unknown)'; the valid columns are \(list)")
-        }
-        guard Set(titles).count == titles.count, titles.contains("site"), titles.contains("node")
-        else {
-            throw Failure(
-                "\(file):1: the header must include the columns site and node, and no column twice")
-        }
-        var orders: [TicketOrder] = []
-        var lines: [String: Int] = [:]
-        while let fields = try reader.next() {
-            let place = "\(file):\(reader.line)"
-            guard fields.count == titles.count else {
-                throw Failure("\(place): expected \(titles.count) fields, found \(fields.count)")
-            }
-            let row = Dictionary(uniqueKeysWithValues: zip(titles, fields.map(text)))
-            let order = TicketOrder(
-                site: row["site"] ?? "", node: row["node"] ?? "",
-                isCentral: try isYes(row["central"], place), groups: words(row["groups"]),
-                seeds: words(row["seeds"]), needsApproval: try isYes(row["approval"], place))
-            if let fault = order.fault { throw Failure("\(place): \(fault)") }
-            let name = "\(order.site)/\(order.node)"
-            if let first = lines.updateValue(reader.line, forKey: name) {
-                throw Failure("\(place): \(name) is already listed on line \(first)")
-            }
-            orders.append(order)
-        }
-        return orders
-    }
-
-    private static var list: String { columns.joined(separator: ", ") }
-
-    private static func text(_ field: [UInt8]) -> String {
-        String(decoding: field, as: UTF8.self).trimmingCharacters(in: .whitespaces)
-    }
-
-    private static func words(_ field: String?) -> [String] {
-        (field ?? "").split(separator: " ").map(String.init)
-    }
-
-    private static func isYes(_ field: String?, _ place: String) throws -> Bool {
-        switch field {
-        case nil, "", "no": return false
-        case "yes": return true
-        case .some(let other): throw Failure("\(place): expected yes or no, not '\(other)'")
-        }
     }
 }

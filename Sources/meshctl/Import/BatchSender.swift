@@ -1,144 +1,88 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
-import MeshClient
 import MeshCore
 import MeshCrypto
-import MeshProcess
+import MeshTable
 
-/// Rows that are sent together.
-struct RowBatch {
-    /// Bytes that the records of a batch may have; a node takes 960 KiB.
-    private static let byteCountMax = 800 << 10
-    /// Most that a record has besides its key and its value, but for a context of many writers.
-    private static let overhead = 256
-
-    private(set) var json: [UInt8] = []
-    private(set) var keys: Set<[UInt8]> = []
-    private(set) var count = 0
-    /// The lines of its rows.
-    private(set) var lines = 0...0
-    private var byteCount = 0
-    /// How many rows there were, these among them.
-    private(set) var last = 0
-
-    init() {}
-
-    /// An empty one that goes on where another ended.
-    init(after other: RowBatch) { last = other.last }
-
-    func hasRoom(for row: TableRow) -> Bool {
-        count == 0
-            || byteCount + row.key.count + row.value.count + Self.overhead <= Self.byteCountMax
-    }
-
-    mutating func append(_ row: TableRow) {
-        byteCount += row.key.count + row.value.count + Self.overhead
-        if count > 0 { json.append(UInt8(ascii: ",")) }
-        json += Array("{\"op\":\"put\",\"key\":".utf8)
-        JSONText.append(row.key, to: &json)
-        json += Array(",\"\(row.member)\":".utf8)
-        json += row.value
-        json.append(UInt8(ascii: "}"))
-        keys.insert(row.key)
-        lines = count == 0 ? row.line...row.line : lines.lowerBound...row.line
-        count += 1
-        last += 1
-    }
-}
-
-/// Sends batches, several at a time; two that hold the same key go one after the other, so that the
-/// later one counts.
+/// Groups records into batches, keeps several in flight, and counts what was written.
+///
+/// Batches that share a key are sent in order, so that the later row wins.
 final class BatchSender {
-    private static let atOnce = 3
+    private static let inFlightMax = 3
 
-    private let client: NodeClient
-    private let file: String
-    private let head: [UInt8]
-    private let run: String
-    private let target: String
-    private var waiting: [(keys: Set<[UInt8]>, task: Task<Void, any Error>)] = []
+    private let writer: BatchWriter
+    private let batchSize: Int
+    /// Identifies the import in idempotency keys, given a site. Nil if it needs none.
+    private let identity: ((String?) -> String)?
+    private var batch = RowBatch(site: nil)
+    private var inFlight: [(batch: RowBatch, task: Task<BatchOutcome, Never>)] = []
+    private var sentCount = 0
+    private var unconfirmed = 0
+    /// The lines of the written rows. There is a gap only where a batch failed.
+    private var spans: [ClosedRange<Int>] = []
+    private var isAfterGap = true
 
-    init(client: NodeClient, file: String, head: [UInt8], run: String, target: String) {
-        self.client = client
-        self.file = file
-        self.head = head
-        self.run = run
-        self.target = target
+    private(set) var writtenCount = 0
+    /// The first failure of a batch.
+    private(set) var failure: Failure?
+
+    init(_ writer: BatchWriter, batchSize: Int, identity: ((String?) -> String)?) {
+        self.writer = writer
+        self.batchSize = batchSize
+        self.identity = identity
     }
 
-    func send(_ batch: RowBatch) async throws {
-        while waiting.count >= Self.atOnce
-            || waiting.contains(where: { !$0.keys.isDisjoint(with: batch.keys) })
+    func isBatchComplete(before record: ImportRecord, site: String?) -> Bool {
+        batch.records.count == batchSize || batch.site != site || !batch.hasRoom(for: record)
+    }
+
+    func add(_ record: ImportRecord) { batch.append(record) }
+
+    /// Sends the rows that were added, unless a batch has failed, and starts a batch for `site`.
+    func flush(nextSite site: String?) async {
+        let full = batch
+        batch = RowBatch(site: site)
+        while inFlight.count >= Self.inFlightMax
+            || inFlight.contains(where: { !$0.batch.keys.isDisjoint(with: full.keys) })
         {
-            try await waiting.removeFirst().task.value
+            await settleOldest()
         }
-        let body = head + batch.json + Array("]}".utf8)
-        // The name says which rows of which file go where: where runs have no names of their own, a
-        // second one writes nothing.
-        // Bounded: these count rows of the operator's file.
-        let named = "\(target) \(batch.last - batch.count) \(batch.count) \(run)"
-        let name = "import-\(Blake2b.hash(Array(named.utf8)).description.prefix(32))"
-        let (client, file, lines) = (client, file, batch.lines)
-        let task = Task {
-            do { try await client.batch(json: body, idempotencyKey: name) } catch let problem
-                as Problem
-            {
-                throw Failure(
-                    "\(file), lines \(lines.lowerBound) to \(lines.upperBound): \(problem.detail)")
-            }
+        guard failure == nil, !full.records.isEmpty else { return }
+        let key = identity.map { identity in
+            let text = "\(identity(full.site)) \(sentCount) \(full.records.count) "
+            return "import-\(Blake2b.hash(Array(text.utf8)).description.prefix(32))"
         }
-        waiting.append((batch.keys, task))
+        sentCount += full.records.count
+        inFlight.append((full, Task { [writer] in await writer.write(full, idempotencyKey: key) }))
     }
 
-    /// Waits for what is on its way.
-    func finish() async throws {
-        while !waiting.isEmpty { try await waiting.removeFirst().task.value }
-    }
-}
-
-/// How far an import has come, on a terminal.
-struct ImportProgress {
-    private let size: Int
-    private let began = Date()
-    private var shown = Date.distantPast
-
-    init(size: Int) { self.size = size }
-
-    mutating func show(rows: Int, bytes: Int) {
-        let now = Date()
-        guard Console.isErrorTerminal, now.timeIntervalSince(shown) > 0.2 else { return }
-        shown = now
-        let seconds = max(0.001, now.timeIntervalSince(began))
-        let left = bytes > 0 ? seconds / Double(bytes) * Double(max(0, size - bytes)) : 0
-        let percent = size > 0 ? min(100, 100 * bytes / size) : 100
-        let text =
-            "\r\(rows) rows, \(percent) %, \(Int(Double(rows) / seconds))/s, \(Int(left)) s left "
-        StandardStream.errors.write(text.utf8)
+    /// Sends the remaining rows and waits for all responses.
+    func finish() async {
+        await flush(nextSite: nil)
+        while !inFlight.isEmpty { await settleOldest() }
     }
 
-    func end() {
-        if Console.isErrorTerminal { Console.complain("") }
-    }
-}
-
-/// How many records an export has printed, on a terminal, where they go elsewhere.
-struct ExportProgress {
-    private let began = Date()
-    private var shown = Date.distantPast
-    private var count = 0
-    private let isShown = Console.isErrorTerminal && !Console.isTerminal
-
-    mutating func show(more records: Int) {
-        count += records
-        let now = Date()
-        guard isShown, now.timeIntervalSince(shown) > 0.2 else { return }
-        shown = now
-        let rate = Double(count) / max(0.001, now.timeIntervalSince(began))
-        StandardStream.errors.write("\r\(count) records, \(Int(rate))/s ".utf8)
+    /// Which rows were written, for the message of a failure.
+    var account: String {
+        let lines = spans.map {
+            $0.count == 1 ? "line \($0.lowerBound)" : "lines \($0.lowerBound) to \($0.upperBound)"
+        }
+        return (writtenCount == 1 ? "1 row was written" : "\(writtenCount) rows were written")
+            + (lines.isEmpty ? "" : " (\(lines.joined(separator: ", ")))")
+            + (unconfirmed > 0
+                ? "; \(unconfirmed) more were not confirmed and may have been written" : "")
     }
 
-    func end() {
-        if isShown { Console.complain("") }
+    private func settleOldest() async {
+        let (batch, task) = inFlight.removeFirst()
+        let outcome = await task.value
+        if let first = batch.records.first, let last = batch.records.prefix(outcome.written).last {
+            let start = isAfterGap ? first.line : spans.removeLast().lowerBound
+            spans.append(start...last.line)
+        }
+        isAfterGap = outcome.written < batch.records.count
+        writtenCount += outcome.written
+        unconfirmed += outcome.unconfirmed
+        failure = failure ?? outcome.failure
     }
 }

@@ -157,55 +157,6 @@ struct Watch: AsyncParsableCommand {
     }
 }
 
-/// Prints a namespace.
-struct Export: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        abstract: "Export a namespace as JSON, one record per line.",
-        discussion: """
-            Records are printed in key order. To resume an interrupted export, pass the last key \
-            printed to --after. With --signed, the output is the signed commits and their \
-            certificates, which tools/verify-export.py can verify independently.
-
-            Example:
-              meshctl export menu > menu.ndjson
-            """)
-
-    @OptionGroup var connection: Connection
-    @OptionGroup var place: Place
-    @Argument(help: "The namespace.") var namespace: String
-    @Flag(help: "Export signed commits instead of values.") var signed = false
-    @Option(help: "Start after this key.") var after: String?
-
-    func validate() throws {
-        if signed, after != nil {
-            throw ValidationError(
-                "--after cannot be combined with --signed, because commits are not ordered by key")
-        }
-    }
-
-    func run() async throws {
-        let client = try connection.client()
-        if signed {
-            for try await line in try await client.signedExport(namespace) {
-                Console.write(line + [10])
-            }
-            return
-        }
-        var progress = ExportProgress()
-        var next = after
-        var isEmpty = true
-        repeat {
-            let page = try await client.list(namespace, after: next, site: place.site)
-            for record in page.records { try Console.json(record) }
-            progress.show(more: page.records.count)
-            isEmpty = isEmpty && page.records.isEmpty
-            next = page.next
-        } while next != nil
-        progress.end()
-        if isEmpty, after == nil { await place.hint(of: namespace, client) }
-    }
-}
-
 extension Place {
     /// Says where there are records, to whoever finds none at the server's own site.
     func hint(of namespace: String, _ client: NodeClient) async {

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Why a table cannot be read.
+package struct TableError: Error, Equatable {
+    package var message: String
+    package var line: Int?
+
+    package init(_ message: String, line: Int? = nil) {
+        self.message = message
+        self.line = line
+    }
+
+    package static func rowTooLong(line: Int) -> TableError {
+        TableError("the row is longer than 1 MiB; check for an unclosed quote", line: line)
+    }
+
+    /// Attributes an error of the layers below to the line that was being read.
+    func located(at line: Int) -> TableError { TableError(message, line: self.line ?? line) }
+}
+
+/// What a reader assumed, skipped or changed. Each message is kept once, with its first line.
+package final class Warnings {
+    package static let trimmed = "spaces around a value were removed; --keep-padding keeps them"
+    private static let countMax = 100
+
+    package private(set) var all: [(line: Int?, message: String, count: Int)] = []
+
+    package init() {}
+
+    package func add(_ message: String, line: Int? = nil) {
+        if let index = all.firstIndex(where: { $0.message == message }) {
+            all[index].count += 1
+        } else if all.count < Self.countMax {
+            all.append((line, message, 1))
+        } else if all.count == Self.countMax {
+            all.append((nil, "further warnings are not shown", 1))
+        }
+    }
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+
+/// A row, ready to be written.
+package struct ImportRecord: Equatable, Sendable {
+    package enum Value: Equatable, Sendable {
+        case json([UInt8])
+        /// A value from `meshctl export`: the members of a batch write that carry it, as JSON.
+        case exported([UInt8])
+        /// The value that a counter is to have.
+        case count(Int64)
+    }
+
+    package let line: Int
+    package let key: [UInt8]
+    package let value: Value
+    /// The site that an exported record came from.
+    package var site: String?
+
+    init(line: Int, key: [UInt8], value: Value) throws(TableError) {
+        do throws(KeyError) { _ = try RecordKey(validating: key) } catch {
+            throw TableError("\(key[...].quoted): \(error)", line: line)
+        }
+        self.line = line
+        self.key = key
+        self.value = value
+    }
+}
+
+/// The records of a table or a JSON input.
+package protocol RecordReader: AnyObject {
+    /// Returns nil at the end.
+    func next() throws -> ImportRecord?
+}
+
+/// What to make of each row.
+package struct RecordOptions {
+    /// The columns whose values, joined with `/`, form the key.
+    package var key: [String]
+    package var types = TypeOptions()
+    package var lowercasesNames = false
+    /// Whether rows are counter values instead of objects.
+    package var isCounter = false
+    /// The column that holds a counter's value.
+    package var counterColumn: String?
+
+    package init(key: [String]) { self.key = key }
+
+    /// The position of the counter's value: the named column, `value`, or the only one left.
+    func counterPosition(in names: [String], line: Int) throws(TableError) -> Int {
+        let keys = key.map { Header.position(of: $0, in: names) }
+        let others = names.indices.filter { !keys.contains($0) }
+        if let named = Header.position(of: counterColumn ?? "value", in: names) { return named }
+        if counterColumn == nil, others.count == 1 { return others[0] }
+        throw TableError(
+            "name the column with the counter's value in --value; the columns are \(Header.list(names))",
+            line: line)
+    }
+}
+
+extension ImportRecord.Value {
+    static func count(_ cell: Bytes, mark: DecimalMark, line: Int) throws(TableError) -> Self {
+        guard let value = NumberText(cell.trimmed, mark: mark)?.integer,
+            value.magnitude <= StrictJSON.integerMax
+        else {
+            throw TableError(
+                "a counter needs a whole number of at most 53 bits, not \(cell.quoted)", line: line)
+        }
+        return .count(value)
+    }
+}
+
+/// Appends UTF-8 text as a JSON string.
+func appendJSONString(_ text: Bytes, to json: inout [UInt8]) {
+    json.append(UInt8(ascii: "\""))
+    var rest = text
+    while true {
+        json += rest.take { $0 >= 0x20 && $0 != 0x22 && $0 != 0x5c }
+        guard let byte = rest.popFirst() else { break }
+        json.append(UInt8(ascii: "\\"))
+        switch byte {
+        case 8: json.append(UInt8(ascii: "b"))
+        case 9: json.append(UInt8(ascii: "t"))
+        case 10: json.append(UInt8(ascii: "n"))
+        case 12: json.append(UInt8(ascii: "f"))
+        case 13: json.append(UInt8(ascii: "r"))
+        case ..<0x20: json += "u00\(Hex.encode([byte]))".utf8
+        default: json.append(byte)
+        }
+    }
+    json.append(UInt8(ascii: "\""))
+}

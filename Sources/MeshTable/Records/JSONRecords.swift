@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Turns JSON objects into records. A line of `meshctl export` gives the record that it describes.
+package final class JSONRecords: RecordReader {
+    private static let checkedCountMax = 100
+
+    private var checkedCount = 0
+    private let objects: JSONObjectReader
+    private let options: RecordOptions
+    private let warnings: Warnings
+    /// The latest exported log entry that shares its key, and how many have had that key.
+    private var shared = (scope: "", key: [UInt8](), count: 0)
+
+    package init(_ text: @escaping ByteStream, options: RecordOptions, warnings: Warnings) {
+        self.warnings = warnings
+        objects = JSONObjectReader(text)
+        self.options = options
+    }
+
+    package var isArray: Bool { objects.isArray }
+
+    package func next() throws -> ImportRecord? {
+        guard let object = try objects.next() else { return nil }
+        let parts = try options.key.map { try keyPart($0, of: object) }
+        let key = Array(parts.joined(separator: "/").utf8)
+        if object.string("etag") != nil, object["deleted"] == Array("true".utf8) {
+            throw TableError("a tombstone cannot be imported; remove this line", line: object.line)
+        }
+        guard let (scope, value) = try exported(object) else {
+            return try ImportRecord(line: object.line, key: key, value: try value(of: object))
+        }
+        var suffix = ""
+        if object["twin"] == Array("true".utf8) {
+            shared = (scope, key, shared.scope == scope && shared.key == key ? shared.count + 1 : 1)
+            if shared.count > 1 {
+                suffix = "~\(shared.count)"
+                warnings.add(
+                    "a log entry shares its key with an earlier one, so its key gets a suffix such as '~2'",
+                    line: object.line)
+            }
+        }
+        var record = try ImportRecord(line: object.line, key: key + suffix.utf8, value: value)
+        let audience = scope.drop { $0 != "@" }
+        if audience.hasPrefix("@site/") { record.site = String(audience.dropFirst(6)) }
+        return record
+    }
+
+    private func keyPart(_ field: String, of object: JSONObject) throws(TableError) -> String {
+        let names = object.members.map(\.name)
+        guard let position = Header.position(of: field, in: names),
+            case let (name, value) = object.members[position], value.first != UInt8(ascii: "n")
+        else {
+            throw TableError(
+                "the key field '\(field)' is missing or null; the fields are \(Header.list(names))",
+                line: object.line)
+        }
+        if let text = object.string(name) { return text }
+        guard value.first != UInt8(ascii: "{"), value.first != UInt8(ascii: "[") else {
+            throw TableError("the key field '\(field)' is an object or array", line: object.line)
+        }
+        let text = value[...].string
+        // Stored keys depend on these spellings.
+        if let flag = Bool(text) { return flag ? "1" : "0" }
+        return value.dropFirst().allSatisfy(\.isDigit) ? text : Double(text)?.description ?? text
+    }
+
+    private func value(of object: JSONObject) throws(TableError) -> ImportRecord.Value {
+        guard options.isCounter else {
+            checkNotation(of: object)
+            return .json(object.text)
+        }
+        let position = try options.counterPosition(
+            in: object.members.map(\.name), line: object.line)
+        let (name, json) = object.members[position]
+        let text = object.string(name).map { Bytes($0.utf8) }
+        let mark = text == nil ? .point : options.types.decimal ?? .point
+        return try .count(text ?? json[...], mark: mark, line: object.line)
+    }
+
+    /// Warns of strings among the first objects that queries would misread.
+    private func checkNotation(of object: JSONObject) {
+        guard checkedCount < Self.checkedCountMax else { return }
+        checkedCount += 1
+        for (name, _) in object.members.prefix(256) where !options.key.contains(name) {
+            guard let text = object.string(name).map({ Bytes($0.utf8) }) else { continue }
+            if let date = DateText(text), !date.isISO,
+                DateOrder.allCases.contains(where: { date.date(in: $0) != nil })
+            {
+                warnings.add(
+                    "field '\(name)' has dates that will not sort by date; write them as YYYY-MM-DD",
+                    line: object.line)
+            } else if text.contains(where: { $0 == 0x2c || $0 == 0x2e }),
+                (NumberText(text, mark: .point) ?? NumberText(text, mark: .comma))?.isFormatted
+                    == true
+            {
+                warnings.add(
+                    "field '\(name)' has formatted numbers that queries cannot read; write them as JSON numbers",
+                    line: object.line)
+            }
+        }
+    }
+
+    private func exported(_ object: JSONObject) throws(TableError) -> (String, ImportRecord.Value)?
+    {
+        guard object.string("etag") != nil, object.string("author") != nil,
+            let scope = object.string("scope"), let type = object["content_type"],
+            let member = ["text", "base64", "value"].first(where: { object[$0] != nil }),
+            let body = object[member]
+        else { return nil }
+        if options.isCounter {
+            // A counter is exported as {"value":N}. Other records are read like any object.
+            let text = object.string(member).map { Array($0.utf8) } ?? body
+            return (scope, try value(of: JSONObject(text, line: object.line)))
+        }
+        return (scope, .exported("\"\(member)\":".utf8 + body + ",\"content_type\":".utf8 + type))
+    }
+}

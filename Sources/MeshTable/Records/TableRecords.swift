@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Turns the rows of a table into records.
+///
+/// If any column may get a type, the table is read twice, so that a late row cannot contradict a
+/// guess. Otherwise the columns are profiled while they are read, for the warnings.
+package final class TableRecords: RecordReader {
+    /// The field names.
+    package let names: [String]
+    package private(set) var types: [ColumnType]
+
+    private let options: RecordOptions
+    private let warnings: Warnings
+    private let indexes: [Int]
+    private let keys: [Int]
+    private let counter: Int?
+    private var declared: [Int: ColumnKind] = [:]
+    /// Each field's `"name":`, after a brace or a comma.
+    private var prefixes: [[UInt8]] = []
+    private var profiles: [ColumnProfile]
+    private let isTyped: Bool
+    private let rows: DataRows
+    private var row = Row()
+
+    package init(_ table: Table, options: RecordOptions, warnings: Warnings) throws {
+        let header = table.header
+        let names = header.columns.map { options.lowercasesNames ? $0.name.lowercased() : $0.name }
+        func position(_ name: String, for flag: String) throws(TableError) -> Int {
+            if let position = header.position(of: name) { return position }
+            throw TableError(
+                "no column '\(name)' for \(flag); the columns are \(Header.list(names))",
+                line: header.row.line)
+        }
+        guard !options.lowercasesNames || Set(names).count == names.count else {
+            throw TableError("two columns differ only in case", line: header.row.line)
+        }
+        self.names = names
+        self.options = options
+        self.warnings = warnings
+        indexes = header.columns.map(\.index)
+        keys = try options.key.map { try position($0, for: "--key") }
+        counter =
+            try options.isCounter ? options.counterPosition(in: names, line: header.row.line) : nil
+        for (column, kind) in options.types.declared {
+            declared[try position(column, for: "--column")] = kind
+        }
+        if let counter { declared[counter] = .number }
+        isTyped = options.types.infers || !declared.isEmpty
+        types = names.map { _ in .text }
+        profiles = names.map { _ in ColumnProfile() }
+        rows = try table.rows(warnings: warnings)
+        for name in names {
+            var prefix = [UInt8(ascii: prefixes.isEmpty ? "{" : ",")]
+            appendJSONString(Bytes(name.utf8), to: &prefix)
+            prefixes.append(prefix + [UInt8(ascii: ":")])
+        }
+        for (wanted, key) in zip(options.key, keys)
+        where names[key] != wanted && !options.lowercasesNames && counter == nil {
+            warnings.add(
+                "--key \(wanted) is the column '\(names[key])'; fields keep the header's spelling unless you give --lowercase-names"
+            )
+        }
+        if isTyped { try inferTypes(of: table) }
+    }
+
+    package func next() throws -> ImportRecord? {
+        guard try rows.read(into: &row) else { return nil }
+        if !isTyped { profile() }
+        var key: [UInt8] = []
+        for (part, position) in keys.enumerated() {
+            if part > 0 { key.append(UInt8(ascii: "/")) }
+            key += row[indexes[position]]
+        }
+        if key[...].trimmed.count < key.count {
+            warnings.add("a key starts or ends with a space", line: row.line)
+        }
+        if key.contains(0xcc) {
+            warnings.add(
+                "a key has a combining accent; it differs from the same text with a composed letter",
+                line: row.line)
+        }
+        return try ImportRecord(line: row.line, key: key, value: try value())
+    }
+
+    /// Adds the warnings about columns that stay text. Call it after the last row that is read.
+    package func finish() throws {
+        if !isTyped { try decideTypes() }
+    }
+
+    private func value() throws(TableError) -> ImportRecord.Value {
+        if let counter, case .number(let mark) = types[counter] {
+            let index = indexes[counter]
+            return try .count(row[index], mark: row.isNumber(index) ? .point : mark, line: row.line)
+        }
+        var json: [UInt8] = []
+        json.reserveCapacity(row.bytes.count + 24 * indexes.count)
+        for position in indexes.indices {
+            json += prefixes[position]
+            guard types[position].append(row, at: indexes[position], to: &json) else {
+                throw TableError(
+                    "column '\(names[position])': \(row[indexes[position]].quoted) is not a \(types[position])",
+                    line: row.line)
+            }
+        }
+        json.append(UInt8(ascii: "}"))
+        return .json(json)
+    }
+
+    private func profile() {
+        for position in indexes.indices { profiles[position].add(row, at: indexes[position]) }
+    }
+
+    private func inferTypes(of table: Table) throws {
+        let all = try table.rows(warnings: Warnings())
+        // The second pass reports a bad row, after the rows before it.
+        while (try? all.read(into: &row)) == true { profile() }
+        try decideTypes()
+    }
+
+    private func decideTypes() throws(TableError) {
+        let values = profiles.indices.filter { !keys.contains($0) }.map { profiles[$0] }
+        let inference = TypeInference(options.types, profiles: values)
+        for (position, name) in names.enumerated() {
+            var verdict = TypeInference.Verdict()
+            if keys.contains(position), declared[position] == nil {
+                verdict.warning = profiles[position].shortenedCodes.first.map(
+                    TypeInference.shortened)
+            } else if counter == nil || counter == position {
+                verdict = try inference.verdict(
+                    on: profiles[position], named: name, declared: declared[position])
+            }
+            types[position] = verdict.type
+            if let warning = verdict.warning { warnings.add("column '\(name)': \(warning)") }
+        }
+    }
+}

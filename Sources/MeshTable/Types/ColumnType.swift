@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The types that a user can declare for a column.
+package enum ColumnKind: String, CaseIterable, Sendable {
+    case text, number, boolean, date
+}
+
+/// How cells become JSON values.
+package struct TypeOptions {
+    /// Whether columns that are not declared get the type of their values.
+    package var infers = false
+    package var decimal: DecimalMark?
+    package var dateOrder: DateOrder?
+    package var declared: [(column: String, kind: ColumnKind)] = []
+
+    package init() {}
+}
+
+/// A column's type, with the notation of its values.
+package enum ColumnType: Equatable, CustomStringConvertible {
+    case text, boolean
+    case number(DecimalMark)
+    case date(DateOrder)
+
+    package var description: String {
+        switch self {
+        case .text: "text"
+        case .boolean: "boolean"
+        case .number(let mark): mark == .point ? "number" : "number (decimal comma)"
+        case .date(let order): order == .ymd ? "date" : "date (\(order.rawValue))"
+        }
+    }
+
+    /// Reads true, false, yes, no, y, n, 1 and 0 in any case.
+    package static func boolean(_ cell: Bytes) -> Bool? {
+        if ["true", "yes", "y", "1"].contains(where: cell.matches) { return true }
+        return ["false", "no", "n", "0"].contains(where: cell.matches) ? false : nil
+    }
+
+    /// Appends a cell as JSON. Returns false if it does not fit the type.
+    func append(_ row: Row, at index: Int, to json: inout [UInt8]) -> Bool {
+        let cell = self == .text ? row[index] : row[index].trimmed
+        switch self {
+        case .text: appendJSONString(cell, to: &json)
+        case _ where cell.isEmpty: json += "null".utf8
+        case .boolean:
+            guard let value = Self.boolean(cell) else { return false }
+            json += (value ? "true" : "false").utf8
+        case .number(let mark):
+            guard let number = NumberText(cell, mark: row.isNumber(index) ? .point : mark) else {
+                return false
+            }
+            number.appendJSON(to: &json)
+        case .date(let order):
+            guard
+                let date = DateText(cell, isDeclared: true)?.iso(in: order)
+                    ?? CalendarDate(serial: cell)?.iso
+            else { return false }
+            json += "\"\(date)\"".utf8
+        }
+        return true
+    }
+}

@@ -1,0 +1,216 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshClient
+import MeshCore
+import MeshCrypto
+import MeshTable
+
+/// Rows that are sent together. They all go to one site.
+struct RowBatch: Sendable {
+    /// A server accepts 960 KiB.
+    private static let byteCountMax = 800 << 10
+    /// The most that a record adds to its key and value, unless it has many writers.
+    private static let overhead = 256
+
+    let site: String?
+    private(set) var records: [ImportRecord] = []
+    /// Hashes of the keys. A collision only delays a batch.
+    private(set) var keys: Set<Int> = []
+    private var byteCount = 0
+
+    init(site: String?) { self.site = site }
+
+    func hasRoom(for record: ImportRecord) -> Bool {
+        records.isEmpty || byteCount + Self.size(of: record) <= Self.byteCountMax
+    }
+
+    mutating func append(_ record: ImportRecord) {
+        byteCount += Self.size(of: record)
+        var hasher = Hasher()
+        record.key.withUnsafeBytes { hasher.combine(bytes: $0) }
+        keys.insert(hasher.finalize())
+        records.append(record)
+    }
+
+    private static func size(of record: ImportRecord) -> Int {
+        switch record.value {
+        case .json(let bytes), .exported(let bytes): record.key.count + bytes.count + overhead
+        case .count: record.key.count + overhead
+        }
+    }
+}
+
+/// What became of a batch. The rows that were written are its first.
+struct BatchOutcome: Sendable {
+    var written = 0
+    /// Rows that were sent without a response that settles their fate.
+    var unconfirmed = 0
+    var failure: Failure?
+}
+
+/// Writes one batch. If the server rejects a row, the rows before it are still written.
+struct BatchWriter: Sendable {
+    private typealias Rows = ArraySlice<ImportRecord>
+
+    private static let attemptsMax = 10
+
+    let client: NodeClient
+    let namespace: String
+    let name: InputName
+
+    func write(_ batch: RowBatch, idempotencyKey: String?) async -> BatchOutcome {
+        var outcome = BatchOutcome()
+        // A rejected batch is halved until it fits or only the row at fault is left.
+        var (rest, size) = (batch.records[...], batch.records.count)
+        while !rest.isEmpty {
+            let rows = rest.prefix(size)
+            do {
+                let key = rows.count == batch.records.count ? idempotencyKey : nil
+                try await write(rows, at: batch.site, idempotencyKey: key)
+                outcome.written += rows.count
+                rest = rest.dropFirst(rows.count)
+            } catch let problem as Problem where problem.mayBeAboutOneRow && rows.count > 1 {
+                size = rows.count / 2
+            } catch {
+                let status = (error as? Problem)?.status ?? 500
+                if status >= 500, status != 507 { outcome.unconfirmed = rows.count }
+                outcome.failure = failure(error, rows: rows)
+                break
+            }
+        }
+        return outcome
+    }
+
+    private func write(_ rows: Rows, at site: String?, idempotencyKey: String?) async throws {
+        if case .count = rows.first?.value { return try await setCounters(rows, at: site) }
+        do {
+            try await send(puts(rows), to: site, idempotencyKey: idempotencyKey)
+        } catch let problem as Problem
+            where ["exists", "idempotency_mismatch"].contains(problem.code)
+        {
+            // A log may hold some of the rows from an earlier version of the file.
+            var missing: [ImportRecord] = []
+            for row in rows {
+                let stored: NodeClient.Value?
+                do { stored = try await value(of: row, at: site) } catch is Problem {
+                    throw problem
+                }
+                if stored.map({ row.value.equals($0.body) }) != true { missing.append(row) }
+            }
+            try await send(puts(missing[...]), to: site, idempotencyKey: nil)
+        }
+    }
+
+    /// Increments each counter by its difference from the wanted value, so that a second run
+    /// changes nothing.
+    private func setCounters(_ rows: Rows, at site: String?) async throws {
+        var writes: [UInt8] = []
+        var seen: Set<[UInt8]> = []
+        for row in rows.reversed() where seen.insert(row.key).inserted {
+            guard case .count(let wanted) = row.value else { continue }
+            let amounts: [Int64]
+            if let stored = try await value(of: row, at: site) {
+                guard let current = (try? stored.decoded(as: [String: Int64].self))?["value"],
+                    current.magnitude < 1 << 62
+                else {
+                    throw ClientError.unexpected("a counter's value is not an integer")
+                }
+                amounts = current == wanted ? [] : [wanted - current]
+            } else {
+                // An increment cannot be zero, so it takes two to create a counter at zero.
+                amounts = wanted == 0 ? [1, -1] : [wanted]
+            }
+            for amount in amounts {
+                begin("increment", of: row, in: &writes)
+                writes += "\"by\":\(amount)}".utf8
+            }
+        }
+        try await send(writes, to: site, idempotencyKey: "import-\(Hex.encode(Sodium.random(16)))")
+    }
+
+    private func puts(_ rows: Rows) -> [UInt8] {
+        var writes: [UInt8] = []
+        for row in rows {
+            begin("put", of: row, in: &writes)
+            if case .json(let json) = row.value {
+                writes += "\"value\":".utf8
+                writes += json
+            } else if case .exported(let members) = row.value {
+                writes += members
+            }
+            writes.append(UInt8(ascii: "}"))
+        }
+        return writes
+    }
+
+    private func begin(_ operation: String, of row: ImportRecord, in writes: inout [UInt8]) {
+        writes += (writes.isEmpty ? "{\"op\":\"" : ",{\"op\":\"").utf8
+        writes += operation.utf8
+        writes += "\",\"key\":".utf8
+        JSONText.append(row.key, to: &writes)
+        writes.append(UInt8(ascii: ","))
+    }
+
+    private func send(_ writes: [UInt8], to site: String?, idempotencyKey: String?) async throws {
+        guard !writes.isEmpty else { return }
+        var body = Array("{\"namespace\":".utf8)
+        JSONText.append(Array(namespace.utf8), to: &body)
+        if let site {
+            body += ",\"site\":".utf8
+            JSONText.append(Array(site.utf8), to: &body)
+        }
+        body += ",\"writes\":[".utf8
+        body += writes
+        body += "]}".utf8
+        try await retrying { try await client.batch(json: body, optionalKey: idempotencyKey) }
+    }
+
+    private func value(of row: ImportRecord, at site: String?) async throws -> NodeClient.Value? {
+        do {
+            return try await retrying {
+                try await client.value(namespace, row.key[...].string, site: site)
+            }
+        } catch let problem as Problem where problem.code == "not_found" { return nil }
+    }
+
+    /// Waits for a server that is busy.
+    private func retrying<Value>(_ request: () async throws -> Value) async throws -> Value {
+        for attempt in 1..<Self.attemptsMax {
+            do { return try await request() } catch let problem as Problem
+                where [429, 503].contains(problem.status)
+            {
+                try await Task.sleep(for: .milliseconds(200 * attempt))
+            }
+        }
+        return try await request()
+    }
+
+    private func failure(_ error: any Error, rows: Rows) -> Failure {
+        guard let problem = error as? Problem, let first = rows.first, let last = rows.last else {
+            return Failure(of: error) ?? Failure("\(error)")
+        }
+        guard rows.count == 1 else {
+            return Failure(name("lines \(first.line) to \(last.line): \(problem.detail)"))
+        }
+        let detail = problem.detail.trimmingPrefix("write 0: ")
+        return Failure(name("key \(first.key[...].quoted): \(detail)", line: first.line))
+    }
+}
+
+extension Problem {
+    fileprivate var mayBeAboutOneRow: Bool { [400, 403, 409, 413, 415, 422].contains(status) }
+}
+
+extension ImportRecord.Value {
+    fileprivate func equals(_ body: [UInt8]) -> Bool {
+        guard case .exported(let members) = self else { return self == .json(body) }
+        struct Exported: Decodable {
+            let text: String?
+            let base64: Data?
+        }
+        let value = try? JSONDecoder().decode(
+            Exported.self, from: Data("{".utf8) + members + "}".utf8)
+        return value?.text?.utf8.elementsEqual(body) ?? (value?.base64 == Data(body))
+    }
+}

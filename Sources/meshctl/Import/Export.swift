@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshClient
+
+/// Prints a namespace.
+struct Export: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Export a namespace as JSON, one record per line.",
+        discussion: """
+            Records are printed in key order. To resume an interrupted export, pass the last key \
+            printed to --after. With --signed, the output is the signed commits and their \
+            certificates, which tools/verify-export.py can verify independently.
+
+            --site '*' exports every site that this server holds, one after the other. Each \
+            record's scope names its site, and --after then takes SITE/KEY.
+
+            Example:
+              meshctl export menu > menu.ndjson
+            """)
+
+    @OptionGroup var connection: Connection
+    @OptionGroup var place: Place
+    @Argument(help: "The namespace.") var namespace: String
+    @Flag(help: "Export signed commits instead of values.") var signed = false
+    @Option(help: "Start after this key.") var after: String?
+
+    func validate() throws {
+        if signed, after != nil {
+            throw ValidationError(
+                "--after cannot be combined with --signed, because commits are not ordered by key")
+        }
+    }
+
+    func run() async throws {
+        let client = try connection.client()
+        if signed {
+            if let site = place.site, site != "*" {
+                Console.complain("warning: --signed exports all sites, not only \(site)")
+            }
+            for try await line in try await client.signedExport(namespace) {
+                Console.write(line + [10])
+            }
+            return
+        }
+        var progress = ExportProgress()
+        var isEmpty = true
+        for (site, start) in try await parts(client) {
+            var next = start
+            repeat {
+                let page = try await client.list(namespace, after: next, site: site)
+                for record in page.records { try Console.json(record) }
+                progress.show(more: page.records.count)
+                isEmpty = isEmpty && page.records.isEmpty
+                next = page.next
+            } while next != nil
+        }
+        progress.end()
+        if isEmpty, after == nil { await place.hint(of: namespace, client) }
+        await warnOfHiddenRecords(client)
+    }
+
+    /// The sites to export, each with the key to start after.
+    private func parts(_ client: NodeClient) async throws -> [(site: String?, after: String?)] {
+        guard place.site == "*" else { return [(place.site, after)] }
+        guard try await audience(client) == "site" else { return [(nil, after)] }
+        let sites = try await scopes(client).filter { $0.hasPrefix("site/") }
+            .map { String($0.dropFirst("site/".count)) }.sorted()
+        // Digests omit what a token may not read. A list request reports that as an error.
+        guard let after else { return sites.isEmpty ? [(nil, nil)] : sites.map { ($0, nil) } }
+        let last = after.split(separator: "/", maxSplits: 1).map(String.init)
+        guard last.count == 2, sites.contains(last[0]) else {
+            throw Failure("with --site '*', --after must be SITE/KEY for a site that has records")
+        }
+        return sites.drop { $0 != last[0] }.map { ($0, $0 == last[0] ? last[1] : nil) }
+    }
+
+    private func audience(_ client: NodeClient) async throws -> String? {
+        let policies = try await client.namespaces().namespaces.filter { $0.name == namespace }
+        return (policies.first { $0.current == true } ?? policies.first)?.audience
+    }
+
+    /// The audiences under which this server holds records, such as `all` or `site/s1`.
+    private func scopes(_ client: NodeClient) async throws -> [String] {
+        try await client.digest().digests
+            .filter { $0.records > 0 && $0.scope.hasPrefix("\(namespace)@") }
+            .map { String($0.scope.dropFirst(namespace.count + 1)) }
+    }
+
+    /// Records written before a change of audience cannot be listed, so a backup would lack them.
+    private func warnOfHiddenRecords(_ client: NodeClient) async {
+        guard
+            let policies = try? await client.namespaces().namespaces.filter({ $0.name == namespace }
+            ),
+            Set(policies.map(\.audience)).count > 1,
+            let current = try? await audience(client), let held = try? await scopes(client)
+        else { return }
+        let own = current.split(separator: ":").joined(separator: "/")
+        let hidden = held.filter { $0 != own && !(own == "site" && $0.hasPrefix("site/")) }
+        guard let first = hidden.first else { return }
+        Console.complain(
+            "warning: records written under an earlier audience (\(namespace)@\(first)) are not in this export; --signed includes them"
+        )
+    }
+}

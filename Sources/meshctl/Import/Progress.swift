@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshProcess
+
+/// How far an import has come, on a terminal.
+struct ImportProgress {
+    private let size: Int
+    private let began = Date()
+    private var shown = Date.distantPast
+
+    init(size: Int) { self.size = size }
+
+    mutating func show(rows: Int, bytes: Int) {
+        let now = Date()
+        guard Console.isErrorTerminal, now.timeIntervalSince(shown) > 0.2 else { return }
+        shown = now
+        let seconds = max(0.001, now.timeIntervalSince(began))
+        let left = bytes > 0 ? seconds / Double(bytes) * Double(max(0, size - bytes)) : 0
+        let percent = size > 0 ? min(100, 100 * bytes / size) : 100
+        let text =
+            "\r\(rows) rows, \(Int(Double(rows) / seconds))/s"
+            + (bytes > 0 ? ", \(percent) %, \(Int(left)) s left " : " ")
+        StandardStream.errors.write(text.utf8)
+    }
+
+    func end() {
+        if Console.isErrorTerminal { Console.complain("") }
+    }
+}
+
+/// How many records an export has printed, on a terminal, where they go elsewhere.
+struct ExportProgress {
+    private let began = Date()
+    private var shown = Date.distantPast
+    private var count = 0
+    private let isShown = Console.isErrorTerminal && !Console.isTerminal
+
+    mutating func show(more records: Int) {
+        count += records
+        let now = Date()
+        guard isShown, now.timeIntervalSince(shown) > 0.2 else { return }
+        shown = now
+        let rate = Double(count) / max(0.001, now.timeIntervalSince(began))
+        StandardStream.errors.write("\r\(count) records, \(Int(rate))/s ".utf8)
+    }
+
+    func end() {
+        if isShown { Console.complain("") }
+    }
+}
