@@ -64,6 +64,7 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
             _ = try? multiplexer.receive(Array(message), now: now)
         }
     },
+    "table": { TableFuzz.run($0) },
     "record": { bytes in
         if let record = try? Record(decoding: bytes) { check(record.encoded, bytes) }
     },
