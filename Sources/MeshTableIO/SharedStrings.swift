@@ -2,9 +2,9 @@
 
 import MeshTable
 
-/// A workbook's table of strings. All but its last few MiB are in a temporary file.
+/// A workbook's table of strings. A large one is kept in a temporary file.
 final class SharedStrings {
-    private static let memorySizeMax = 2 << 20
+    private static let memorySizeMax = 256 << 10
     private static let countMax = 4_000_000
     private static let sizeMax = 1 << 30
 
