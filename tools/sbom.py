@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the two programs are made of, as a CycloneDX 1.5 bill of materials on standard output.
 
-sbom.py: after a build; each Swift package with its version, licence and address, the toolchain, and the four C libraries.
+sbom.py: after a build; each Swift package with its version, licence and address, the toolchain, and the C libraries.
 sbom.py --check: says what differs from tools/dependencies.tsv, the list that a person has read: a package that came or went,
 another version, another licence. Exit 1 if anything does.
 """

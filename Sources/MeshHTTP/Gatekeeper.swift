@@ -110,7 +110,7 @@ struct Gatekeeper: Sendable {
             .vary: "Origin", .accessControlAllowOrigin: origin,
             .accessControlExposeHeaders: """
             ETag, Mesh-Siblings, Mesh-Author, Mesh-Cursor, Retry-After, Mesh-Release, \
-            Mesh-Warning, Location, Preference-Applied, Accept-Ranges, Content-Range
+            Mesh-Warning, Mesh-Warnings, Location, Preference-Applied, Accept-Ranges, Content-Range
             """,
         ]
         // Pages of the site's other servers must bring a token, never a cookie.
