@@ -16,6 +16,10 @@ struct Connector {
         var cells: [Oracle.Cell: [Oracle.WriteID]]
         /// Set for an entry of a log.
         var entry: Dot?
+        /// Set for a state that had siblings: its key and its visible value.
+        var conflict: (key: RecordKey, value: [UInt8]?)?
+        /// How often the connector had changed servers when it received the row.
+        var serverChanges = 0
     }
 
     private struct Connection {
@@ -25,6 +29,8 @@ struct Connector {
     }
 
     private var connection: Connection?
+    private var lastServer: Int?
+    private var serverChanges = 0
     private var cursor: String?
     private var progress: [Scope: [String: String]] = [:]
     private var seen: Set<String> = []
@@ -49,6 +55,9 @@ struct Connector {
                 throw Simulation.Failed(reason: "the feed refuses its own progress of \(scope)")
             }
             subscription.scopes[scope] = restored
+        }
+        if lastServer != node.index {
+            (lastServer, serverChanges) = (node.index, serverChanges + 1)
         }
         let certificate = node.identity.certificate
         let filter = FeedSubscription.Filter(scopes: {
@@ -84,7 +93,9 @@ struct Connector {
                 cells: [cell: [Apps.number(entry.record.body)]], entry: entry.dot)
         case .change(let key, _, let state, _) where isNew:
             table[scope, default: [:]][key.description] = Row(
-                cells: apps.shown(state, of: key, in: scope))
+                cells: apps.shown(state, of: key, in: scope),
+                conflict: state.versions.count > 1 ? (key, state.value?.record.body) : nil,
+                serverChanges: serverChanges)
             stale[scope]?.remove(key.description)
         case .reset where isNew:
             stale[scope] = Set((table[scope] ?? [:]).filter { $0.value.entry == nil }.keys)
@@ -100,18 +111,24 @@ struct Connector {
 
     /// The table as the oracle compares it with a server.
     ///
-    /// An archive keeps the entries that the mesh has lost with a disk, so these are left out.
-    /// Entries that a revocation has cut off are not.
+    /// Two documented differences are left out: entries that the mesh has lost with a disk, unless
+    /// a revocation cut them off, and superseded siblings that an earlier server still showed.
     func cells(
-        comparedWith shown: [Oracle.Cell: [Oracle.WriteID]], isCut: (Dot, Scope) -> Bool
-    ) -> [Oracle.Cell: [Oracle.WriteID]] {
+        comparedWith shown: [Oracle.Cell: [Oracle.WriteID]], at store: Store
+    ) throws -> [Oracle.Cell: [Oracle.WriteID]] {
+        let revoked = try store.read { try $0.facts(Needs()).revoked }
         var all: [Oracle.Cell: Set<Oracle.WriteID>] = [:]
         for (scope, rows) in table {
             for row in rows.values {
-                let isArchived = row.entry.map { !isCut($0, scope) } ?? false
+                var mayHaveMore = false
+                if let dot = row.entry {
+                    mayHaveMore = dot.sequence <= revoked.end(of: dot.author, in: scope) ?? .max
+                } else if let (key, value) = row.conflict, row.serverChanges < serverChanges {
+                    mayHaveMore = try store.get(key, in: scope)?.value?.record.body == value
+                }
                 for (cell, values) in row.cells {
                     all[cell, default: []].formUnion(
-                        values.filter { !isArchived || shown[cell]?.contains($0) == true })
+                        values.filter { !mayHaveMore || shown[cell]?.contains($0) == true })
                 }
             }
         }

@@ -51,10 +51,7 @@ struct ConnectorDriver {
             connectors[site] = connector
             let shown = try apps.everything(store).filter { node.reads($0.key.scope) }
                 .mapValues { Array(Set($0)) }
-            let revoked = try store.read { try $0.facts(Needs()).revoked }
-            let cells = connector.cells(comparedWith: shown) { dot, scope in
-                dot.sequence > revoked.end(of: dot.author, in: scope) ?? .max
-            }
+            let cells = try connector.cells(comparedWith: shown, at: store)
             let name = "the connector of \(site)"
             apps.oracle.restart(name, cells.filter { node.reads($0.key.scope) })
             if let fault = apps.oracle.judge(follower: name, shown) {
