@@ -152,8 +152,18 @@ let package = Package(
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ]),
         .target(
+            name: "MeshConsole", exclude: ["Assets/types.d.ts"],
+            resources: [
+                "index.html", "console.css", "icon.svg", "access.js", "api.js", "chart.js",
+                "conflicts.js", "connectors.js", "content.js", "data.js", "diagnosis.js", "dom.js",
+                "events.js", "fleet.js", "format.js", "issues.js", "main.js", "page.js",
+                "record.js", "session.js", "site.js", "sql.js", "summary.js", "topology.js",
+                "values.js", "widgets.js",
+            ].map { .embedInCode("Assets/" + $0) }, swiftSettings: settings),
+        .target(
             name: "MeshHTTP",
             dependencies: [
+                "MeshConsole",
                 "Mesh", "MeshAPI", "MeshHTTPServer", "MeshTLS",
                 // For the value types that requests name.
                 "MeshCore", "MeshTrust", "MeshReplication", "MeshContent", "MeshQuery",

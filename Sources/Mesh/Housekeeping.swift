@@ -30,6 +30,7 @@ extension MeshNode {
         var memory = Memory(written: store.writtenCount)
         while !Task.isCancelled {
             post(.host(host))
+            await activity.sample()
             try? await Task.sleep(for: Self.pause, tolerance: .seconds(2))
             if Task.isCancelled { return }
             if due <= .now {

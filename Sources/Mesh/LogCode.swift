@@ -56,6 +56,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     // Apps.
     case certificateEnds = "certificate_ends"
     case certificateUnread = "certificate_unread"
+    case operatorAction = "operator_action"
 
     // The program.
     case settingsRead = "settings_read"
@@ -82,6 +83,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
             .content
         case .certificateEnds, .certificateUnread: .http
+        case .operatorAction: .http
         case .settingsRead, .settingsWrong: .program
         }
     }
@@ -102,6 +104,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .settingsWrong:
             .error
         case .databaseRebuilt, .retryUnverified: .warning
+        case .operatorAction: .notice
         case .databaseCorrupt, .probeFailed: .error
         case .diskFailed, .revoked, .writesLost: .critical
         }

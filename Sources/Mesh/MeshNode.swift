@@ -53,6 +53,7 @@ public final class MeshNode: Sendable {
     let queryEngine: QueryEngine
     let discoveryLog = Mutex(DiscoveryLog())
     let inquiryState = InquiryState()
+    let activityLog = ActivityLog()
     let hasLeft = Mutex(false)
     let leaving = Mutex(LeavePhase.stays)
     let renewal = Mutex(Renewal.none)
@@ -71,6 +72,7 @@ public final class MeshNode: Sendable {
         _ configuration: MeshConfiguration, backend: some StorageBackend, key: UnlockedKey?,
         logger: Logger
     ) throws {
+        let logger = activityLog.recording(logger)
         storage = try backend.open(configuration, key: key, logger: logger)
         store = storage.store
         self.configuration = configuration

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshIdentity
 internal import MeshStore
+internal import MeshTrust
 
 extension MeshNode {
     /// Reads and writes records.
@@ -26,6 +28,9 @@ extension MeshNode {
 
     /// The addresses at which applications reach the servers of this site.
     package var siteDirectory: SiteDirectory { SiteDirectory(node: self) }
+
+    /// The name of the mesh.
+    package var meshName: String { store.identity.root.name }
 
     /// The threads on which service calls may wait for the database.
     package var readers: any TaskExecutor { store.readers }

@@ -231,6 +231,8 @@ public struct StatusView: Codable, Sendable {
         public var scope: String
         /// Live records, deletions among them.
         public var records: Int
+        /// This scope's share of the site's unsent records; nil if it has none.
+        public var unsent: UInt64?
 
         /// Fills in a line.
         public init(scope: String, records: Int) {

@@ -41,6 +41,9 @@ struct APIHandler: RequestHandler {
     func decorate(_ response: inout Response, for request: Request) {
         // Published files are pages; no other response may act as one.
         if case .file = response.body { return }
+        if let page = ConsoleResource.securityFields(for: request) {
+            return response.headers.add(page)
+        }
         if !request.path.hasPrefix("/content/") { response.headers.add(Gatekeeper.answerFields) }
     }
 
@@ -66,6 +69,10 @@ struct APIHandler: RequestHandler {
             request.method == .GET || request.method == .HEAD
         {
             return .respond(try content(request))
+        }
+        if audience == .apps, ConsoleResource.serves(request) {
+            try gate.checkHost(request)
+            return .respond(try ConsoleResource.get(request))
         }
         if audience == .apps, RouteTable.isForAnybody(request) {
             try gate.checkHost(request)
@@ -107,8 +114,10 @@ struct APIHandler: RequestHandler {
                 isUrgent: match.route.need == .anybody
             ) { [node, resources] request in
                 let call = Call(request: request, names: match.names, access: access)
-                return try node.withoutBlocking { try match.route.act(resources, call) }
+                let answer =
+                    try node.withoutBlocking { try match.route.act(resources, call) }
                     ?? .blocking { try match.route.act(resources, call) }
+                return Audit(call, to: match.route, on: node)?.observing(answer) ?? answer
             })
     }
 

@@ -195,7 +195,8 @@ public struct APIServer: Sendable {
         ready: @escaping @Sendable () async -> Void
     ) async throws {
         let resources = Resources(
-            node: node, feeds: limits.feeds, meter: meter, sites: KnownSites(node),
+            node: node, configuration: configuration, feeds: limits.feeds, meter: meter,
+            sites: KnownSites(node),
             isLegacy: configuration.isLegacy)
         let handler = APIHandler(
             node: node,

@@ -19,6 +19,12 @@ extension Access {
                 throw Problem.forbidden(
                     "the token does not allow \(namespace):w; create one with that grant")
             }
+        case .operatorGrant(let needed):
+            guard let right = operatorRight, right >= needed else {
+                throw Problem.forbidden(
+                    "this route needs the admin socket, or a token that allows _operator:\(needed == .write ? "w" : "r")"
+                )
+            }
         case .operators:
             guard isAdmin else {
                 throw Problem.forbidden("this route is served only on the admin socket")

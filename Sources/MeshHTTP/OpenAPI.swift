@@ -152,6 +152,10 @@ enum OpenAPI {
                 "The maximum number of records.",
                 ["type": "integer", "minimum": 1, "maximum": 1000]
             ),
+            "max_age": (
+                "Accept a response that was built up to this many seconds ago; see the header `Age`.",
+                ["type": "integer", "minimum": 0, "maximum": ResponseCache.secondsMax]
+            ),
             "question": (
                 "The kind of report to request.",
                 [

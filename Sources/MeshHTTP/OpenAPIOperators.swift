@@ -14,7 +14,7 @@ enum OperatorSchemas {
             "Left": response([:], optional: ["heir": text("The peer that holds all its records.")]),
             "Digests": digests, "Namespace": namespace,
             "Namespaces": response(["namespaces": list("Namespace", "All visible policies.")]),
-        ]
+        ].merging(ofConsole) { $1 }
     }
 
     private static var issue: Object {
@@ -29,7 +29,9 @@ enum OperatorSchemas {
     }
 
     private static var status: Object {
-        let scope = object(["scope": text("The scope."), "records": count("Live records.")])
+        let scope = object(
+            ["scope": text("The scope."), "records": count("Live records.")],
+            optional: ["unsent": count("Its records that the centre has not confirmed, if any.")])
         return response(
             [
                 "mesh": text("The mesh's name."), "mesh_id": text("The mesh's identity."),
@@ -194,31 +196,31 @@ enum OperatorSchemas {
         ]
     }
 
-    private static var role: Object { ["type": "string", "enum": ["central", "edge"]] }
+    static var role: Object { ["type": "string", "enum": ["central", "edge"]] }
     private static var issues: Object { list("Issue", "What is wrong; empty if healthy.") }
     private static var lines: Object { texts("The issues as lines of English.") }
 
-    private static func response(
+    static func response(
         _ required: [String: Object], optional: [String: Object] = [:]
     ) -> Object {
         object(required.merging(["v": count("The API version.")]) { $1 }, optional: optional)
     }
 
-    private static func object(
+    static func object(
         _ required: [String: Object], optional: [String: Object] = [:]
     ) -> Object {
         OpenAPI.object(required.merging(optional) { $1 }, required: required.keys.sorted())
     }
 
-    private static func text(_ description: String) -> Object { OpenAPI.text(description) }
+    static func text(_ description: String) -> Object { OpenAPI.text(description) }
 
-    private static func count(_ description: String) -> Object { OpenAPI.number(description) }
+    static func count(_ description: String) -> Object { OpenAPI.number(description) }
 
-    private static func real(_ description: String) -> Object {
+    static func real(_ description: String) -> Object {
         ["type": "number", "description": description]
     }
 
-    private static func flag(_ description: String) -> Object {
+    static func flag(_ description: String) -> Object {
         ["type": "boolean", "description": description]
     }
 

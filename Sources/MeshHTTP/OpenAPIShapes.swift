@@ -267,6 +267,10 @@ extension OpenAPI {
             "GET /v1/peers": json("List the servers of the mesh.", reference("Peers")),
             "GET /v1/sites": json("List the sites, the least healthy first.", reference("Sites")),
             "GET /v1/status": json("Get the state and health of this server.", reference("Status")),
+            "GET /v1/whoami": json("Get the caller's identity and grants.", reference("Caller")),
+            "GET /v1/history": json(
+                "Get the last hour of lag, writes and disk space.", reference("History")),
+            "GET /v1/events": json("List this server's recent events.", reference("Events")),
             "POST /v1/ask/{server*}": json(
                 "Get the diagnostics of another server.",
                 ["anyOf": ["Status", "Why", "Discovery", "LogLines"].map(reference)]),

@@ -8,6 +8,8 @@ internal import MeshTrust
 /// calls its resource: `{ try $0.tokens.list($1) }`.
 struct Resources: Sendable {
     let node: MeshNode
+    let configuration: APIConfiguration
+    let reports = ResponseCache()
     let feeds: Allowance
     let meter: RequestMeter
     let sites: KnownSites
@@ -42,5 +44,6 @@ struct Resources: Sendable {
     var root: RootResource { RootResource(root: node.trust.root) }
     var channels: ChannelResource { ChannelResource(content: node.content) }
     var releases: ReleaseResource { ReleaseResource(content: node.content) }
+    var caller: CallerResource { CallerResource(node: node, configuration: configuration) }
     var servers: ServerResource { ServerResource(node: node) }
 }

@@ -22,6 +22,8 @@ struct Route: Sendable {
         case reads(String)
         /// Whoever may write one.
         case writes(String)
+        /// The admin socket, or a token with this right to `_operator`.
+        case operatorGrant(AppGrant.Right)
         /// Operators, on the admin socket.
         case operators
     }

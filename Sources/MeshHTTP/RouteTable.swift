@@ -17,7 +17,7 @@ enum RouteTable {
         let names: [String]
     }
 
-    static let all = records + ofServers + ofApps + trust + content
+    static let all = records + ofServers + ofApps + trust + content + ofConsole
 
     /// By the word that tells them apart best: the one after `v1`.
     private static let byWord = Dictionary(grouping: all) { word(of: Route.split($0.template)) }
@@ -134,26 +134,34 @@ enum RouteTable {
     // MARK: The server and its peers
 
     private static let mesh = Route.Need.reads(NamespacePolicy.meshNamespace)
+    private static let viewing = Route.Need.operatorGrant(.read)
+    private static let acting = Route.Need.operatorGrant(.write)
 
     private static let ofServers: [Route] = [
         .later(.GET, "/metrics", for: mesh) { api, _ in try await api.metrics.scrape() },
-        .later(.GET, "/v1/peers", query: ["site"], for: mesh) { try await $0.fleet.peers($1) },
-        .later(.POST, "/v1/ask/{server*}", query: ["question", "subject"], for: .operators) {
+        .polled("/v1/peers", query: ["site"], for: mesh) { try await $0.fleet.peers($1) },
+        .later(.POST, "/v1/ask/{server*}", query: ["question", "subject"], for: viewing) {
             try await $0.fleet.ask($1)
         },
-        .later(.GET, "/v1/sites", for: mesh) { api, _ in try await api.fleet.sites() },
-        .later(.GET, "/v1/status", for: mesh) { api, _ in try await api.fleet.status() },
-        .later(.GET, "/v1/discovery", for: .operators) { api, _ in
+        .polled("/v1/sites", for: mesh) { api, _ in try await api.fleet.sites() },
+        .polled("/v1/status", for: mesh) { api, _ in try await api.fleet.status() },
+        .later(.GET, "/v1/discovery", for: viewing) { api, _ in
             try await api.fleet.discovery()
         },
-        .later(.GET, "/v1/why/{subject*}", for: .operators) { try await $0.fleet.why($1) },
+        .later(.GET, "/v1/why/{subject*}", for: viewing) { try await $0.fleet.why($1) },
         .later(.POST, "/v1/leave", query: ["force"], for: .operators) {
             try await $0.fleet.leave($1)
         },
-        Route(.POST, "/v1/sync", for: .operators) { api, _ in .now(api.fleet.sync()) },
+        Route(.POST, "/v1/sync", for: acting) { api, _ in .now(api.fleet.sync()) },
         .later(.POST, "/v1/unlock/{server*}", query: ["from"], for: .operators) { api, call in
             try await api.enrolments.unlock(try await api.fleet.server(call), call)
         },
+    ]
+
+    private static let ofConsole: [Route] = [
+        Route(.GET, "/v1/whoami") { .now(try $0.caller.get($1)) },
+        .later(.GET, "/v1/history", for: mesh) { api, _ in try .json(api.node.activity.history()) },
+        .later(.GET, "/v1/events", for: mesh) { try .json($0.node.activity.events(as: $1.access)) },
     ]
 
     // MARK: Apps
@@ -208,7 +216,7 @@ enum RouteTable {
     private static let publishing = Route.Need.writes(ContentSpecification.namespace)
 
     private static let content: [Route] = [
-        .later(.GET, "/v1/content", for: reading) { api, _ in try await api.channels.list() },
+        .polled("/v1/content", for: reading) { api, _ in try await api.channels.list() },
         .later(.GET, "/v1/content/manifests/{manifest}", for: reading) {
             try await $0.releases.manifest($1)
         },
@@ -231,10 +239,10 @@ enum RouteTable {
         .later(.POST, "/v1/content/commit", for: publishing, body: .publication) {
             try await $0.releases.commit($1)
         },
-        .later(.POST, "/v1/content/rollback/{channel}", for: .operators) {
+        .later(.POST, "/v1/content/rollback/{channel}", for: acting) {
             try await $0.channels.rollBack($1)
         },
-        .later(.POST, "/v1/content/verify/{channel}", for: .operators) {
+        .later(.POST, "/v1/content/verify/{channel}", for: acting) {
             try await $0.channels.verify($1)
         },
     ]

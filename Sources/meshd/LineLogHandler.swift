@@ -92,6 +92,8 @@ enum LogRate {
     static func admit(_ code: String, _ level: Logger.Level) -> Int? {
         // Who wants to see everything does.
         if level < .info { return 0 }
+        // An audit trail must have no gaps.
+        if code == LogCode.operatorAction.rawValue { return 0 }
         let now = Int64(Date().timeIntervalSince1970 / 60)
         return minutes.withLock { minutes in
             var minute = minutes[code] ?? Minute(number: now)

@@ -35,8 +35,11 @@ public struct FleetService: Sendable {
             uptimeSeconds: node.uptime.seconds, linked: snapshot.peers.count,
             gateway: survey.name(of: snapshot.gateway),
             clockOffsetSeconds: survey.medianClockOffset?.seconds,
-            scopes: try store.scopes().map {
-                .init(scope: $0.description, records: try store.liveCount(in: $0))
+            scopes: try store.scopes().map { scope in
+                var view = StatusView.ScopeView(
+                    scope: scope.description, records: try store.liveCount(in: scope))
+                view.unsent = snapshot.unsent?[scope].flatMap { $0.count > 0 ? $0.count : nil }
+                return view
             },
             diskBytes: try store.diskBytes(), diskFreeBytes: Int(clamping: node.disk?.free ?? 0),
             holes: facts.corruptRecords,

@@ -29,7 +29,7 @@ package enum Access: Sendable, Equatable {
     /// Whether the client has a grant for any part of a namespace.
     package func knows(_ namespace: String) -> Bool {
         guard case .token(let token) = self else { return self != .nobody }
-        return token.grants.contains { $0.covers(namespace) }
+        return token.effectiveGrants.contains { $0.covers(namespace) }
     }
 
     /// Whether the client may read every key of a namespace that starts with `prefix`.
@@ -42,7 +42,7 @@ package enum Access: Sendable, Equatable {
         // Remote diagnostics are for operators only.
         if namespace == Inquiry.namespace, !isAdmin { return nil }
         guard case .token(let token) = self else { return self == .nobody ? nil : .write }
-        return token.grants.filter { $0.covers(namespace, prefix) }.map(\.right).max()
+        return token.effectiveGrants.filter { $0.covers(namespace, prefix) }.map(\.right).max()
     }
 
     /// Fails unless the client may read every key of a namespace that starts with `prefix`.

@@ -28,7 +28,8 @@ struct TokenCommand: AsyncParsableCommand {
                 and write keys that have no value) or w (read, write and delete). PREFIX restricts \
                 it to keys with that prefix. The namespace * matches every application namespace. \
                 _mesh:r allows reading peers, status and metrics, and _mesh:w allows submitting \
-                signed policies.
+                signed policies. _operator:r allows viewing health and diagnostics in the console, \
+                and _operator:w also allows rollback, verification and sync.
 
                 Example:
                   meshctl token create --allow orders:a --allow menu:r --out pos.token

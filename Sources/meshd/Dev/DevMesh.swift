@@ -51,6 +51,7 @@ struct DevMesh {
             Holdfast \(meshVersion) development mesh. Do not use it in production. Ctrl-C stops it.
 
             \(addresses.joined(separator: "\n"))
+              Console     \(nodes[0].url)/ui
               Namespaces  \(namespaces.joined(separator: ", "))
               Data        \(directory.path)\(isTemporary ? " (deleted on exit; --data DIR keeps it)" : "")
               Keys        \(directory.keys)

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Logging
+internal import MeshAPI
+internal import NIOCore
+internal import Synchronization
+
+/// A server's recent measurements and events, in bounded memory. A restart empties it.
+final class ActivityLog: Sendable {
+    /// An hour, at one sample every ten seconds.
+    private static let samplesMax = 360
+    private static let eventsMax = 200
+
+    private let history = Mutex(CircularBuffer<HistoryView.Sample>())
+    private let notices = Mutex(CircularBuffer<EventsView.Event>())
+    /// Separate, so that a flapping link cannot evict the record of who changed what.
+    private let changes = Mutex(CircularBuffer<EventsView.Event>())
+
+    static var nowMilliseconds: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
+
+    /// Oldest first.
+    var samples: [HistoryView.Sample] { history.withLock { Array($0) } }
+
+    /// Newest first.
+    var events: [EventsView.Event] {
+        let all = notices.withLock { Array($0) } + changes.withLock { Array($0) }
+        return all.reversed().sorted { $0.timeMs > $1.timeMs }
+    }
+
+    func add(_ sample: HistoryView.Sample) {
+        history.withLock { $0.append(sample, keeping: Self.samplesMax) }
+    }
+
+    func add(_ event: EventsView.Event) {
+        if event.code == LogCode.operatorAction.rawValue {
+            changes.withLock { $0.append(event, keeping: Self.eventsMax) }
+        } else {
+            notices.withLock { $0.append(event, keeping: Self.eventsMax) }
+        }
+    }
+
+    /// A logger that writes to `logger` and also records events here, whatever the log level.
+    func recording(_ logger: Logger) -> Logger {
+        Logger(label: logger.label) { _ in EventRecorder(base: logger.handler, activity: self) }
+    }
+}
+
+extension CircularBuffer {
+    fileprivate mutating func append(_ element: Element, keeping limit: Int) {
+        if count >= limit { removeFirst() }
+        append(element)
+    }
+}
+
+private struct EventRecorder: LogHandler {
+    var base: any LogHandler
+    let activity: ActivityLog
+
+    var logLevel: Logger.Level {
+        get { min(base.logLevel, .info) }
+        set { base.logLevel = newValue }
+    }
+
+    var metadata: Logger.Metadata {
+        get { base.metadata }
+        set { base.metadata = newValue }
+    }
+
+    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+        get { base[metadataKey: key] }
+        set { base[metadataKey: key] = newValue }
+    }
+
+    func log(event: LogEvent) {
+        if event.level >= base.logLevel { base.log(event: event) }
+        guard event.level >= .info else { return }
+        var fields = (event.metadata ?? [:]).mapValues { "\($0)" }
+        guard let code = fields.removeValue(forKey: LogCode.field) else { return }
+        activity.add(
+            EventsView.Event(
+                timeMs: ActivityLog.nowMilliseconds, level: event.level.rawValue, code: code,
+                message: "\(event.message)", fields: fields))
+    }
+}

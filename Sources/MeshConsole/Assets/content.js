@@ -1,0 +1,321 @@
+// SPDX-License-Identifier: Apache-2.0
+// Channels, their releases and rollouts.
+import { ApiError, get, post } from "./api.js";
+import { h } from "./dom.js";
+import { bytes, count, duration, number, sentence, time } from "./format.js";
+import { problem, problemCard } from "./issues.js";
+import { link } from "./page.js";
+import { me } from "./session.js";
+import { badge, button, card, command, confirmChange, empty, heading, icon, loaded, muted, table } from "./widgets.js";
+
+const ROWS_PER_STEP = 50;
+const FAILURES_SHOWN = 5;
+/** The centre announces itself every 15 minutes. */
+const SILENCE_SECONDS = 1800;
+
+/**
+ * Worst first.
+ * @type {{[phase: string]: [Tone, string]}}
+ */
+const PHASES = {
+  failed: ["bad", "Failed"],
+  fetching: ["busy", "Downloading"],
+  held: ["busy", "Held"],
+  ready: ["busy", "Ready"],
+  active: ["ok", "Up to date"],
+};
+
+/** @param {Progress} server */
+const rank = ({ phase }) => Object.keys(PHASES).indexOf(phase);
+
+/** @param {Channel} channel */
+const serversOf = ({ own, servers }) =>
+  [own, ...servers].sort((a, b) => rank(a) - rank(b) || (a.site < b.site ? -1 : 1));
+
+/** @param {Channel} channel */
+const newest = ({ releases }) => releases[releases.length - 1];
+
+/** @param {string} local */
+const localTime = (local) => local.replace("T", " ");
+
+/** @param {Release} release @param {Channel} channel @param {string} now the server's local time @returns {[Tone, string]} */
+function releaseState(release, { releases, own }, now) {
+  if (release.is_halted) return ["bad", "Halted"];
+  if (release.release === own.active) return ["ok", "Serving"];
+  const due = release.activate_at && release.activate_at > now ? release.activate_at : now;
+  const isReplaced = releases
+    .slice(releases.indexOf(release) + 1)
+    .some(
+      (later) =>
+        !later.is_halted && (later.activate_at ?? "") <= due && [release.audience, "@all"].includes(later.audience),
+    );
+  if (isReplaced) return ["idle", "Replaced"];
+  return ["busy", due > now ? "Scheduled" : "Rolling out"];
+}
+
+/** @param {Channel} channel @param {string} now @returns {[Tone, string]} */
+function channelState(channel, now) {
+  const [worst] = serversOf(channel);
+  const state = releaseState(newest(channel), channel, now);
+  if (state[1] === "Halted" || (state[1] === "Scheduled" && worst.phase !== "failed")) return state;
+  return worst.phase === "active" || worst.phase === "failed" ? PHASES[worst.phase] : ["busy", "Rolling out"];
+}
+
+/** @param {number} value @param {number} max @param {string} label */
+const meter = (value, max, label) =>
+  h("span.meter", null, h("progress", { max: max || 1, value: max ? value : 1, "aria-label": label }), label);
+
+/** @param {Channel} channel */
+function problems(channel) {
+  const { release, is_halted, stages = [] } = newest(channel);
+  const failed = serversOf(channel).filter(({ phase }) => phase === "failed");
+  const reasons = failed
+    .slice(0, FAILURES_SHOWN)
+    .map(({ site, node, reason }) =>
+      h("div", null, `${site}/${node}: ${sentence(reason ?? "no reason was reported")}`),
+    );
+  const more = failed.length > FAILURES_SHOWN && muted(`and ${number(failed.length - FAILURES_SHOWN)} more`);
+  const publish = command(`meshctl content publish ${channel.channel} DIRECTORY --keys KEYS`);
+  if (is_halted || failed.length > 0) {
+    return [
+      problem({
+        tone: "bad",
+        title: is_halted
+          ? `The rollout of ${channel.channel} ${release} is halted`
+          : `${channel.channel} failed on ${count(failed.length, "server")}`,
+        cause: [
+          is_halted &&
+            h("div", null, "A server of an early stage failed its check, so later stages do not get this release."),
+          reasons,
+          more,
+        ],
+        next: [
+          "Fix the cause. To replace the release, roll back, or publish a corrected one with the channel's keys:",
+          publish,
+        ],
+      }),
+    ];
+  }
+  const next = stages.findIndex(({ is_opened }) => !is_opened);
+  if (stages[next - 1]?.servers !== 0) return [];
+  return [
+    problem({
+      tone: "warn",
+      title: `The rollout of ${channel.channel} ${release} cannot continue`,
+      cause: `Stage ${next} (${stages[next - 1].sites}) has no servers, so nobody has tested the release.`,
+      next: ["Publish it again with other stages:", publish],
+    }),
+  ];
+}
+
+/** @param {Content} content */
+function silence({ channels, fresh_seconds: age }) {
+  if (me().role === "central" || channels.length === 0 || (age !== undefined && age < SILENCE_SECONDS)) return [];
+  return [
+    problem({
+      tone: "unknown",
+      title: "The centre may have newer releases",
+      cause:
+        age === undefined
+          ? "This server has not heard from the centre yet."
+          : `This server last heard from the centre ${duration(age)} ago.`,
+      next: "Check the connection under Site. Current content is still served.",
+    }),
+  ];
+}
+
+/** @param {import("./page.js").Page} page @returns {Polled<Content>} */
+const pollContent = (page) => page.poll(4, () => get(["content"], { max_age: 15 }));
+
+/** @type {View} */
+export function contentView(page) {
+  const content = pollContent(page);
+  /** @param {Channel} channel @param {string} now */
+  function row(channel, now) {
+    const [latest, servers] = [newest(channel), serversOf(channel)];
+    const done = servers.filter(({ phase }) => phase === "active").length;
+    return [
+      h("a.name", { href: link(["content", channel.channel]) }, channel.channel),
+      badge(...channelState(channel, now)),
+      channel.own.active ?? muted("nothing yet"),
+      [latest.release, " ", muted(latest.message)],
+      meter(done, servers.length, `${number(done)} of ${number(servers.length)}`),
+    ];
+  }
+  return () => [
+    heading("Content", []),
+    loaded(content, (data) => {
+      const channels = data.channels.filter(newest);
+      return [
+        problemCard([...channels.flatMap(problems), ...silence(data)]),
+        card(
+          "Channels",
+          channels.length > 0
+            ? table(
+                ["Channel", "State", "Serving here", "Newest release", "Servers up to date"],
+                channels.map((one) => row(one, data.local_time)),
+              )
+            : empty(
+                "Nothing is published yet.",
+                "Publishing needs the mesh's keys. Run this where they are kept:",
+                command("meshctl content publish CHANNEL DIRECTORY --keys KEYS"),
+              ),
+        ),
+      ];
+    }),
+  ];
+}
+
+/** @param {Release} release @param {Progress[]} servers */
+function stageList({ release, stages = [], is_halted, hold_seconds = 0 }, servers) {
+  return h(
+    "ol.stages",
+    null,
+    stages.map((stage, index) => {
+      const own = servers.filter((server) => server.target === release && server.stage === index + 1);
+      const done = own.filter(({ phase }) => phase === "active").length;
+      const total = stage.servers ?? own.length;
+      /** @type {[Tone, string]} */
+      let state = ["busy", `${number(done)} of ${count(total, "server")} updated`];
+      if (own.some(({ phase }) => phase === "failed")) state = ["bad", "Failed"];
+      else if (!stage.is_opened)
+        state = [
+          "idle",
+          is_halted ? "Will not open" : `Opens after stage ${index} is healthy for ${duration(hold_seconds)}`,
+        ];
+      else if (stages[index + 1]?.is_opened || (total > 0 && done === total)) state = ["ok", "Done"];
+      return h(
+        "li",
+        null,
+        icon(state[0]),
+        h("div", null, h("strong", null, `Stage ${index + 1}: ${stage.sites}`), h("div.note", null, state[1])),
+      );
+    }),
+  );
+}
+
+/** @param {Progress} server @param {Channel} channel */
+function progressRow(server, { releases }) {
+  const target = releases.find(({ release }) => release === server.target);
+  let note = server.reason;
+  if (server.phase === "held")
+    note ??= target?.is_halted ? "the rollout is halted" : `until stage ${server.stage ?? ""} opens`;
+  if (server.phase === "ready" && server.active === server.target) note ??= "being checked";
+  if (server.phase === "ready")
+    note ??= target?.activate_at ? `until ${localTime(target.activate_at)}` : "waiting for the site's other servers";
+  return [
+    [h("span.name", null, server.site), muted(` ${server.node}`)],
+    [badge(...(PHASES[server.phase] ?? ["unknown", server.phase])), " ", muted(note)],
+    server.active ?? muted("nothing yet"),
+    meter(
+      server.bytes_here,
+      server.bytes_all,
+      `${Math.floor((100 * server.bytes_here) / server.bytes_all) || (server.bytes_all ? 0 : 100)}% of ${server.target}`,
+    ),
+    server.told_seconds === undefined ? "now" : `${duration(server.told_seconds)} ago`,
+  ];
+}
+
+/** @type {View} */
+export function channelView(page) {
+  const name = page.path[1];
+  const content = pollContent(page);
+  let limit = ROWS_PER_STEP;
+
+  /** @param {Release} latest @param {boolean} isScheduled */
+  const rollBack = (latest, isScheduled) =>
+    confirmChange(
+      {
+        title: `Roll back ${name} ${latest.release}?`,
+        body: `${isScheduled ? "This cancels the scheduled release. " : ""}Every site that gets this channel returns to the files before ${latest.release}. Undoing that needs the channel's keys.`,
+        action: "Roll back",
+        isDestructive: true,
+      },
+      async () => {
+        /** @type {Content} */
+        const current = await get(["content"]);
+        if (current.channels.find(({ channel }) => channel === name)?.releases.at(-1)?.release !== latest.release) {
+          throw new ApiError(409, "not_newer", "a newer release has arrived; check it before you roll back");
+        }
+        const { release } = await post(["content", "rollback", name]);
+        content.refresh();
+        return `Rolled back as release ${release}.`;
+      },
+    );
+  const verify = () =>
+    confirmChange(
+      {
+        title: `Verify ${name}?`,
+        body: "This server reads all files of the channel, and downloads damaged ones again.",
+        action: "Verify",
+      },
+      () =>
+        post(["content", "verify", name]).then(
+          ({ chunks, damaged }) => `Read ${count(chunks, "chunk")}; ${number(damaged)} damaged.`,
+        ),
+    );
+
+  return () =>
+    loaded(content, (data) => {
+      const channel = data.channels.filter(newest).find((one) => one.channel === name);
+      if (!channel)
+        return empty(`There is no channel “${name}”.`, h("a", { href: link(["content"]) }, "Show all channels"));
+      const [latest, servers, now] = [newest(channel), serversOf(channel), data.local_time];
+      const canRollBack = channel.releases.length > 1 && latest.rollback_of === undefined;
+      return [
+        heading(
+          [name, " ", badge(...channelState(channel, now))],
+          [["Content", link(["content"])]],
+          me().operator === "act"
+            ? [
+                button("Verify files", verify),
+                canRollBack &&
+                  button("Roll back", () => rollBack(latest, (latest.activate_at ?? "") > now), "plain.caution"),
+              ]
+            : muted("Rolling back needs _operator:w"),
+        ),
+        problemCard([...problems(channel), ...silence(data)]),
+        latest.stages && card(`Stages of ${latest.release}`, stageList(latest, servers)),
+        card("Progress by site", [
+          table(
+            ["Site", "State", "Serving", "Downloaded", "Reported"],
+            servers.slice(0, limit).map((one) => progressRow(one, channel)),
+          ),
+          servers.length > limit &&
+            h(
+              "footer",
+              null,
+              button(`Show more (${number(servers.length - limit)} left)`, () => {
+                limit += ROWS_PER_STEP;
+                page.update();
+              }),
+            ),
+        ]),
+        card("Releases", [
+          table(
+            ["Release", "State here", "Published", "Activates", "Size", "For"],
+            [...channel.releases]
+              .reverse()
+              .map((one) => [
+                [
+                  h("span.name", null, one.release),
+                  " ",
+                  muted(one.rollback_of === undefined ? one.message : "rollback"),
+                ],
+                badge(...releaseState(one, channel, now)),
+                time(one.created_ms),
+                one.activate_at ? [localTime(one.activate_at), muted(" local time")] : "At once",
+                [bytes(one.bytes), muted(` ${count(one.files, "file")}`)],
+                one.audience === "@all" ? "All sites" : one.audience,
+              ]),
+          ),
+          h(
+            "footer.stack",
+            null,
+            muted("Returning to any other release needs the channel's keys:"),
+            command(`meshctl content rollback ${name} RELEASE --keys KEYS`),
+          ),
+        ]),
+      ];
+    });
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+// Health issues in plain words. The server's own message and advice follow them, for the technician.
+import { h } from "./dom.js";
+import { sentence } from "./format.js";
+import { card, icon } from "./widgets.js";
+
+const SUPPORT = "Pass this message on to your support team.";
+const ROUTER = "Check that the internet router is on and connected. Do not reset or replace the servers.";
+
+/**
+ * Tone, title and next step by issue code; % stands for the server.
+ * @type {{[code: string]: [Tone, string, string] | undefined}}
+ */
+const WORDS = {
+  centre_unreachable: ["warn", "No connection to the centre", ROUTER],
+  seed_silent: ["warn", "% cannot reach the centre", ROUTER],
+  no_peers: ["warn", "% is not connected to any other server", "Check its network cable and the switch."],
+  unsent: [
+    "warn",
+    "Records on % are waiting to be sent",
+    "Keep the servers on. If the number does not fall, call support.",
+  ],
+  behind: ["warn", "% is catching up", "Wait a few minutes. If it does not catch up, call support."],
+  away: ["bad", "% is not responding", "Check that it has power and that its network cable is plugged in."],
+  suspect: ["warn", "% has just stopped responding", "It may be restarting. Wait a minute."],
+  silent: ["unknown", "% has not reported its health", "Wait a minute. If this stays, call support."],
+  disk_full: ["bad", "The disk of % is full", "It cannot save anything. Ask support to free some space now."],
+  disk_low: ["warn", "The disk of % is nearly full", "Ask support to free some space."],
+  damaged: ["warn", "% is repairing damaged records", "Keep the other servers on. The disk may need replacing."],
+  database_rebuilt: ["warn", "% had to rebuild its database", SUPPORT],
+  clock_wrong: ["warn", "The clock of % is wrong", "Ask support to set its date and time."],
+  revoked: ["bad", "% was removed from the mesh", "Use another server, and call support."],
+  approval_pending: [
+    "warn",
+    "% is waiting for approval",
+    "Ask your operator to approve it. That needs the mesh's keys.",
+  ],
+  locked: ["bad", "% is locked", "Ask your operator to unlock it."],
+  key_not_escrowed: ["warn", "% may stay locked after a power cut", "Keep it on until the centre is reachable."],
+  ticket_reused: ["bad", "Two servers claim to be %", SUPPORT],
+  replaced: ["warn", "% was replaced but is still running", "Switch the old server off."],
+  copied: ["bad", "A copy of % is running", SUPPORT],
+  forked: ["bad", "The disk of % was copied or restored", SUPPORT],
+};
+
+/** @param {Issue} issue */
+export function explain(issue) {
+  const [tone, title, next] = WORDS[issue.code] ?? ["warn", "% needs attention", SUPPORT];
+  return { tone, title: title.replace("%", () => issue.subject.replace(/^.*\//, "")), next };
+}
+
+/**
+ * The worst first, without duplicates and without the consequences of an outage.
+ * @param {Issue[]} issues
+ */
+export function ranked(issues) {
+  const isOffline = issues.some(({ code }) => code === "centre_unreachable");
+  const unique = new Map(issues.map((issue) => [`${issue.code} ${issue.subject}`, issue]));
+  const rank = (/** @type {Issue} */ issue) => (explain(issue).tone === "bad" ? 0 : 1);
+  return [...unique.values()]
+    .filter(({ code }) => !(isOffline && ["unsent", "seed_silent"].includes(code)))
+    .sort((a, b) => rank(a) - rank(b));
+}
+
+/** @param {{tone: Tone, title: string, cause: Child, next: Child, technical?: Child}} problem */
+export const problem = ({ tone, title, cause, next, technical }) =>
+  h(
+    "li.problem",
+    null,
+    icon(tone),
+    h(
+      "div",
+      null,
+      h("h3", null, title),
+      h(
+        "dl",
+        null,
+        h("dt", null, "Cause"),
+        h("dd", null, cause),
+        h("dt", null, "Next step"),
+        h("dd", null, next),
+        technical && [h("dt", null, "For support"), h("dd.muted", null, technical)],
+      ),
+    ),
+  );
+
+/** @param {Issue} issue */
+export const issueProblem = (issue) =>
+  problem({ ...explain(issue), cause: sentence(issue.message), technical: issue.advice && sentence(issue.advice) });
+
+/** @param {VNode[]} problems */
+export const problemCard = (problems) => problems.length > 0 && card("Needs attention", h("ul.rows", null, problems));

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+// The view of this server's own site.
+import { get, post } from "./api.js";
+import { charts } from "./chart.js";
+import { connectorCard, needsAttention, pollConnectors } from "./connectors.js";
+import { h } from "./dom.js";
+import { eventList } from "./events.js";
+import { count, duration, number, time } from "./format.js";
+import { issueProblem, problemCard, ranked } from "./issues.js";
+import { link } from "./page.js";
+import { me } from "./session.js";
+import { summarise } from "./summary.js";
+import { drawing, isMember, peerTable } from "./topology.js";
+import { button, card, confirmChange, headline, loaded, muted } from "./widgets.js";
+
+const EVENTS_SHOWN = 8;
+
+/**
+ * The other end of the site's link.
+ * @param {Status} status
+ * @param {Site[]} others
+ * @returns {Parameters<typeof drawing>[2]}
+ */
+function remote(status, others) {
+  if (status.role === "edge") {
+    const isUp = status.centre_reachable !== false;
+    const waiting = status.unsent ? `${number(status.unsent)} waiting` : isUp ? "online" : "offline";
+    return { name: "Centre", state: isUp ? ["ok", "Connected"] : ["bad", "Unreachable"], isUp, label: waiting };
+  }
+  const offline = others.filter(({ state }) => state === "dark").length;
+  return {
+    name: count(others.length, "site"),
+    state:
+      others.length === 0
+        ? ["unknown", "None joined"]
+        : offline
+          ? ["warn", `${number(offline)} offline`]
+          : ["ok", "Connected"],
+    isUp: others.length === 0 || offline < others.length,
+    label: others.length ? `${number(others.length - offline)} online` : "",
+  };
+}
+
+const syncNow = () =>
+  confirmChange(
+    {
+      title: "Sync now?",
+      body: "This server compares its records with every connected server. It also does that by itself.",
+      action: "Sync",
+    },
+    () => post(["sync"]).then(() => "The sync has started."),
+  );
+
+/** @type {View} */
+export function siteView(page) {
+  const { site, role } = me();
+  const isCentral = role === "central";
+  // A centre's reports grow with its fleet, so they may be shared with other pages for longer.
+  const max_age = isCentral ? 15 : 2;
+  const health = page.poll(isCentral ? 5 : 3, async () => {
+    /** @type {[Status, {peers: Peer[]}, {sites: Site[]}]} */
+    const [status, { peers }, { sites }] = await Promise.all([
+      get(["status"], { max_age }),
+      get(["peers"], { max_age, site: isCentral ? site : undefined }),
+      get(["sites"], { max_age }),
+    ]);
+    return { status, peers, sites };
+  });
+  /** @type {Polled<{samples: Sample[]}>} */
+  const history = page.poll(10, () => get(["history"]));
+  /** @type {Polled<{events: LogEvent[]}>} */
+  const events = page.poll(10, () => get(["events"]));
+  const connectors = pollConnectors(page, site);
+
+  /** @param {NonNullable<typeof health.data>} data */
+  function overview({ status, peers, sites }) {
+    const reported = sites.find((one) => one.site === site)?.trouble.map(({ issue }) => issue) ?? [];
+    const issues = ranked([...reported, ...(status.issues ?? [])]);
+    const known = peers.map((peer) =>
+      peer.state === "self"
+        ? {
+            ...peer,
+            disk_free_bytes: status.disk_free_bytes,
+            trouble: status.issues?.filter(({ subject }) => subject === `${site}/${peer.node}`).map(({ code }) => code),
+          }
+        : peer,
+    );
+    const servers = known.filter((peer) => peer.site === site && isMember(peer));
+    const others = sites.filter((one) => one.site !== site);
+    const summary = summarise(status, servers, issues);
+    const troubled = isCentral ? others.filter(({ state }) => state !== "well").length : 0;
+    if (troubled && summary.tone === "ok") {
+      Object.assign(summary, {
+        tone: "warn",
+        title: "The centre is working.",
+        detail: `${count(troubled, "site")} ${troubled === 1 ? "needs" : "need"} attention; see Fleet.`,
+      });
+    }
+    if (summary.tone === "ok" && connectors.data?.some(needsAttention)) {
+      Object.assign(summary, {
+        tone: "warn",
+        title: "A connector needs attention.",
+        detail: "The servers are working; see Connectors below.",
+      });
+    }
+    return [
+      headline(
+        page.isUnreachable
+          ? {
+              tone: "unknown",
+              title: "The state of this site is unknown.",
+              detail: `Last known, at ${time(page.heardAt)}: ${summary.title}`,
+            }
+          : summary,
+      ),
+      problemCard(issues.map(issueProblem)),
+      h(
+        "div.columns",
+        null,
+        card(
+          "Connections",
+          drawing(servers, isCentral ? undefined : status.gateway, remote(status, others)),
+          isCentral && h("a", { href: link(["fleet"]) }, "Open fleet"),
+        ),
+        card(
+          "Last hour",
+          loaded(history, ({ samples }) => charts(samples)),
+          muted(`running for ${duration(status.uptime_seconds)}`),
+        ),
+      ),
+      card(
+        "Servers",
+        peerTable([...servers, ...known.filter((peer) => !servers.includes(peer))]),
+        me().operator === "act" && button("Sync now", syncNow),
+      ),
+    ];
+  }
+
+  return () => {
+    const all = events.data?.events ?? [];
+    const showsAll = page.query.events === "all";
+    return [
+      loaded(health, overview),
+      connectorCard(connectors),
+      health.data &&
+        card(
+          "Recent events",
+          loaded(events, () => eventList(showsAll ? all : all.slice(0, EVENTS_SHOWN))),
+          all.length > EVENTS_SHOWN &&
+            button(showsAll ? "Show fewer" : `Show all ${all.length}`, () =>
+              page.setQuery({ events: showsAll ? "" : "all" }),
+            ),
+        ),
+    ];
+  };
+}

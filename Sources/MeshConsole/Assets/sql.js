@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+// Read-only SQL over the indexed fields, with a CSV download.
+/* global document, URL, setTimeout */
+import { ApiError, get, request, text } from "./api.js";
+import { dataHeading } from "./data.js";
+import { h, submit } from "./dom.js";
+import { count } from "./format.js";
+import { grantsOn } from "./session.js";
+import { cellText, parseExact } from "./values.js";
+import { badge, button, card, command, empty, failure, field, loaded, muted, table } from "./widgets.js";
+
+const ROWS_SHOWN = 500;
+const SECONDS = 10;
+
+/** @param {string} sql @param {string} type */
+const run = (sql, type) =>
+  request("POST", ["sql"], {
+    body: JSON.stringify({ sql, seconds: SECONDS }),
+    headers: { "Content-Type": "application/json", Accept: type },
+    timeout: 3 * SECONDS,
+  });
+
+/** @param {string} sql */
+async function download(sql) {
+  const anchor = document.createElement("a");
+  anchor.href = URL.createObjectURL(await (await run(sql, "text/csv")).blob());
+  anchor.download = "result.csv";
+  anchor.click();
+  setTimeout(() => URL.revokeObjectURL(anchor.href), 60_000);
+}
+
+/** @type {View} */
+export function sqlView(page) {
+  if (grantsOn("_sql").length === 0) {
+    return () => [
+      dataHeading("sql"),
+      card(
+        "SQL",
+        empty(
+          "SQL needs a token with the grant _sql.",
+          "This command opens the console with one:",
+          command("meshctl ui"),
+        ),
+      ),
+    ];
+  }
+  /** @type {Polled<{indexes: {namespace: string, fields: string[]}[]}>} */
+  const indexes = page.poll(0, () => get(["indexes"]));
+  /** @type {{sql: string, columns: string[], rows: unknown[][], cut: boolean} | undefined} */
+  let result;
+  /** @type {ApiError | undefined} */
+  let error;
+  let isBusy = false;
+
+  /** @param {() => Promise<unknown>} work */
+  async function attempt(work) {
+    [isBusy, error] = [true, undefined];
+    page.update();
+    await work().catch((thrown) => (error = ApiError.from(thrown)));
+    isBusy = false;
+    page.update();
+  }
+  const onsubmit = submit(({ sql }) =>
+    attempt(async () => {
+      result = undefined;
+      page.setQuery({ q: sql });
+      result = { ...parseExact(await text(await run(sql, "application/json"))), sql };
+    }),
+  );
+  const onkeydown = (/** @type {KeyboardEvent & {target: HTMLTextAreaElement}} */ event) => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) event.target.form?.requestSubmit();
+  };
+
+  /** @param {NonNullable<typeof result>} result */
+  const results = ({ sql, columns, rows, cut }) =>
+    card(
+      "Result",
+      rows.length > 0
+        ? table(
+            columns,
+            rows.slice(0, ROWS_SHOWN).map((row) => row.map((cell) => (cell === null ? muted("NULL") : cellText(cell)))),
+          )
+        : empty("The statement returned no rows."),
+      cut && badge("warn", "The server cut this result short"),
+      muted(
+        rows.length > ROWS_SHOWN
+          ? `the first ${ROWS_SHOWN} of ${count(rows.length, "row")}`
+          : count(rows.length, "row"),
+      ),
+      button("Download CSV", () => attempt(() => download(sql))),
+    );
+
+  return () => [
+    dataHeading("sql"),
+    card(
+      "SQL",
+      h(
+        "form.body.stack",
+        { onsubmit },
+        field(
+          "One SELECT statement",
+          h("textarea", { name: "sql", rows: 5, required: true, spellcheck: "false", value: page.query.q, onkeydown }),
+        ),
+        h(
+          "div.actions",
+          null,
+          h("button.primary", { disabled: isBusy }, isBusy ? "Running…" : "Run"),
+          muted("Ctrl+Enter"),
+        ),
+      ),
+    ),
+    error && failure(error),
+    result && results(result),
+    card(
+      "Tables",
+      loaded(indexes, (list) =>
+        list.indexes.length > 0
+          ? table(
+              ["Table", "Indexed fields"],
+              list.indexes.map(({ namespace, fields }) => [
+                h("span.name", null, namespace),
+                h("code", null, fields.join(", ")),
+              ]),
+            )
+          : empty(
+              "Each indexed namespace is a table, and there is none yet.",
+              command("meshctl index create NAMESPACE FIELD"),
+            ),
+      ),
+    ),
+  ];
+}

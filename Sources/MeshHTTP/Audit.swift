@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshHTTPServer
+internal import NIOCore
+internal import NIOHTTP1
+
+/// Logs the successful changes of operator tokens, and of any client that asks for it.
+struct Audit: Sendable {
+    /// The console sends this header, so that its changes are logged under an app's token too.
+    private static let header = FieldName("Mesh-Audit")
+    /// These change no data, although their method is not `GET`.
+    private static let exempt: Set = [
+        "/v1/query/{namespace}", "/v1/sql", "/v1/ask/{server*}", "/v1/session",
+    ]
+
+    private let activity: ActivityService
+    private let call: Call
+
+    /// Nil if the request is not logged.
+    init?(_ call: Call, to route: Route, on node: MeshNode) {
+        guard route.method != .GET, !call.access.isAdmin,
+            call.access.operatorRight != nil || call.request.headers.has(Self.header),
+            !Self.exempt.contains(route.template)
+        else { return nil }
+        (activity, self.call) = (node.activity, call)
+    }
+
+    /// The same answer, which is logged once it has succeeded.
+    func observing(_ answer: Answer) -> Answer {
+        switch answer {
+        case .now(let response): .now(log(response))
+        case .blocking(let next): .blocking { observing(try next()) }
+        case .later(let make): .later { log(try await make()) }
+        case .callback(let start):
+            .callback { reply in start { make in reply { log(try make()) } } }
+        }
+    }
+
+    private func log(_ response: Response) -> Response {
+        guard response.status.code < 300 else { return response }
+        let request = call.request
+        let target = request.path + (call.site.map { "?site=\($0)" } ?? "")
+        activity.audit(
+            "\(request.method.rawValue) \(target)", by: call.access,
+            from: request.remoteAddress?.ipAddress)
+        return response
+    }
+}

@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import MeshReplication
+internal import MeshTrust
+
+/// `/v1/whoami`.
+struct CallerResource: Sendable {
+    let node: MeshNode
+    let configuration: APIConfiguration
+
+    func get(_ call: Call) throws -> Response {
+        let ticket = node.certificate.ticket
+        var view = CallerView(
+            kind: call.access.owner, mesh: node.meshName, site: ticket.site, node: ticket.node,
+            role: ticket.isCentral ? "central" : "edge")
+        if case .token(let token) = call.access {
+            view.kind = "token"
+            view.token = TokenView(
+                name: token.name, allow: token.grants.map(\.text),
+                expiresMs: token.expires == 0 ? nil : token.expires)
+        }
+        view.operator = call.access.operatorRight.map { $0 == .write ? "act" : "view" }
+        view.sharesOrigin = configuration.contentListen == nil
+        if call.access.isAdmin {
+            let scheme = configuration.tls == nil ? "http://" : "https://"
+            view.listenUrl = configuration.listen.map { scheme + $0 }
+        }
+        return try .json(view)
+    }
+}
