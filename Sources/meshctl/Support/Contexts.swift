@@ -171,19 +171,50 @@ enum Tunnel {
     /// ssh ends with its standard input, however meshctl ends, and the shell removes what it made.
     private static let script = """
         trap '' INT
-        ssh -o ExitOnForwardFailure=yes -L "$1/s:$3" -- "$2" 'echo ready; cat >/dev/null'
+        ssh -o ExitOnForwardFailure=yes -L "$3" -- "$2" 'echo ready; cat >/dev/null'
         rm -rf "$1"
         """
 
     /// - Returns: a socket of this host behind which the other's is.
     static func open(to host: String, socket: String) throws -> String {
+        try open(to: host) { folder in "\(folder)/s:\(socket)" } + "/s"
+    }
+
+    /// Forwards a free loopback port to a `HOST:PORT` that the other host reaches.
+    ///
+    /// - Returns: the local `HOST:PORT`.
+    static func open(to host: String, address: String) throws -> String {
+        let local = "127.0.0.1:\(try freePort())"
+        _ = try open(to: host) { _ in "\(local):\(address)" }
+        return local
+    }
+
+    private static func freePort() throws -> UInt16 {
+        let probe = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        defer { close(probe) }
+        var address = sockaddr_in()
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_addr.s_addr = inet_addr("127.0.0.1")
+        var length = socklen_t(MemoryLayout<sockaddr_in>.size)
+        let isBound = withUnsafeMutablePointer(to: &address) { pointer in
+            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                bind(probe, $0, length) == 0 && getsockname(probe, $0, &length) == 0
+            }
+        }
+        guard isBound else { throw Failure("cannot find a free local port for the SSH tunnel") }
+        return UInt16(bigEndian: address.sin_port)
+    }
+
+    /// - Parameter forwarding: makes the argument of `ssh -L` from a private directory.
+    /// - Returns: that directory.
+    private static func open(to host: String, forwarding: (String) -> String) throws -> String {
         var template = Array("/tmp/meshctl-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
             throw Failure("cannot create a directory in /tmp for the SSH tunnel")
         }
         let folder = String(
             decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
-        let output = try start(["sh", "-c", script, "sh", folder, host, socket])
+        let output = try start(["sh", "-c", script, "sh", folder, host, forwarding(folder)])
         defer { close(output) }
         guard FileHandle(fileDescriptor: output).readData(ofLength: 6) == Data("ready\n".utf8)
         else {
@@ -191,7 +222,7 @@ enum Tunnel {
                 "cannot open an SSH tunnel to \(host); check that you can log in there with ssh",
                 code: 69)
         }
-        return folder + "/s"
+        return folder
     }
 
     /// Starts the shell with a standard input that stays open for as long as this program runs.
