@@ -31,6 +31,7 @@ class DevMesh(unittest.TestCase):
 
     def test_printed_commands_work_and_data_is_removed(self):
         dev = self.start()
+        self.assertIn(f"http://127.0.0.1:{dev.http_port}/ui", dev.banner)
         commands = "\n".join(re.findall(r"curl .*", dev.banner))
         self.assertTrue(subprocess.run(commands, shell=True, capture_output=True).stdout.endswith(b'{"cents":450}'))
         merges = {one["name"]: one["merge"] for one in dev.http("GET", "/v1/namespaces").json()["namespaces"]}

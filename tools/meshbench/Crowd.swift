@@ -17,7 +17,8 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Very many servers in one process, each the only one of its site: `crowd DATA KEYS PORT COUNT`.
+/// Very many servers in one process, each the only one of its site:
+/// `crowd DATA KEYS PORT COUNT [NAME]`.
 ///
 /// Each has its own certificate, its own link and the real engine, and does on its link what an
 /// idle server does. They share one store, which holds what all of them would hold. DATA is a
@@ -51,8 +52,11 @@ final class Crowd: Sendable {
     private let home: DataDirectory.Identity
     private let enrol: SigningKey
     private let address: Address
+    /// The prefix of the sites' names, so that several crowds can join one mesh.
+    private let name: String
 
-    init(data: String, keys: String, port: String) throws {
+    init(data: String, keys: String, port: String, name: String) throws {
+        self.name = name
         let directory = DataDirectory(data)
         home = try directory.identity()
         guard let seed = Bytes32(try Data(contentsOf: URL(fileURLWithPath: "\(keys)/enrol.key"))),
@@ -79,7 +83,7 @@ final class Crowd: Sendable {
         }
         let (node, ticketKey) = (SigningKey(seed: try secret()), SigningKey(seed: try secret()))
         let link = AgreementKey(secret: try secret())
-        let site = "crowd-\(index)"
+        let site = "\(name)-\(index)"
         let ticket = Ticket(
             key: ticketKey.publicKey.id,
             serial: Ticket.serial(

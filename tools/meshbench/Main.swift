@@ -22,8 +22,9 @@ struct Main {
         case "fleet": figures = try await FleetBench.run(program: arguments.dropFirst().first ?? "")
         case "crowd":
             let words = Array(arguments.dropFirst())
-            guard words.count == 4, let count = Int(words[3]) else { exit(64) }
-            let crowd = try Crowd(data: words[0], keys: words[1], port: words[2])
+            guard (4...5).contains(words.count), let count = Int(words[3]) else { exit(64) }
+            let name = words.count == 5 ? words[4] : "crowd"
+            let crowd = try Crowd(data: words[0], keys: words[1], port: words[2], name: name)
             return try await crowd.run(count)
         default:
             FileHandle.standardError.write(

@@ -1,0 +1,178 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The site, fleet and content views, on a centre, a shop with three servers and a pilot site."""
+
+import os
+import shutil
+import signal
+import subprocess
+import time
+import unittest
+from contextlib import contextmanager
+
+from console import OPERATOR, ConsoleTest, publish, token
+from harness import eventually
+from selenium.webdriver.common.keys import Keys
+
+
+@contextmanager
+def frozen(server):
+    """Its peers see what they see when a link is cut: silence, and no closed connection."""
+    server.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        server.process.send_signal(signal.SIGCONT)
+
+
+class Health(ConsoleTest):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.sandbox.env["MESH_STORE_VOLATILE"] = "true"
+        cls.centre = cls.mesh.join("centre")
+        cls.centre.start()
+        cls.mesh.namespace(cls.centre, "orders", "log", "site", "site")
+        cls.mesh.namespace(cls.centre, "meshbridge", "register", "site", "site")
+        cls.shop = [cls.mesh.join(name, "soho") for name in ("office", "counter", "kitchen")]
+        cls.pilot = cls.mesh.join("backroom", "pilot")
+        cls.disk = cls.sandbox.path / "disk"
+        if os.geteuid() == 0:
+            cls.disk.mkdir()
+            subprocess.run(["mount", "-t", "tmpfs", "-o", "size=400m", "none", cls.disk], check=True)
+            cls.addClassCleanup(subprocess.run, ["umount", "--lazy", cls.disk], check=True)
+            cls.pilot.data = shutil.copytree(cls.pilot.data, cls.disk / "data")
+        for server in cls.shop:
+            cls.start(server)
+        probe = f"grep -q Soup {cls.pilot.data}/content/kiosk/active/index.html"
+        cls.pilot.start(f"--mesh-seeds={cls.centre.address}", f"--content-probe={probe}")
+        cls.operator = token(cls.centre, "ops", OPERATOR)
+        cls.manager = token(cls.shop[0], "manager", ["_operator:r"])
+
+    @classmethod
+    def start(cls, server):
+        seeds = ",".join(other.address for other in (cls.centre, *cls.shop[: cls.shop.index(server)]))
+        priority = 9 if server is cls.shop[0] else 1
+        url = f"http://127.0.0.1:{server.http_port}"
+        server.start(f"--mesh-seeds={seeds}", f"--gateway-priority={priority}", f"--http-urls={url}")
+
+    def open_healthy_shop(self):
+        self.open(self.shop[0], self.manager)
+        self.see("Everything is working.", "3 servers are running, and every record has reached the centre.")
+
+    def test_a_healthy_site(self):
+        self.open_healthy_shop()
+        self.see("office", "counter", "kitchen", "centre", within="[aria-label=Servers]")
+        drawing = self.find("//*[@class='topology']")
+        self.assertIn("Centre: Connected", drawing.get_attribute("aria-label"))
+        self.see("Replication lag", "Writes to this server", "Free disk space", "Connected to counter")
+        self.assertNotIn("Sync now", self.text())
+        self.assertNotIn("Fleet", self.text("nav"))
+        self.look("site-healthy")
+
+    def test_fleet_search_connectors_and_diagnosis(self):
+        def report(name, age, **fields):
+            status = {"bridge": "main", "connector": name, "direction": "sink", "type": "kafka", "state": "running"}
+            status |= {"lag_events": 12, "lag_seconds": 42, "dead_letters": 0, "error": None}
+            status |= {"updated_ms": int((time.time() - age) * 1000), **fields}
+            path = f"/v1/records/meshbridge/status/main/{name}"
+            eventually(lambda: self.shop[0].http("PUT", path, status).status < 300, "the namespace")
+            eventually(lambda: self.centre.http("GET", f"{path}?site=soho").status == 200, "the report")
+
+        report("sales", 0)
+        self.open(self.centre, self.operator)
+        self.see("is working.", "2 sites")
+        self.look("site-centre")
+        self.click("Fleet")
+        self.see("All 3 sites are healthy.", "42 s")
+        self.type("q", "SOH")
+        self.see("1 of 3")
+        self.assertNotIn("pilot", self.text("table"))
+        self.assertTrue(self.browser.current_url.endswith("#/fleet?q=SOH"))
+        report("stock", 0, state="retrying", error="broker refused the connection")
+        report("loyalty", 120)
+        self.find("//table//a[.='soho']").send_keys(Keys.ENTER)
+        self.see("Retrying", "Broker refused the connection", "No report", "Check that meshbridge is running")
+        self.look("fleet-site")
+        self.click("kitchen")
+        self.see("Reachable", "office", within="[aria-label='Its own report']")
+        self.click("Fetch the log")
+        self.see("link_up", "meshctl revoke soho/kitchen --keys")
+        self.look("diagnosis")
+        for name in ("sales", "stock", "loyalty"):
+            self.shop[0].http("DELETE", f"/v1/records/meshbridge/status/main/{name}")
+
+    def test_halted_rollout_and_rollback(self):
+        self.open(self.centre, self.operator)
+        self.click("Content")
+        self.see("Nothing is published yet.", "meshctl content publish")
+        publish(self.centre, "kiosk", {"index.html": "Soup 4.50"}, "--message=Winter menu")
+        publish(self.centre, "signage", {"a.txt": "Goose"}, "--message=Christmas", "--activate-at=2099-12-24T06:00")
+        self.see("5 of 5", "Scheduled")
+        publish(self.centre, "kiosk", {"index.html": "Oops"}, "--message=New prices", "--stage=site:pilot")
+        self.see("The rollout of kiosk 1.4 is halted", "pilot/backroom: ")
+        self.look("content")
+        self.click("kiosk")
+        self.see("Stage 1: site:pilot", "Will not open", "Winter menu")
+        self.look("channel-halted")
+        self.click("Roll back")
+        self.look("confirmation")
+        self.click("Cancel")
+        self.assertEqual(len(self.centre.admin("GET", "/v1/content").json()["channels"][0]["releases"]), 2)
+        self.click("Roll back")
+        self.confirm("Roll back")
+        self.see("1.5 rollback", within="[aria-label=Releases]")
+        self.centre.wait_for_log("operator_action: POST /v1/content/rollback/kiosk by=token/ops")
+        self.click("Access")
+        self.see("Change by ops", "POST /v1/content/rollback/kiosk")
+        self.look("access")
+
+    def test_wan_cut(self):
+        self.open_healthy_shop()
+        with frozen(self.centre):
+            writes = [{"op": "put", "key": f"cut/{number}", "value": number} for number in range(318)]
+            self.shop[0].http("POST", "/v1/batch", {"namespace": "orders", "writes": writes})
+            self.see("Offline since", "318 orders are safe on 3 servers and will be sent when the link returns.")
+            self.see("No connection to the centre", "Check that the internet router", within="[aria-label^=Needs]")
+            self.look("site-offline")
+        self.see("Everything is working.", "every record has reached the centre")
+
+    def test_dead_server_offline_site_and_own_server_killed(self):
+        office, _, kitchen = self.shop
+        self.open(kitchen)
+        self.see("Everything is working.", "3 servers")
+        kitchen.stop(signal.SIGKILL)
+        with frozen(self.pilot):
+            self.see("kitchen is not responding.", "The state of this site is unknown.")
+            link = self.find("//a[.='Open office instead']").get_attribute("href")
+            self.assertEqual(link, f"http://127.0.0.1:{office.http_port}/ui")
+            self.find("//main[contains(@class, 'stale')]")
+            self.look("site-unreachable")
+            orphan = self.browser.current_window_handle
+            self.browser.switch_to.new_window("window")
+            self.open(office, self.manager)
+            self.see("kitchen is not responding.", "The site keeps working on 2 servers.", "Check that it has power")
+            self.look("site-dead-server")
+            self.open(self.centre, self.operator)
+            self.click("Fleet")
+            self.see("2 of 3 sites need attention.", "Offline", "Server down")
+            self.assertRegex(self.text("tbody"), r"(?s)^pilot.*soho.*hq")
+            self.look("fleet")
+            self.click("pilot", within="//table")
+            self.see("The site has been offline since", "Do not wipe or revoke them.")
+            self.look("fleet-site-offline")
+        self.browser.close()
+        self.browser.switch_to.window(orphan)
+        self.start(kitchen)
+        self.see("Everything is working.", within="main:not(.stale) h1")
+
+    @unittest.skipUnless(os.geteuid() == 0, "mounting a small disk needs root")
+    def test_with_a_full_disk(self):
+        with (self.disk / "filler").open("wb") as filler:
+            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(self.disk).free)
+        self.addCleanup((self.disk / "filler").unlink)
+        puts = (self.pilot.http("PUT", f"/v1/records/orders/{n}", os.urandom(60_000)) for n in range(1000))
+        self.assertIn(507, (response.status for response in puts))
+        self.open(self.pilot)
+        self.see("The disk of backroom is full.", "Ask support to free some space now.")
+        self.see("Disk full", within="[aria-label=Servers]")
+        self.look("site-disk-full")
