@@ -6,7 +6,7 @@ from pathlib import Path
 
 from console import OPERATOR, ConsoleTest, origin, publish, token
 from harness import eventually, free_port
-from harness.browser import LAN_HOST
+from harness.webdriver import LAN_HOST
 from selenium.webdriver.common.keys import Keys
 
 
