@@ -115,9 +115,18 @@ struct QueryRun {
     ///
     /// - Returns: their number.
     private func collect(_ matches: String, _ bind: Bindings) throws -> Int {
-        try db.cachedStatement(
-            sql: "CREATE TEMP TABLE IF NOT EXISTS hit(id INTEGER PRIMARY KEY, rank)"
-        ).execute()
+        let lookUp = try db.cachedStatement(
+            sql: "SELECT 1 FROM temp.sqlite_master WHERE name = 'hit'")
+        if try Row.fetchOne(lookUp) == nil {
+            // Without statistics, SQLite assumes a million matches. It then reads all records into
+            // a Bloom filter before each join with them.
+            try db.execute(
+                sql: """
+                    CREATE TEMP TABLE hit(id INTEGER PRIMARY KEY, rank);
+                    INSERT INTO temp.hit VALUES(0, 0);
+                    ANALYZE temp.hit
+                    """)
+        }
         try db.cachedStatement(sql: "DELETE FROM temp.hit").execute()
         let rank = sql.isRanked ? "x.rank" : "0"
         try db.cachedStatement(
