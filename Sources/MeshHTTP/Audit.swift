@@ -11,7 +11,8 @@ struct Audit: Sendable {
     private static let header = FieldName("Mesh-Audit")
     /// These change no data, although their method is not `GET`.
     private static let exempt: Set = [
-        "/v1/query/{namespace}", "/v1/sql", "/v1/ask/{server*}", "/v1/session",
+        "/v1/query/{namespace}", "/v1/sql", "/v1/ask/{server*}", "/v1/session", "/v1/changes",
+        "/v1/changes/backlog",
     ]
 
     private let activity: ActivityService
