@@ -26,6 +26,7 @@ let package = Package(
         .library(name: "MeshClient", targets: ["MeshClient"]),
         .executable(name: "meshd", targets: ["meshd"]),
         .executable(name: "meshctl", targets: ["meshctl"]),
+        .executable(name: "meshbridge", targets: ["meshbridge"]),
     ],
     traits: [
         // BoringSSL takes a third as long to build as all else.
@@ -42,6 +43,7 @@ let package = Package(
             traits: ["JSON", "YAML", "CommandLineArguments"]),
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
         .package(url: "https://github.com/groue/GRDB.swift", from: "7.10.0"),
+        .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
     ],
     targets: [
         // Below the line: values and functions. No async, clock, chance, log, socket, Foundation.
@@ -204,6 +206,29 @@ let package = Package(
                 "MeshDiscovery",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ], swiftSettings: settings, linkerSettings: hardened),
+        // Connectors. Only meshbridge links the broker libraries.
+        .systemLibrary(name: "CLibPQ", providers: [.apt(["libpq-dev"])]),
+        .systemLibrary(name: "CNATS", providers: [.apt(["libnats-dev"])]),
+        .systemLibrary(name: "CRabbitMQ", providers: [.apt(["librabbitmq-dev"])]),
+        .systemLibrary(name: "CRdKafka", providers: [.apt(["librdkafka-dev"])]),
+        target(
+            "MeshBridgeCore",
+            ["MeshAPI", "MeshCore", "MeshCrypto", .product(name: "Yams", package: "Yams")]),
+        .executableTarget(
+            name: "meshbridge",
+            dependencies: [
+                "CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka", "MeshBridgeCore", "MeshClient",
+                "MeshCore", "MeshCrypto", "MeshHTTPServer", "MeshProcess", "MeshTLS",
+                .product(name: "NIOTLS", package: "swift-nio"),
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+                .product(name: "NIOHTTP1", package: "swift-nio"),
+                .product(name: "ArgumentParser", package: "swift-argument-parser"),
+                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+            ], swiftSettings: settings, linkerSettings: hardened),
+        .testTarget(
+            name: "MeshBridgeCoreTests", dependencies: ["MeshAPI", "MeshBridgeCore"],
+            swiftSettings: settings),
         // Tools of this repository.
         .executableTarget(
             name: "meshbench",

@@ -33,6 +33,8 @@ PURE = {
 }
 ABOVE_STORAGE = {"NIOCore", "NIOPosix", "MeshEngine", "MeshLink", "MeshDiscovery", "MeshMembership", "Logging"}
 DATABASE = {"GRDB", "GRDBSQLite"}
+# Only meshbridge may link these, so that the server builds and runs without them.
+BROKER_LIBRARIES = {"CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka"}
 # Only these files may name the SQLite backend.
 CHOOSES_BACKEND = re.compile(r"Sources/(Mesh/DefaultStorage|meshd/|MeshSimulator/|MeshSchema4/)")
 # Above the line a target may import the system; these are what it may not.
@@ -53,6 +55,8 @@ FORBIDDEN = {
         "MeshTransport", "MeshLink", "ArgumentParser",
     },
     "MeshClient": {"Mesh", "MeshCore", "MeshStore", "GRDB", "Glibc"},
+    "MeshBridgeCore": {"NIOCore", "MeshClient", "Dispatch", "Synchronization", "Mesh", "MeshStore"},
+    "meshbridge": DATABASE | {"Mesh", "MeshStore", "MeshEngine", "MeshTransport"},
     "meshd": {"GRDB", "MeshEngine", "MeshTransport"},
     "meshctl": {"GRDB", "Mesh", "MeshEngine", "MeshTransport"},
 }
@@ -100,6 +104,8 @@ def check_imports(path, target, lines):
             find(path, number, "use the interfaces of MeshStore instead of MeshSQLite")
         if target == "MeshHTTPServer" and name.startswith("Mesh"):
             find(path, number, f"{target} is generic and may not import {name}")
+        if name in BROKER_LIBRARIES and target != "meshbridge":
+            find(path, number, f"only meshbridge may import {name}")
         if name in FORBIDDEN.get(target, ()):
             find(path, number, f"{target} may not import {name}")
 
@@ -164,7 +170,7 @@ def check(path):
             find(path, number, "a force unwrap")
         if target == "MeshSimulator" and NONDETERMINISTIC.search(code):
             find(path, number, f"'{NONDETERMINISTIC.search(code)[0]}' makes a simulation nondeterministic")
-        if target in PURE and IMPURE.search(code):
+        if (target in PURE or target == "MeshBridgeCore") and IMPURE.search(code):
             find(path, number, f"'{IMPURE.search(code)[0]}' below the line")
 
 

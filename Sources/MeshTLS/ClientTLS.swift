@@ -14,11 +14,24 @@ package struct ClientTLS: Sendable {
 
     /// - Parameter authority: PEM, whose certificates are believed; nil for those that the host
     ///   knows.
-    package init(authority: String?) throws(TLSError) {
+    /// - Parameter identity: PEM files, for a server that requires a client certificate.
+    package init(
+        authority: String?, identity: (certificate: String, key: String)? = nil
+    ) throws(TLSError) {
         #if TLS
             var configuration = TLSConfiguration.makeClientConfiguration()
             configuration.minimumTLSVersion = .tlsv12
             if let authority { configuration.trustRoots = .file(authority) }
+            if let (certificate, key) = identity {
+                do {
+                    configuration.certificateChain =
+                        try NIOSSLCertificate.fromPEMFile(certificate).map { .certificate($0) }
+                    configuration.privateKey =
+                        .privateKey(try NIOSSLPrivateKey(file: key, format: .pem))
+                } catch {
+                    throw TLSError("cannot read the certificate \(certificate) or its key \(key)")
+                }
+            }
             do { context = try NIOSSLContext(configuration: configuration) } catch {
                 throw TLSError("cannot read CA certificates from \(authority ?? "this host")")
             }

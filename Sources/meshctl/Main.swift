@@ -42,7 +42,7 @@ struct Main: AsyncParsableCommand {
                 name: "Monitoring",
                 subcommands: [
                     Status.self, Peers.self, Sites.self, Check.self, Why.self, Discovery.self,
-                    Ask.self, DigestCommand.self, UICommand.self,
+                    Ask.self, DigestCommand.self, UICommand.self, BridgeCommand.self,
                 ]),
             CommandGroup(
                 name: "Maintenance",

@@ -1,0 +1,6 @@
+// SPDX-License-Identifier: Apache-2.0
+#if __has_include(<postgresql/libpq-fe.h>)
+#include <postgresql/libpq-fe.h>
+#else
+#include <libpq-fe.h>
+#endif

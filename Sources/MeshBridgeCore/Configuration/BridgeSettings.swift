@@ -1,0 +1,207 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import MeshAPI
+internal import MeshCore
+
+/// The configuration file of `meshbridge`.
+package struct BridgeSettings: Sendable {
+    package let name: String
+    package let mesh: MeshSettings
+    /// Where to serve metrics.
+    package let metrics: (host: String, port: Int)?
+    package let sinks: [SinkSettings]
+    package let sources: [SourceSettings]
+
+    /// - Parameter directory: the base of relative file names.
+    package init(yaml: String, directory: String) throws {
+        self = try Section.read(yaml, directory: directory) { try BridgeSettings(&$0) }
+    }
+
+    private init(_ file: inout Section) throws {
+        name = try file.required("name", parse: Self.name)
+        guard let mesh = try file.section("mesh", with: MeshSettings.init) else {
+            throw file.failure("mesh", "is required")
+        }
+        self.mesh = mesh
+        metrics = try file.optional("metrics") { text in
+            guard let parts = URLComponents(string: "//" + text), let host = parts.host,
+                !host.isEmpty, let port = parts.port, (1...65_535).contains(port)
+            else { throw BridgeError("must be HOST:PORT") }
+            return (host.trimmingCharacters(in: ["[", "]"]), port)
+        }
+        sinks = try Self.connectors("sinks", in: &file) {
+            try SinkSettings(&$0, name: $1, stateNamespace: mesh.namespace)
+        }
+        sources = try Self.connectors("sources", in: &file) {
+            try SourceSettings(&$0, name: $1, stateNamespace: mesh.namespace)
+        }
+        if let twice = sources.map(\.name).first(where: sinks.map(\.name).contains) {
+            throw file.failure("sources", "'\(twice)' is also the name of a sink")
+        }
+        if sinks.isEmpty, sources.isEmpty { throw file.failure(nil, "has no sinks or sources") }
+    }
+
+    private static func name(_ text: String) throws -> String {
+        guard Name.isValid(text), !text.contains(".") else {
+            throw BridgeError("a name must have 1 to 63 letters, digits, '_' or '-'")
+        }
+        return text
+    }
+
+    private static func connectors<Settings>(
+        _ kind: String, in file: inout Section, read: (inout Section, String) throws -> Settings
+    ) throws -> [Settings] {
+        let all = try file.section(kind) { section in
+            try section.names.map { name in
+                _ = try section.checking(name) { try Self.name(name) }
+                guard let settings = try section.section(name, with: { try read(&$0, name) }) else {
+                    throw section.failure(name, "has no settings")
+                }
+                return settings
+            }
+        }
+        return all ?? []
+    }
+
+    /// The sources whose writes a sink leaves out, because they came from the same broker.
+    package func sourcesEchoed(by sink: SinkSettings) -> [String] {
+        guard !sink.echoes, let broker = sink.target.broker else { return [] }
+        return sources.filter {
+            $0.type == sink.type
+                && $0.target.broker.addresses.contains(where: broker.addresses.contains)
+        }.map(\.name)
+    }
+
+    /// The permissions that the bridge's token needs, apart from templated namespaces.
+    package var grants: [String] {
+        let written = Set(sources.compactMap(\.mapping.namespace.constant))
+        let read = Set(sinks.flatMap(\.filter.namespaces)).subtracting(written)
+        return ["_mesh:r", "\(mesh.namespace):w"] + read.sorted().map { "\($0):r" }
+            + written.sorted().map { "\($0):w" }
+    }
+}
+
+package struct MeshSettings: Sendable {
+    /// Servers of one site.
+    package let urls: [String]
+    package let tokenFile: String?
+    package let caFile: String?
+    /// Holds status, progress and dead letters.
+    package let namespace: String
+
+    init(_ section: inout Section) throws {
+        urls = try section.requiredList("url")
+        guard urls.allSatisfy({ $0.hasPrefix("http://") || $0.hasPrefix("https://") }) else {
+            throw section.failure("url", "must be http://HOST:PORT or https://HOST:PORT")
+        }
+        tokenFile = try section.file("token_file")
+        caFile = try section.file("ca_file")
+        namespace = try section.required("namespace", default: ConnectorKeys.defaultNamespace) {
+            try applicationNamespace($0, stateNamespace: nil)
+        }
+    }
+}
+
+/// Which events a sink receives.
+package struct FeedFilter: Sendable {
+    package let namespaces: [String]
+    let sites: [String]
+    let prefix: String?
+    let start: FeedRequest.Start
+    /// A label. Changing it sends all current records again.
+    let snapshot: String?
+
+    init(_ section: inout Section, stateNamespace: String) throws {
+        namespaces = try section.requiredList("namespaces").map { name in
+            try section.checking("namespaces") {
+                try applicationNamespace(name, stateNamespace: stateNamespace)
+            }
+        }
+        sites = try section.list("sites")
+        if let invalid = sites.first(where: { !Name.isValid($0) }) {
+            throw section.failure("sites", "'\(invalid)' is not a valid site")
+        }
+        prefix = try section.text("prefix")
+        start = try section.choice(
+            "start", of: ["snapshot": .snapshot, "now": .now], default: "snapshot")
+        snapshot = try section.text("snapshot")
+    }
+}
+
+package struct SinkSettings: Sendable {
+    package let name: String
+    package let type: String
+    package let target: SinkTarget
+    package let filter: FeedFilter
+    let echoes: Bool
+
+    init(_ section: inout Section, name: String, stateNamespace: String) throws {
+        self.name = name
+        type = try section.required("type") { $0 }
+        target = try SinkTarget(&section, type: type)
+        filter = try FeedFilter(&section, stateNamespace: stateNamespace)
+        echoes = try section.flag("echo")
+        guard case .postgres(let settings) = target else { return }
+        // PostgreSQL would shorten a longer name, and so might merge two tables.
+        let names = filter.namespaces.map(settings.table) + [settings.schema]
+        if let long = names.first(where: { $0.utf8.count > 63 }) {
+            throw section.failure("table", "the name '\(long)' is longer than 63 bytes")
+        }
+    }
+}
+
+package struct SourceSettings: Sendable {
+    package let name: String
+    package let type: String
+    package let target: SourceTarget
+    package let mapping: Mapping
+    /// The durability that a write needs before its message is acknowledged.
+    package let ack: String?
+    /// How many keys are written at a time.
+    package let concurrency: Int
+
+    init(_ section: inout Section, name: String, stateNamespace: String) throws {
+        self.name = name
+        type = try section.required("type") { $0 }
+        target = try SourceTarget(&section, type: type)
+        mapping = Mapping(
+            namespace: try section.required("namespace") { text in
+                let template = try Template<MessageVariable>(text)
+                _ = try template.constant.map {
+                    try applicationNamespace($0, stateNamespace: stateNamespace)
+                }
+                return template
+            },
+            site: try section.optional("site", parse: Template.init),
+            key: try section.required("key", parse: Template.init),
+            id: try section.optional("id", parse: Template.init),
+            operation: try section.choice(
+                "operation",
+                of: ["put": .put, "patch": .patch, "increment": .increment, "delete": .delete],
+                default: "put"),
+            amount: try section.optional("amount", parse: Template.init),
+            contentType: try section.text("content_type") ?? "application/json",
+            separator: type == "mqtt" ? "/" : ".")
+        guard (mapping.operation == .increment) == (mapping.amount != nil) else {
+            throw section.failure("amount", "is required for increments, and only for them")
+        }
+        ack = try section.optional("ack") { text in
+            guard (["local", "central"] + (1...16).map { "site:\($0)" }).contains(text) else {
+                throw BridgeError("must be local, central, or site:1 to site:16")
+            }
+            return text
+        }
+        concurrency = try section.integer("concurrency", in: 1...16, default: 1)
+    }
+}
+
+private func applicationNamespace(_ name: String, stateNamespace: String?) throws -> String {
+    guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
+        throw BridgeError("'\(name)' is not a valid namespace")
+    }
+    guard name != stateNamespace else {
+        throw BridgeError("'\(name)' holds the bridge's own records")
+    }
+    return name
+}

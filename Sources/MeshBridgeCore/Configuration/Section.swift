@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Yams
+
+/// Reads one YAML mapping. Every error names the line and the setting.
+struct Section {
+    private static let valueBytesMax = 2048
+
+    private let path: String
+    private let node: Node
+    /// The directory against which relative file names are resolved.
+    private let directory: String
+    private var known: [String] = []
+
+    /// Reads a whole document.
+    static func read<Value>(
+        _ yaml: String, directory: String, with body: (inout Section) throws -> Value
+    ) throws -> Value {
+        let root: Node?
+        do { root = try Yams.compose(yaml: yaml) } catch {
+            // The following lines of the description quote the file, which may hold a secret.
+            throw BridgeError("invalid YAML: " + "\(error)".prefix { !$0.isNewline })
+        }
+        guard let root else { throw BridgeError("the file has no settings") }
+        return try Section(path: "", node: root, directory: directory).read(with: body)
+    }
+
+    private init(path: String, node: Node, directory: String) {
+        self.path = path
+        self.node = node
+        self.directory = directory
+    }
+
+    /// Runs `body`, and then refuses any setting that it did not ask for.
+    private func read<Value>(with body: (inout Section) throws -> Value) throws -> Value {
+        guard node.mapping != nil else { throw failure(nil, "must be a mapping of settings") }
+        var section = self
+        let value = try body(&section)
+        if let unknown = names.first(where: { !section.known.contains($0) }) {
+            let known = section.known.sorted().joined(separator: ", ")
+            throw failure(unknown, "unknown setting; valid here: \(known)")
+        }
+        return value
+    }
+
+    var names: [String] { node.mapping?.keys.map { $0.scalar?.string ?? "?" } ?? [] }
+
+    private func entry(_ name: String?) -> (key: Node, value: Node)? {
+        node.mapping?.first { $0.key.scalar?.string == name }
+    }
+
+    private func path(to name: String?) -> String {
+        [path, name ?? ""].filter { !$0.isEmpty }.joined(separator: ".")
+    }
+
+    func failure(_ name: String?, _ reason: String) -> BridgeError {
+        let line = (entry(name)?.key ?? node).mark?.line ?? 1
+        let setting = path(to: name)
+        return BridgeError("line \(line): \(setting.isEmpty ? "the file" : setting): \(reason)")
+    }
+
+    private mutating func value(_ name: String) -> Node? {
+        if !known.contains(name) { known.append(name) }
+        guard let value = entry(name)?.value else { return nil }
+        return value.scalar?.style == .plain && value.null != nil ? nil : value
+    }
+
+    private func text(of node: Node, _ name: String) throws -> String {
+        guard let text = node.scalar?.string else {
+            throw failure(name, "must be text; put a value that starts with a brace in quotes")
+        }
+        guard (1...Self.valueBytesMax).contains(text.utf8.count), !text.utf8.contains(0) else {
+            throw failure(name, "must have 1 to \(Self.valueBytesMax) bytes, and no NUL")
+        }
+        return text
+    }
+
+    mutating func text(_ name: String) throws -> String? {
+        try value(name).map { try text(of: $0, name) }
+    }
+
+    /// Reads a list, or a single value as a list of one.
+    mutating func list(_ name: String) throws -> [String] {
+        guard let value = value(name) else { return [] }
+        return try (value.sequence.map(Array.init) ?? [value]).map { try text(of: $0, name) }
+    }
+
+    mutating func requiredList(_ name: String) throws -> [String] {
+        let values = try list(name)
+        guard !values.isEmpty else { throw failure(name, "is required") }
+        return values
+    }
+
+    /// Reads a value that `parse` validates.
+    mutating func optional<Value>(_ name: String, parse: (String) throws -> Value) throws -> Value?
+    {
+        try text(name).map { text in try checking(name) { try parse(text) } }
+    }
+
+    mutating func required<Value>(
+        _ name: String, default fallback: String? = nil, parse: (String) throws -> Value
+    ) throws -> Value {
+        guard let text = try text(name) ?? fallback else { throw failure(name, "is required") }
+        return try checking(name) { try parse(text) }
+    }
+
+    /// Attributes an error of `body` to a setting.
+    func checking<Value>(_ name: String, _ body: () throws -> Value) throws -> Value {
+        do { return try body() } catch { throw failure(name, "\(error)") }
+    }
+
+    mutating func choice<Value>(
+        _ name: String, of values: KeyValuePairs<String, Value>, default fallback: String? = nil
+    ) throws -> Value {
+        try required(name, default: fallback) { text in
+            if let match = values.first(where: { $0.key == text }) { return match.value }
+            throw BridgeError("must be one of " + values.map(\.key).joined(separator: ", "))
+        }
+    }
+
+    mutating func flag(_ name: String) throws -> Bool {
+        try choice(name, of: ["true": true, "false": false], default: "false")
+    }
+
+    mutating func integer(_ name: String, in range: ClosedRange<Int>, default fallback: Int) throws
+        -> Int
+    {
+        try required(name, default: "\(fallback)") { text in
+            if let value = Int(text), range.contains(value) { return value }
+            throw BridgeError("must be an integer from \(range.lowerBound) to \(range.upperBound)")
+        }
+    }
+
+    mutating func file(_ name: String) throws -> String? {
+        try text(name).map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" }
+    }
+
+    mutating func section<Value>(_ name: String, with body: (inout Section) throws -> Value) throws
+        -> Value?
+    {
+        try value(name).map {
+            try Section(path: path(to: name), node: $0, directory: directory).read(with: body)
+        }
+    }
+}

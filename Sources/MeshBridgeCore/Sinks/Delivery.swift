@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// An event on its way to a sink.
+package struct Delivery: Sendable {
+    package let event: FeedEvent
+    /// The id of the reset that this state or marker belongs to. Log entries belong to none.
+    package let snapshot: String?
+
+    package init(_ event: FeedEvent, snapshot: String? = nil) {
+        self.event = event
+        self.snapshot = snapshot
+    }
+
+    /// The id by which a transport drops duplicates. A reset repeats states on purpose, and a
+    /// consumer that missed them would delete those records at `complete`.
+    package var id: String {
+        switch event.type {
+        case .change: snapshot.map { "\(event.id)-\($0)" } ?? event.id
+        case .reset, .complete: "\(event.id)-\(event.type.rawValue)"
+        case .retraction: event.id
+        }
+    }
+
+    /// Equal for events whose order matters.
+    package var partitionKey: String { event.key.map { "\(event.scope)/\($0)" } ?? event.scope }
+}
+
+/// A delivery that the target will refuse however often it is repeated.
+package struct Rejection: Sendable {
+    package let delivery: Delivery
+    package let reason: String
+
+    package init(_ delivery: Delivery, reason: String) {
+        self.delivery = delivery
+        self.reason = reason
+    }
+}
+
+/// Turns the events of one feed connection into deliveries: tracks resets and drops echoes.
+package struct DeliveryPlanner: Sendable {
+    private let skippedOrigins: Set<String>
+    /// The ids of the resets in progress, by scope.
+    private var resets: [String: String] = [:]
+
+    package init(skippedOrigins: Set<String>) { self.skippedOrigins = skippedOrigins }
+
+    package mutating func deliveries(for events: [FeedEvent]) -> [Delivery] {
+        events.compactMap { event in
+            switch event.type {
+            case .reset:
+                resets[event.scope] = event.id
+                return Delivery(event, snapshot: event.id)
+            case .complete:
+                return Delivery(event, snapshot: resets.removeValue(forKey: event.scope))
+            case .retraction: return Delivery(event)
+            case .change:
+                let snapshot = event.isLogEntry ? nil : resets[event.scope]
+                // A snapshot has to be complete, so it includes echoes.
+                let isEcho = snapshot == nil && event.origin.map(skippedOrigins.contains) == true
+                return isEcho ? nil : Delivery(event, snapshot: snapshot)
+            }
+        }
+    }
+}
+
+extension FeedEvent {
+    package var isLogEntry: Bool { merge == "log" }
+}

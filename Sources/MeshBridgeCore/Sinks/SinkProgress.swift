@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// How far a sink has delivered, and which part of that is not stored yet.
+///
+/// The progress also records the filter that it was made with, under a name that no scope can
+/// have. The server itself notices a changed prefix.
+package struct SinkProgress: Sendable {
+    /// Holds the filter's entries.
+    package static let filterScope = "#filter"
+    /// The entry whose change requests a new snapshot.
+    package static let snapshotEntry = "snapshot"
+    private static let scopesEntry = "scopes"
+
+    package private(set) var progress: FeedProgress
+    private var unsaved: FeedProgressUpdate?
+    private let filter: FeedFilter
+    private let entries: [String: String]
+
+    package init(_ stored: FeedProgress, filter: FeedFilter) {
+        progress = stored
+        self.filter = filter
+        entries = [
+            Self.snapshotEntry: Fingerprint.of([filter.snapshot ?? ""]),
+            Self.scopesEntry: Fingerprint.of(
+                filter.namespaces.sorted() + [""] + filter.sites.sorted()),
+        ]
+    }
+
+    private func differs(_ entry: String) -> Bool {
+        progress.scopes[Self.filterScope].map { $0[entry] != entries[entry] } ?? false
+    }
+
+    /// The request that continues from here.
+    package var request: FeedRequest {
+        var resumed = progress
+        let isNew = resumed.scopes.removeValue(forKey: Self.filterScope) == nil
+        // The cursor has passed the records of scopes that were not selected.
+        if differs(Self.scopesEntry) || resumed.cursor == "" { resumed.cursor = nil }
+        return FeedRequest(
+            namespaces: filter.namespaces, sites: filter.sites, prefix: filter.prefix,
+            start: isNew ? filter.start : nil, reset: differs(Self.snapshotEntry),
+            progress: isNew ? nil : resumed)
+    }
+
+    /// Records that a batch has been delivered.
+    package mutating func advance(by update: FeedProgressUpdate, isCaughtUp: Bool) {
+        var update = update
+        // A requested snapshot is requested again after an interruption, until it is complete.
+        let stored = progress.scopes[Self.filterScope]
+        if stored != entries, stored == nil || isCaughtUp {
+            update.scopes[Self.filterScope] = entries
+        }
+        progress.advance(by: update)
+        unsaved.merge(update)
+    }
+
+    /// Whether more than the cursor has moved. Storing progress in the mesh moves the cursor, so
+    /// the cursor alone must not prompt another write.
+    package var needsSaving: Bool { unsaved?.scopes.isEmpty == false }
+
+    /// Returns what changed since the last call.
+    package mutating func takeUnsaved() -> FeedProgressUpdate {
+        unsaved.take() ?? FeedProgressUpdate(cursor: progress.cursor ?? "")
+    }
+
+    /// Takes back an update that could not be stored.
+    package mutating func restore(_ update: FeedProgressUpdate) {
+        let later = unsaved
+        unsaved = update
+        if let later { unsaved.merge(later) }
+    }
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Text with variables in braces, such as `orders.{site}`.
+package struct Template<Variable: LosslessStringConvertible & Equatable & Sendable>: Sendable {
+    private enum Part: Sendable {
+        case literal(String)
+        case variable(Variable)
+    }
+
+    private var parts: [Part] = []
+
+    package init(_ text: String) throws(BridgeError) {
+        var rest = text.unicodeScalars[...]
+        while !rest.isEmpty {
+            let literal = rest.prefix { $0 != "{" && $0 != "}" }
+            if !literal.isEmpty { parts.append(.literal(String(literal))) }
+            rest = rest[literal.endIndex...]
+            guard let brace = rest.popFirst() else { break }
+            guard brace == "{", let end = rest.firstIndex(of: "}") else {
+                throw BridgeError("'\(text)' has an unmatched brace")
+            }
+            let name = String(rest[..<end])
+            guard let variable = Variable(name) else {
+                throw BridgeError("'\(text)' has the unknown variable {\(name)}")
+            }
+            parts.append(.variable(variable))
+            rest = rest[end...].dropFirst()
+        }
+    }
+
+    package var variables: [Variable] {
+        parts.compactMap { if case .variable(let variable) = $0 { variable } else { nil } }
+    }
+
+    /// The text, if it has no variables.
+    package var constant: String? { variables.isEmpty ? prefix : nil }
+
+    /// The text before the first variable.
+    package var prefix: String {
+        if case .literal(let text) = parts.first { text } else { "" }
+    }
+
+    /// Substitutes each variable once. A value is never searched for further variables.
+    package func render<Failure>(
+        _ value: (Variable) throws(Failure) -> String
+    ) throws(Failure) -> String {
+        var text = ""
+        for part in parts {
+            switch part {
+            case .literal(let literal): text += literal
+            case .variable(let variable): text += try value(variable)
+            }
+        }
+        return text
+    }
+}

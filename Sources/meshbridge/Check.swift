@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshBridgeCore
+import MeshClient
+import MeshProcess
+
+struct Check: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Check the configuration, the token and the connection to every target.",
+        discussion: "It writes nothing, and is safe while the bridge is running.")
+
+    @OptionGroup var file: ConfigurationOption
+    @Flag(help: "Check only the configuration file.") var offline = false
+
+    func run() async throws {
+        let settings = try file.settings()
+        Log.print("ok      \(file.config)", to: .output)
+        if offline { return }
+        var identity = BridgeIdentity(meshID: "", site: "", bridge: settings.name)
+        let isMeshReady = await Self.passes("mesh") {
+            let mesh = try MeshSession(settings)
+            identity = try await mesh.identify()
+            try await Self.checkAccess(settings, mesh)
+        }
+        var results = [isMeshReady]
+        for sink in settings.sinks {
+            let target = makeSink(sink, identity: identity)
+            results.append(await Self.passes("sink \(sink.name)") { try await target.check() })
+        }
+        for source in settings.sources {
+            let target = makeSource(source, identity: identity)
+            results.append(await Self.passes("source \(source.name)") { try await target.check() })
+        }
+        if !isMeshReady { Self.printSetup(settings) }
+        if results.contains(false) { throw ExitCode.failure }
+    }
+
+    private static func passes(_ name: String, _ check: () async throws -> Void) async -> Bool {
+        do { try await check() } catch {
+            Log.print("failed  \(name): \(describe(error))", to: .output)
+            return false
+        }
+        Log.print("ok      \(name)", to: .output)
+        return true
+    }
+
+    private static func checkAccess(_ settings: BridgeSettings, _ mesh: MeshSession) async throws {
+        try await mesh.require(
+            settings.sinks.flatMap(\.filter.namespaces)
+                + settings.sources.compactMap(\.mapping.namespace.constant))
+        let status = ConnectorKeys(bridge: settings.name, connector: "check").status
+        let places =
+            [(settings.mesh.namespace, nil, status)] + settings.sources.compactMap(\.mapping.sample)
+        for (namespace, site, key) in places {
+            // No record has this ETag, so the write fails after its permission was checked.
+            let write = BatchWrite(op: "put", key: key, text: "", ifMatch: "0")
+            let batch = BatchRequest(namespace: namespace, site: site, writes: [write])
+            do { _ = try await mesh.site.ask { try await $0.batch(batch) } } catch let problem
+                as Problem where problem.refusesRequest && problem.status != 403
+            {}
+        }
+    }
+
+    private static func printSetup(_ settings: BridgeSettings) {
+        let grants = settings.grants.map { "--allow \($0)" }.joined(separator: " ")
+        let lines = [
+            "", "The bridge needs a namespace for its own records (create it at the centre):",
+            "  meshctl namespace create \(settings.mesh.namespace) --audience site --writers any --merge register",
+            "and a token of its site:",
+            "  meshctl token create --name \(settings.name) \(grants) --out \(settings.mesh.tokenFile ?? "bridge.token")",
+        ]
+        for line in lines { Log.print(line, to: .output) }
+    }
+}

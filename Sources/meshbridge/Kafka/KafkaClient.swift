@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CRdKafka
+import MeshBridgeCore
+
+/// A librdkafka producer or consumer that has reached its cluster.
+final class KafkaClient {
+    let handle: OpaquePointer
+    private let events: OpaquePointer?
+    /// The cause that the library reported before it gave up on all brokers.
+    private var lastError: String?
+
+    /// - Parameter defaults: properties that the configuration's `options` can override.
+    init(_ kind: rd_kafka_type_t, settings: KafkaSettings, defaults: [(String, String)]) throws {
+        let properties = try Self.properties(of: settings) + defaults + settings.options
+        let config = rd_kafka_conf_new()
+        var text = [CChar](repeating: 0, count: 512)
+        let isValid = properties.allSatisfy {
+            rd_kafka_conf_set(config, $0, $1, &text, text.count) == RD_KAFKA_CONF_OK
+        }
+        rd_kafka_conf_set_events(config, RD_KAFKA_EVENT_DR | RD_KAFKA_EVENT_ERROR)
+        guard isValid, let handle = rd_kafka_new(kind, config, &text, text.count) else {
+            rd_kafka_conf_destroy(config)
+            throw BridgeError("Kafka: \(String(nullable: text) ?? "")")
+        }
+        self.handle = handle
+        events = rd_kafka_queue_get_main(handle)
+        var metadata: UnsafePointer<rd_kafka_metadata>?
+        let status = rd_kafka_metadata(handle, 0, nil, &metadata, 5000)
+        if let metadata { rd_kafka_metadata_destroy(metadata) }
+        // Errors of the attempts before a successful one no longer matter.
+        try? poll(milliseconds: 0)
+        guard status == RD_KAFKA_RESP_ERR_NO_ERROR else {
+            throw BridgeError("Kafka: \(lastError ?? Self.text(of: status))")
+        }
+    }
+
+    deinit {
+        rd_kafka_queue_destroy(events)
+        rd_kafka_destroy(handle)
+    }
+
+    private static func properties(of settings: KafkaSettings) throws -> [(String, String)] {
+        let (broker, credentials) = (settings.broker, settings.broker.credentials)
+        let transport = broker.usesTLS ? "ssl" : "plaintext"
+        let all: KeyValuePairs<String, String?> = [
+            "bootstrap.servers": broker.addresses.map(\.authority).joined(separator: ","),
+            "client.id": "meshbridge", "log_level": "0", "socket.keepalive.enable": "true",
+            "socket.nagle.disable": "true",
+            "security.protocol": credentials.username == nil ? transport : "sasl_" + transport,
+            "sasl.mechanism": credentials.username.map { _ in "PLAIN" },
+            "sasl.username": credentials.username, "sasl.password": try credentials.password(),
+            "ssl.endpoint.identification.algorithm": "https", "ssl.ca.location": credentials.caFile,
+            "ssl.certificate.location": credentials.identity?.certificate,
+            "ssl.key.location": credentials.identity?.key,
+        ]
+        return all.compactMap { name, value in value.map { (name, $0) } }
+    }
+
+    static func text(of status: rd_kafka_resp_err_t) -> String {
+        String(cString: rd_kafka_err2str(status))
+    }
+
+    static func check(_ status: rd_kafka_resp_err_t) throws {
+        if status != RD_KAFKA_RESP_ERR_NO_ERROR { throw BridgeError("Kafka: \(text(of: status))") }
+    }
+
+    /// Handles all queued events, after waiting for the first. Throws if the client cannot go on.
+    func poll(
+        milliseconds: Int32, report: (_ tag: Int, rd_kafka_resp_err_t) -> Void = { _, _ in }
+    ) throws {
+        var (timeout, hasFailed) = (milliseconds, false)
+        while let event = rd_kafka_queue_poll(events, timeout) {
+            defer { rd_kafka_event_destroy(event) }
+            timeout = 0
+            if rd_kafka_event_type(event) == RD_KAFKA_EVENT_DR {
+                while let message = rd_kafka_event_message_next(event)?.pointee {
+                    report(Int(bitPattern: message._private), message.err)
+                }
+            } else if rd_kafka_event_error(event) == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN {
+                hasFailed = true
+            } else if rd_kafka_event_type(event) == RD_KAFKA_EVENT_ERROR {
+                // The duration at the end would make every repetition look like a new error.
+                lastError = String(nullable: rd_kafka_event_error_string(event))?
+                    .split(separator: " (after ").first.map(String.init)
+                hasFailed = hasFailed || rd_kafka_event_error_is_fatal(event) != 0
+            }
+        }
+        if hasFailed { throw BridgeError("Kafka: \(lastError ?? "all brokers are down")") }
+    }
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import CRdKafka
+import MeshBridgeCore
+
+/// Consumes topics as a member of a group, and commits offsets only when told to.
+actor KafkaSource: Source {
+    private static let defaults = [
+        ("enable.auto.commit", "false"), ("auto.offset.reset", "earliest"),
+        ("queued.max.messages.kbytes", "4096"), ("queued.min.messages", "10000"),
+    ]
+
+    private let executor = BlockingExecutor("kafka-source")
+    nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
+
+    private let settings: KafkaSettings
+    private let topics: [String]
+    private let group: String
+    private var client: KafkaClient?
+    /// The messages behind the last one received, by topic and partition.
+    private var waiting: [String: UInt64] = [:]
+
+    init(_ settings: KafkaSettings, topics: [String], group: String) {
+        self.settings = settings
+        self.topics = topics
+        self.group = group
+    }
+
+    private func connect() throws -> KafkaClient {
+        try KafkaClient(
+            RD_KAFKA_CONSUMER, settings: settings, defaults: Self.defaults + [("group.id", group)])
+    }
+
+    func check() throws { _ = try connect() }
+    func close() { (client, waiting) = (nil, [:]) }
+
+    func open() throws {
+        let client = try connect()
+        let list = rd_kafka_topic_partition_list_new(Int32(topics.count))
+        defer { rd_kafka_topic_partition_list_destroy(list) }
+        for topic in topics { rd_kafka_topic_partition_list_add(list, topic, -1) }
+        try KafkaClient.check(rd_kafka_subscribe(client.handle, list))
+        self.client = client
+    }
+
+    func receive() throws -> Received {
+        let client = try client.orClosed()
+        try client.poll(milliseconds: 0)
+        var received = Received()
+        while !received.isFull,
+            let record = rd_kafka_consumer_poll(client.handle, received.messages.isEmpty ? 1000 : 0)
+        {
+            defer { rd_kafka_message_destroy(record) }
+            guard record.pointee.err == RD_KAFKA_RESP_ERR_NO_ERROR else {
+                throw BridgeError("Kafka: \(String(cString: rd_kafka_message_errstr(record)))")
+            }
+            let message = Message(kafka: record)
+            received.messages.append(message)
+            let (partition, offset) = (record.pointee.partition, record.pointee.offset)
+            var (low, high): (Int64, Int64) = (0, 0)
+            rd_kafka_get_watermark_offsets(client.handle, message.topic, partition, &low, &high)
+            waiting["\(message.topic) \(partition)"] = UInt64(clamping: high &- offset &- 1)
+        }
+        if received.messages.isEmpty { waiting = [:] }
+        received.waiting = waiting.values.reduce(0, &+)
+        return received
+    }
+
+    func acknowledge() throws {
+        let status = rd_kafka_commit(try client.orClosed().handle, nil, 0)
+        // A rebalance took the partitions. Their next owner receives the messages again.
+        let rebalances = [RD_KAFKA_RESP_ERR__NO_OFFSET, RD_KAFKA_RESP_ERR_REBALANCE_IN_PROGRESS]
+        if !rebalances.contains(status) { try KafkaClient.check(status) }
+    }
+}
+
+extension Message {
+    fileprivate init(kafka handle: UnsafeMutablePointer<rd_kafka_message_t>) {
+        let record = handle.pointee
+        self.init(
+            topic: String(cString: rd_kafka_topic_name(record.rkt)),
+            body: record.payload.map { UnsafeRawBufferPointer(start: $0, count: record.len) })
+        key = record.key.map { Array(UnsafeRawBufferPointer(start: $0, count: record.key_len)) }
+        // The time tells a topic from an earlier one of the same name.
+        let time = rd_kafka_message_timestamp(handle, nil)
+        id = "\(time)-\(topic)-\(record.partition)-\(record.offset)"
+        var all: OpaquePointer?
+        guard rd_kafka_message_headers(handle, &all) == RD_KAFKA_RESP_ERR_NO_ERROR else { return }
+        for index in 0..<rd_kafka_header_cnt(all) {
+            var (name, value, size) = (UnsafePointer<CChar>?.none, UnsafeRawPointer?.none, 0)
+            rd_kafka_header_get_all(all, index, &name, &value, &size)
+            guard let name = String(nullable: name), let value else { continue }
+            headers[name.lowercased()] = String(
+                validating: UnsafeRawBufferPointer(start: value, count: size), as: UTF8.self)
+        }
+        contentType = headers["content-type"]
+    }
+}

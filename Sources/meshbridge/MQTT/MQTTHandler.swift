@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import NIOCore
+
+/// Queues the packets of a connection until they are taken, and keeps the connection alive.
+final class MQTTHandler: ChannelDuplexHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+
+    /// Reading pauses at this amount, because a broker does not limit messages of QoS 0.
+    private static let queuedBytesMax = 256 << 10
+
+    private let keepAliveSeconds: Int
+    private var decoder = MQTTDecoder()
+    private var queue: [MQTTPacket] = []
+    private var queuedBytes = 0
+    private var isReadPending = false
+    private var failure: BridgeError?
+    private var waiter: (promise: EventLoopPromise<[MQTTPacket]>, count: Int)?
+    private var waitTimer: Scheduled<Void>?
+    private var pinger: RepeatedTask?
+    private var silentIntervals = 0
+
+    init(keepAliveSeconds: Int) { self.keepAliveSeconds = keepAliveSeconds }
+
+    /// Takes queued packets. A failure is reported after the packets that preceded it.
+    func take(atMost count: Int, from channel: any Channel, within timeout: TimeAmount)
+        -> EventLoopFuture<[MQTTPacket]>
+    {
+        let promise = channel.eventLoop.makePromise(of: [MQTTPacket].self)
+        waiter = (promise, count)
+        waitTimer = channel.eventLoop.assumeIsolated().scheduleTask(in: timeout) {
+            self.waiter.take()?.promise.succeed([])
+        }
+        serveWaiter()
+        if queue.isEmpty, exchange(&isReadPending, with: false) { channel.read() }
+        return promise.futureResult
+    }
+
+    private func serveWaiter() {
+        guard !queue.isEmpty || failure != nil, let (promise, count) = waiter.take() else { return }
+        waitTimer?.cancel()
+        if let failure, queue.isEmpty { return promise.fail(failure) }
+        let taken = Array(queue.prefix(count))
+        queue.removeFirst(taken.count)
+        if queue.isEmpty { queuedBytes = 0 }
+        promise.succeed(taken)
+    }
+
+    func read(context: ChannelHandlerContext) {
+        isReadPending = !queue.isEmpty && queuedBytes >= Self.queuedBytesMax
+        if !isReadPending { context.read() }
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let bytes = Array(unwrapInboundIn(data).readableBytesView)
+        queuedBytes += bytes.count
+        silentIntervals = 0
+        do {
+            for packet in try decoder.decode(bytes) {
+                switch packet {
+                case .pong: continue
+                case .disconnected(let reason): return fail("disconnected: \(reason)", context)
+                case .connected(_, let limits): startPinging(limits.keepAliveSeconds, context)
+                case .message, .published, .subscribed: break
+                }
+                queue.append(packet)
+            }
+        } catch { return fail(error.description, context) }
+        serveWaiter()
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        fail("the connection was closed", context)
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        fail(Dialer.reason(of: error), context)
+    }
+
+    /// - Parameter required: the broker's keep-alive time, which overrides ours.
+    private func startPinging(_ required: Int?, _ context: ChannelHandlerContext) {
+        let seconds = required.flatMap { $0 > 0 ? $0 : nil } ?? keepAliveSeconds
+        let interval = TimeAmount.milliseconds(Int64(seconds) * 500)
+        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
+        pinger?.cancel()
+        pinger = context.eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) {
+            _ in
+            let (handler, context) = bound.value
+            handler.ping(context)
+        }
+    }
+
+    private func ping(_ context: ChannelHandlerContext) {
+        // While reading is paused, the silence is ours.
+        if !isReadPending { silentIntervals += 1 }
+        guard silentIntervals <= 3 else { return fail("the broker stopped responding", context) }
+        context.writeAndFlush(NIOAny(ByteBuffer(bytes: MQTTRequest.ping)), promise: nil)
+    }
+
+    private func fail(_ reason: String, _ context: ChannelHandlerContext) {
+        failure = failure ?? BridgeError("MQTT: \(reason)")
+        pinger.take()?.cancel()
+        serveWaiter()
+        context.close(promise: nil)
+    }
+}

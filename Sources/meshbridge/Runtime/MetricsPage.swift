@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshBridgeCore
+import MeshClient
+import MeshHTTPServer
+import NIOCore
+import NIOHTTP1
+
+/// Serves `/metrics` in the Prometheus text format.
+struct MetricsPage: RequestHandler {
+    private static let connectionsMax = 64
+
+    let monitors: [Monitor]
+
+    func serve(_ host: String, port: Int) async throws {
+        let connections = Connections(
+            known: Allowance(total: Self.connectionsMax) {}, strangers: Self.connectionsMax
+        ) {}
+        let server = HTTPServer(
+            name: "meshbridge", handler: self, executor: globalConcurrentExecutor,
+            connections: connections, encryption: nil)
+        do { try await server.run(on: .tcp(host: host, port: port)) {} } catch {
+            throw BridgeError("cannot serve metrics on \(host):\(port): \(error)")
+        }
+    }
+
+    func admit(_ request: Request, mayBlock: Bool) -> Admission? {
+        guard request.path == "/metrics" else {
+            return Admission(.respond(Response(status: .notFound)))
+        }
+        let response = Response(
+            status: .ok, headers: [.contentType: "text/plain; version=0.0.4; charset=utf-8"],
+            body: .bytes(ByteBuffer(string: text)))
+        return Admission(.respond(response))
+    }
+
+    func response(for error: any Error) -> Response { Response(status: .badRequest) }
+    func decorate(_ response: inout Response, for request: Request) {}
+    func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
+
+    private var text: String {
+        let readings = monitors.map(\.reading)
+        func family(
+            _ name: String, help: String, samples: (Monitor.Reading) -> [(String, String)]
+        ) -> String {
+            let type = name.hasSuffix("_total") ? "counter" : "gauge"
+            var text = "# HELP meshbridge_\(name) \(help)\n# TYPE meshbridge_\(name) \(type)\n"
+            for reading in readings {
+                let status = reading.status
+                let labels =
+                    #"connector="\#(status.connector)",direction="\#(status.direction)",type="\#(status.type)""#
+                for (more, value) in samples(reading) {
+                    text += "meshbridge_\(name){\(labels)\(more)} \(value)\n"
+                }
+            }
+            return text
+        }
+        return [
+            family("state", help: "1 for the connector's current state.") { reading in
+                ConnectorStatus.State.allCases.map {
+                    (#",state="\#($0)""#, reading.status.state == $0 ? "1" : "0")
+                }
+            },
+            family("events_total", help: "Events or messages handled.") { [("", "\($0.events)")] },
+            family("failures_total", help: "Failed attempts.") { [("", "\($0.failures)")] },
+            family("lag_events", help: "Events or messages waiting.") {
+                [("", "\($0.status.lagEvents)")]
+            },
+            family("lag_seconds", help: "Age of the oldest that is waiting.") {
+                [("", "\($0.status.lagSeconds)")]
+            },
+            family("dead_letters", help: "Dead letters stored.") {
+                [("", "\($0.status.deadLetters)")]
+            },
+        ].joined()
+    }
+}
