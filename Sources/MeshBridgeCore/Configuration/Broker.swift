@@ -33,7 +33,7 @@ package struct Broker: Sendable {
 
     init(_ section: inout Section, schemes: Schemes) throws {
         let urls = try section.requiredList("url")
-        let usesTLS = urls.contains { $0.hasPrefix(schemes.tls.name + ":") }
+        let usesTLS = urls.contains { $0.hasPrefix("\(schemes.tls.name):") }
         let scheme = usesTLS ? schemes.tls : schemes.plain
         addresses = try urls.map { url in
             guard let parts = URLComponents(string: url), parts.scheme == scheme.name,
