@@ -47,5 +47,8 @@ print(f".TH {name.upper()} {section} \"\" \"Holdfast\" \"Holdfast\"")
 print(f".SH NAME\n{name} \\- {text(root['abstract']).rstrip('.')}")
 print(f".SH SYNOPSIS\n.B {name}\n" + ("\\fIcommand\\fR " if root.get("subcommands") else "") + "[\\fIoptions\\fR]")
 describe(root, [name])
-print(".SH FILES\n.TP\n/etc/mesh/mesh.yaml\nThe settings of a server.\n.TP\n/var/lib/mesh\nIts keys and records.")
+if name == "meshbridge":
+    print(".SH FILES\n.TP\n/etc/meshbridge/bridge.yaml\nThe connectors and their settings.")
+else:
+    print(".SH FILES\n.TP\n/etc/mesh/mesh.yaml\nThe settings of a server.\n.TP\n/var/lib/mesh\nIts keys and records.")
 print(".SH SEE ALSO\n" + ("meshd(8)" if name == "meshctl" else "meshctl(1)"))
