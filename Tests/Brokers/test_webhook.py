@@ -1,0 +1,142 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The webhook sink, verified by the Standard Webhooks library, and what does not depend on the target."""
+
+import base64
+import json
+import os
+import ssl
+import threading
+import unittest
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import suite
+from harness import eventually, free_port
+from standardwebhooks import Webhook
+
+SECRET = "whsec_" + base64.b64encode(os.urandom(32)).decode()
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        receiver = self.server.receiver
+        if self.server is not receiver.listener:  # A connection from before a stop.
+            self.close_connection = True
+            return
+        Webhook(SECRET).verify(body, dict(self.headers))
+        is_refused = len(body) > receiver.bytes_max
+        if not is_refused:
+            receiver.bodies.setdefault(self.path, []).append(body)
+        self.send_response(413 if is_refused else 200)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class Receiver:
+    def __init__(self, tls):
+        self.port, self.bodies, self.bytes_max = free_port(), {}, 1 << 20
+        self.context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        self.context.load_cert_chain(tls.cert, tls.key)
+
+    def start(self):
+        self.listener = ThreadingHTTPServer(("127.0.0.1", self.port), Handler)
+        self.listener.receiver = self
+        self.listener.socket = self.context.wrap_socket(self.listener.socket, server_side=True)
+        threading.Thread(target=self.listener.serve_forever, daemon=True).start()
+
+    def stop(self):
+        listener, self.listener = self.listener, None
+        listener.shutdown()
+        listener.socket.close()
+
+
+class WebhookTests(suite.SinkSuite, unittest.TestCase):
+    @classmethod
+    def start_target(cls):
+        cls.server = Receiver(cls.tls)
+        cls.server.start()
+        # As during a rotation, the receiver knows only one of two secrets.
+        (cls.sandbox.path / "secret").write_text(f"whsec_{base64.b64encode(os.urandom(24)).decode()}\n{SECRET}\n")
+
+    def sink(self, *namespaces):
+        url = f"https://localhost:{self.server.port}/{self.name}?a=b"
+        files = {"secret_file": "secret", "ca_file": str(self.tls.cert)}
+        return {"type": "webhook", "url": url, "namespaces": namespaces} | files
+
+    def events(self):
+        return list(filter(None, map(suite.from_cloud_event, self.server.bodies.get(f"/{self.name}?a=b", []))))
+
+    def refuse_large(self, sink):
+        self.server.bytes_max = 10_000
+        return lambda: setattr(self.server, "bytes_max", 1 << 20)
+
+    def test_status_shows_the_lag_of_a_stuck_sink(self):
+        orders = self.namespace(self.name, "log")
+        self.put(orders, "old", 0)
+        bridge = self.bridge(sinks={"out": self.sink(orders) | {"start": "now"}})
+        bridge.start()
+        bridge.wait_for("running", "out")
+        self.server.stop()
+        try:
+            writes = [{"op": "put", "key": f"{number}", "value": number} for number in range(7)]
+            self.first.http("POST", "/v1/batch", {"namespace": orders, "writes": writes})
+            status = eventually(lambda: (s := self.status("out")).get("lag_events") and s["error"] and s, "the lag")
+            self.assertEqual((status["state"], status["lag_events"]), ("retrying", 7))
+            self.assertGreater(status["lag_seconds"], 0)
+            table = self.first.ctl("bridge", "status", check=False)
+            self.assertEqual(table.returncode, 2)
+            self.assertRegex(table.stdout, rf"{self.name}/out +sink +webhook +retrying +7 .*cannot reach the webhook")
+        finally:
+            self.server.start()
+        self.assert_becomes(self.state, {f"{number}": number for number in range(7)})
+        expected = {"bridge": self.name, "connector": "out", "direction": "sink", "type": "webhook", "state": "running"}
+        expected |= {"lag_events": 0, "lag_seconds": 0, "dead_letters": 0, "error": None, "updated_ms": 0}
+        path = f"/v1/records/meshbridge/status/{self.name}/out"
+        self.assert_becomes(lambda: self.first.http("GET", path).json() | {"updated_ms": 0}, expected)
+
+    def test_replay_does_not_undo_a_later_state(self):
+        menu = self.namespace(self.name, "register")
+        sink = self.sink(menu)
+        allow = self.refuse_large(sink)
+        self.put(menu, "large", "x" * 20_000)
+        self.bridge(sinks={"out": sink}).start()
+        self.dead_letters("out", 1)
+        allow()
+        self.put(menu, "large", "newer")
+        self.assert_becomes(self.state, {"large": "newer"})
+        self.first.ctl("bridge", "replay", f"{self.name}/out", "--all")
+        self.dead_letters("out", 0)
+        self.assertEqual(len(self.events()), 1)
+
+    def test_check_prints_commands_that_make_it_pass(self):
+        bridge = self.bridge(sinks={"out": self.sink(self.namespace(self.name, "log"))})
+        bridge.settings["name"] = "fresh"
+        bridge.settings["mesh"] |= {"namespace": "fresh", "token_file": "fresh.token"}
+        del bridge.settings["mesh"]["url"][1]
+        result = bridge.check()
+        self.assertEqual(result.returncode, 1)
+        namespace, token = (line.split()[1:] for line in result.stdout.splitlines() if line.startswith("  meshctl"))
+        self.first.ctl(*namespace, f"--keys={self.mesh.keys}")
+        self.first.ctl(*token)
+        self.assertEqual(bridge.check().returncode, 0, bridge.check().stdout)
+        self.assertEqual(self.records("fresh", self.first), [])
+        bridge.start()
+        bridge.wait_for("running", "out")
+
+    def test_invalid_configuration_names_its_line(self):
+        file = self.sandbox.path / "bad.yaml"
+        file.write_text(f"name: a\nmesh: {json.dumps({'url': 'http://127.0.0.1:1'})}\nsinks:\n  out:\n    type: ftp\n")
+        result = self.sandbox.run("meshbridge", "--config", file, check=False)
+        self.assertEqual(result.returncode, 78)
+        self.assertIn("line 5: sinks.out.type: must be one of postgres,", result.stderr)
+
+    def test_only_meshbridge_links_the_broker_libraries(self):
+        for program in ("meshd", "meshctl", "meshbridge"):
+            linked = self.sandbox.run("/usr/bin/ldd", self.sandbox.programs / program).stdout
+            for library in ("libpq.", "libnats.", "librabbitmq.", "librdkafka."):
+                self.assertEqual(library in linked, program == "meshbridge", f"{program}: {library}")

@@ -1,0 +1,200 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Servers from Debian's packages. With certificates, each also requires TLS and a password from the bridge."""
+
+import ctypes
+import os
+import signal
+import socket
+import subprocess
+from pathlib import Path
+
+from harness import Sandbox, eventually, free_port
+
+USER, PASSWORD = "bridge", "correct horse"
+NATS_SERVER = Path(os.environ.get("NATS_SERVER", "/usr/sbin/nats-server"))
+
+
+def nats_accepts(configuration: str) -> bool:
+    """Whether the installed nats-server knows these settings."""
+    command: list[str | Path] = [NATS_SERVER, "-t", "-c", "/dev/stdin"]
+    return subprocess.run(command, input=configuration, text=True, capture_output=True).returncode == 0
+
+
+class Certificates:
+    """Self-signed certificates for localhost: one for the servers, and one that they do not have."""
+
+    def __init__(self, sandbox: Sandbox) -> None:
+        self.cert, self.key, self.other = (sandbox.path / name for name in ("tls.crt", "tls.key", "other.crt"))
+        for cert in (self.other, self.cert):
+            sandbox.run(
+                "/usr/bin/openssl",
+                *"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=localhost".split(),
+                *("-addext", "subjectAltName=DNS:localhost", "-keyout", self.key, "-out", cert),
+            )
+        self.password_file = sandbox.path / "password"
+        self.password_file.write_text(PASSWORD + "\n")
+
+    @property
+    def settings(self) -> dict[str, object]:
+        return {"ca_file": str(self.cert), "username": USER, "password_file": str(self.password_file)}
+
+
+class Daemon:
+    """A server process with a directory that outlives it."""
+
+    process: subprocess.Popen[bytes]
+
+    def __init__(self, sandbox: Sandbox, tls: Certificates | None = None) -> None:
+        self.sandbox, self.tls = sandbox, tls
+        self.port, self.tls_port = free_port(), free_port()
+        self.folder = sandbox.path / type(self).__name__.lower()
+        self.folder.mkdir(mode=0o700)
+        self.log = self.folder.with_suffix(".log")
+
+    def command(self) -> list[str | Path]:
+        raise NotImplementedError
+
+    def is_ready(self) -> bool:
+        socket.create_connection(("127.0.0.1", self.port)).close()
+        return True
+
+    def start(self) -> None:
+        program, *arguments = self.command()
+        self.process = self.sandbox.spawn(program, *arguments, log=self.log)
+
+        def started() -> bool:
+            assert self.process.poll() is None, f"{program} exited: {self.log.read_text()}"
+            return self.is_ready()
+
+        eventually(started, type(self).__name__, 180)
+
+    def stop(self, how: signal.Signals = signal.SIGKILL) -> None:
+        self.process.send_signal(how)
+        self.process.wait(60)
+
+
+class NatsServer(Daemon):
+    def command(self) -> list[str | Path]:
+        command: list[str | Path] = [NATS_SERVER, "-js", "-sd", self.folder]
+        if self.tls:
+            command += ["--tls", "--tlscert", self.tls.cert, "--tlskey", self.tls.key]
+            command += ["--user", USER, "--pass", PASSWORD]
+        return [*command, "-a", "127.0.0.1", "-p", str(self.port)]
+
+
+class Mosquitto(Daemon):
+    """`port` is open to all. `more` holds further lines of the configuration."""
+
+    more = ""
+
+    def command(self) -> list[str | Path]:
+        text = (
+            f"per_listener_settings true\nuser root\npersistence true\npersistence_location {self.folder}/\n"
+            f"max_queued_messages 0\nset_tcp_nodelay true\n{self.more}\n"
+            f"listener {self.port} 127.0.0.1\nallow_anonymous true\n"
+        )
+        if self.tls:
+            passwords = self.folder / "passwords"
+            self.sandbox.run("/usr/bin/mosquitto_passwd", "-c", "-b", passwords, USER, PASSWORD)
+            text += (
+                f"listener {self.tls_port} 127.0.0.1\ncertfile {self.tls.cert}\nkeyfile {self.tls.key}\n"
+                f"cafile {self.tls.cert}\nrequire_certificate true\npassword_file {passwords}\n"
+            )
+        (self.folder / "mosquitto.conf").write_text(text)
+        return ["/usr/sbin/mosquitto", "-c", self.folder / "mosquitto.conf"]
+
+
+class Postgres(Daemon):
+    """Connections through the socket in `folder` need no password."""
+
+    def _program(self, name: str) -> list[str | Path]:
+        program = max(Path("/usr/lib/postgresql").glob(f"*/bin/{name}"), key=lambda path: float(path.parts[4]))
+        # PostgreSQL refuses to run as root.
+        return ["/usr/bin/unshare", "--map-user=65534", "--map-group=65534", program] if os.getuid() == 0 else [program]
+
+    def command(self) -> list[str | Path]:
+        data = self.folder / "data"
+        if not data.exists():
+            program, *arguments = self._program("initdb")
+            options = ["--no-sync", "--encoding=UTF8", "--locale=C", "-U", USER, "-A", "trust"]
+            if self.tls:
+                options += ["--auth-host=scram-sha-256", f"--pwfile={self.tls.password_file}"]
+            self.sandbox.run(program, *arguments, *options, data)
+        command = [*self._program("postgres"), "-D", data, "-k", self.folder, "-h", "127.0.0.1", "-p", str(self.port)]
+        if self.tls:
+            command += ["--ssl=on", f"--ssl_cert_file={self.tls.cert}", f"--ssl_key_file={self.tls.key}"]
+        return command
+
+    def is_ready(self) -> bool:
+        return "ready to accept connections" in self.log.read_text()
+
+    def stop(self, how: signal.Signals = signal.SIGQUIT) -> None:
+        """SIGQUIT ends all of the server's processes at once, and the next start runs crash recovery."""
+        super().stop(how)
+
+    @property
+    def socket_url(self) -> str:
+        return f"postgresql:///postgres?host={self.folder}&port={self.port}&user={USER}"
+
+
+class RabbitMQ(Daemon):
+    """Its clustering port binds every interface, so run it in a network namespace."""
+
+    def __init__(self, sandbox: Sandbox, tls: Certificates | None = None) -> None:
+        super().__init__(sandbox, tls)
+        self.epmd_port = free_port()
+        epmd = ["-address", "127.0.0.1", "-port", str(self.epmd_port)]
+        sandbox.spawn("/usr/bin/epmd", *epmd, log=self.folder / "epmd.log")
+
+    def command(self) -> list[str | Path]:
+        text = f"listeners.tcp.1 = 127.0.0.1:{self.port}\ndefault_user = {USER}\ndefault_pass = {PASSWORD}\n"
+        text += "max_message_size = 300000\n"
+        if self.tls:
+            text += (
+                f"listeners.ssl.1 = 127.0.0.1:{self.tls_port}\nssl_options.cacertfile = {self.tls.cert}\n"
+                f"ssl_options.certfile = {self.tls.cert}\nssl_options.keyfile = {self.tls.key}\n"
+            )
+        (self.folder / "rabbitmq.conf").write_text(text)
+        variables = {
+            "HOME": self.folder,
+            "ERL_EPMD_PORT": self.epmd_port,
+            "RABBITMQ_NODENAME": "test@localhost",
+            "RABBITMQ_DIST_PORT": free_port(),
+            "RABBITMQ_CONFIG_FILE": self.folder / "rabbitmq.conf",
+            "RABBITMQ_MNESIA_BASE": self.folder,
+            "RABBITMQ_LOG_BASE": self.folder,
+            "RABBITMQ_ENABLED_PLUGINS_FILE": self.folder / "plugins",
+            # The script then executes Erlang, so that signals reach it. Idle schedulers do not spin.
+            "RABBITMQ_ALLOW_INPUT": "true",
+            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-noinput +sbwt none +sbwtdcpu none +sbwtdio none",
+        }
+        # Debian's wrapper in /usr/sbin changes the user and the directories.
+        script = "/usr/lib/rabbitmq/bin/rabbitmq-server"
+        return ["/usr/bin/env", *(f"{name}={value}" for name, value in variables.items()), script]
+
+    def is_ready(self) -> bool:
+        return "completed with" in self.log.read_text() and super().is_ready()
+
+
+class KafkaMock:
+    """librdkafka's mock cluster, in this process. It has no TLS, and `stop` only takes its broker offline."""
+
+    def __init__(self) -> None:
+        self._library = library = ctypes.CDLL("librdkafka.so.1")
+        for name in ("conf_new", "new", "mock_cluster_new"):
+            getattr(library, f"rd_kafka_{name}").restype = ctypes.c_void_p
+        library.rd_kafka_mock_cluster_bootstraps.restype = ctypes.c_char_p
+        config, error = ctypes.c_void_p(library.rd_kafka_conf_new()), ctypes.create_string_buffer(512)
+        library.rd_kafka_conf_set(config, b"log_level", b"0", error, len(error))
+        client = ctypes.c_void_p(library.rd_kafka_new(0, config, error, len(error)))
+        self._cluster = ctypes.c_void_p(library.rd_kafka_mock_cluster_new(client, 1))
+        self.address: str = library.rd_kafka_mock_cluster_bootstraps(self._cluster).decode()
+
+    def create_topic(self, name: str, partitions: int) -> None:
+        self._library.rd_kafka_mock_topic_create(self._cluster, name.encode(), partitions, 1)
+
+    def start(self) -> None:
+        self._library.rd_kafka_mock_broker_set_up(self._cluster, 1)
+
+    def stop(self) -> None:
+        self._library.rd_kafka_mock_broker_set_down(self._cluster, 1)
