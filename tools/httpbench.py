@@ -14,6 +14,7 @@ import sys
 import time
 
 from benchbed import BIN, Bed, cpu_seconds, have, increments, median, memory_mib, nats_server, puts, say, wrk
+from brokers import NATS_SERVER, nats_accepts
 
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "5"))
 SECONDS = int(os.environ.get("BENCH_SECONDS", "3"))
@@ -93,7 +94,7 @@ def nats(bed, venv, figures, turn, name, setting):
     conf.write_text(f'listen: 127.0.0.1:{NATS}\njetstream {{ store_dir: "{folder}"\n{setting} }}\n')
     client = bed.folder / "client.py"
     client.write_text(NATS_CLIENT)
-    server = bed.start(venv / "bin/nats-server", "-c", conf)
+    server = bed.start(NATS_SERVER, "-c", conf)
     time.sleep(1)
     for flight in (1, 64):
         before = cpu_seconds(server.pid)
@@ -191,7 +192,10 @@ def main():
             say(f"turn {turn + 1} of {ROUNDS}")
             writes(bed, server, figures, turn)
             if venv:
-                nats(bed, venv, figures, turn, "nats_fsync", "sync_interval: always")
+                if nats_accepts("jetstream { sync_interval: always }"):
+                    nats(bed, venv, figures, turn, "nats_fsync", "sync_interval: always")
+                else:
+                    say("NATS with fsync is left out: it needs nats-server 2.10; set NATS_SERVER")
                 nats(bed, venv, figures, turn, "nats", "")
             reads(server, other, figures)
             imports(bed, figures, rows, turn)

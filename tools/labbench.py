@@ -21,6 +21,7 @@ import sys
 import time
 
 from benchbed import BIN, TOP, median, nats_server, say
+from brokers import NATS_SERVER
 
 LAB = TOP / "cluster/lab"
 STATE = TOP / ".build/bench-mesh"
@@ -171,7 +172,7 @@ class Nats:
                 text += f'leafnodes {{ reconnect: 1, remotes: [ {{ url: "nats://{address("centre")}:7422" }} ] }}\n'
             (folder / "conf").write_text(text)
             self.processes.append(subprocess.Popen(
-                ["ip", "netns", "exec", f"{PREFIX}-{node}", self.venv / "bin/nats-server", "-c", folder / "conf"],
+                ["ip", "netns", "exec", f"{PREFIX}-{node}", NATS_SERVER, "-c", folder / "conf"],
                 stdout=subprocess.DEVNULL, stderr=open(folder / "log", "w")))
         await asyncio.sleep(8)
         for node in NODES:

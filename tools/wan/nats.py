@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from brokers import nats_accepts
 from harness import Sandbox, eventually
 
 from .line import CENTRE, SITE, Line
@@ -51,6 +52,8 @@ class Nats:
             leaf = f'listen: "{CENTRE}:7422", authorization {{ timeout: 30 }}'
             if host == SITE:
                 leaf = f'remotes: [{{url: "nats://{CENTRE}:7422", first_info_timeout: "30s"}}], dial_timeout: "30s"'
+                if not nats_accepts(f"leafnodes {{ {leaf} }}"):
+                    leaf = f'remotes: [{{url: "nats://{CENTRE}:7422"}}]'
             config, log = sandbox.path / f"{domain}.conf", sandbox.path / f"{domain}.log"
             config.write_text(
                 f'listen: "127.0.0.1:4222"\nserver_name: {domain}\nleafnodes {{ {leaf} }}\n'
@@ -81,7 +84,9 @@ class Nats:
         self._create_mirrors()
 
     def links(self) -> int:
-        return self.log.read_text().count("JetStream using domains")
+        text = self.log.read_text()
+        # The second is the wording of nats-server 2.9.
+        return text.count("JetStream using domains") or text.count("JetStream Not Extended, adding deny ")
 
     def drops(self) -> int:
         return self.log.read_text().count("Leafnode connection closed")
