@@ -128,6 +128,18 @@ class WebhookTests(suite.SinkSuite, unittest.TestCase):
         bridge.start()
         bridge.wait_for("running", "out")
 
+    def test_check_finds_a_missing_write_permission_without_writing(self):
+        names = [self.namespace(f"{self.name}-{merge}", merge) for merge in ("log", "counter", "fields", "register")]
+        source = {"type": "mqtt", "url": "mqtt://127.0.0.1:1", "topic": "#", "key": "{topic}"}
+        bridge = self.bridge(sources={name: source | {"namespace": name} for name in names})
+        del bridge.settings["mesh"]["url"][1]
+        self.assertIn("ok      mesh", bridge.check().stdout)
+        self.assertEqual([self.records(name, self.first) for name in names], [[]] * 4)
+        grants = ["--allow=*:r", "--allow=_mesh:r", "--allow=meshbridge:w"]
+        self.first.ctl("token", "create", *grants, "--out=reader.token")
+        bridge.settings["mesh"]["token_file"] = "reader.token"
+        self.assertIn("failed  mesh: the mesh responded forbidden", bridge.check().stdout)
+
     def test_invalid_configuration_names_its_line(self):
         file = self.sandbox.path / "bad.yaml"
         file.write_text(f"name: a\nmesh: {json.dumps({'url': 'http://127.0.0.1:1'})}\nsinks:\n  out:\n    type: ftp\n")
