@@ -43,7 +43,6 @@ let package = Package(
             traits: ["JSON", "YAML", "CommandLineArguments"]),
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
         .package(url: "https://github.com/groue/GRDB.swift", from: "7.10.0"),
-        .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
     ],
     targets: [
         // Below the line: values and functions. No async, clock, chance, log, socket, Foundation.
