@@ -49,7 +49,8 @@ import Testing
         }
         #expect(try second.curl("/v1/records/stock/shirt").body == #"{"value":-2}"#)
         #expect(
-            try first.curl("/v1/records/orders").body.components(separatedBy: "pieces").count == 3)
+            try first.curl("/v1/records/orders").body.components(separatedBy: #""key":"#).count == 3
+        )
     }
 
     @Test func `leaves nothing where one of its writes is refused`() throws {
