@@ -3,25 +3,26 @@
 """The server CPU that one consumer of the paged feed adds to a write; 'tools/bench consumer' calls it.
 
 A central server holds the orders of BENCH_SITES sites (1,000). One client writes single orders to the sites in turn,
-without and with a consumer, in alternating rounds. The last line is one JSON object.
+without and with a consumer, in short alternating rounds, so that the machine's changing speed affects both alike.
+The last line is one JSON object.
 """
 
 import http.client
 import json
 import os
+import statistics
 import threading
 import time
 from contextlib import closing
 from itertools import count
 
-from benchbed import Bed, cpu_seconds, median
+from benchbed import Bed, cpu_seconds
 
 SITES = int(os.environ.get("BENCH_SITES", "1000"))
-ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
-WRITES = int(os.environ.get("BENCH_WRITES", "1000"))
+ROUNDS = int(os.environ.get("BENCH_ROUNDS", "12"))
 PORT = 17673
-# The pause after each write. At the slow pace every write gets a page of its own.
-PACES = {"back_to_back": 0.0, "spaced": 0.012}
+# Writes per round, and the pause after each. At the slow pace every write gets a page of its own.
+PACES = {"back_to_back": (400, 0.0), "spaced": (60, 0.035)}
 numbers = count()
 
 
@@ -48,18 +49,18 @@ def consume(events: int, is_ready: threading.Event) -> None:
                 is_ready.set()
 
 
-def milliseconds_per_write(pid: int, pause: float, has_consumer: bool) -> float:
+def milliseconds_per_write(pid: int, writes: int, pause: float, has_consumer: bool) -> float:
     is_ready = threading.Event()
-    consumer = threading.Thread(target=consume, args=(WRITES, is_ready))
+    consumer = threading.Thread(target=consume, args=(writes, is_ready))
     if has_consumer:
         consumer.start()
         if not is_ready.wait(60):
             raise SystemExit("the consumer did not catch up")
     before = cpu_seconds(pid)
-    write(WRITES, pause)
+    write(writes, pause)
     if has_consumer:
         consumer.join()
-    return 1000 * float(cpu_seconds(pid) - before) / WRITES
+    return 1000 * float(cpu_seconds(pid) - before) / writes
 
 
 def main() -> None:
@@ -71,10 +72,14 @@ def main() -> None:
         policy = ("--audience=site", "--writers=any", "--merge=log")
         bed.meshctl("namespace", "create", "orders", *policy, "--keys", bed.folder / "keys", "--data", bed.folder / "one")
         write(2 * SITES, 0)
-        for name, pause in PACES.items():
-            rounds = [[milliseconds_per_write(server.pid, pause, has) for has in (False, True)] for _ in range(ROUNDS)]
-            alone, followed = (median(values) for values in zip(*rounds, strict=True))
-            figures |= {f"{name}_ms": alone, f"{name}_with_consumer_ms": followed, f"{name}_ratio": round(followed / alone, 2)}
+        for name, (writes, pause) in PACES.items():
+            rounds = [
+                [milliseconds_per_write(server.pid, writes, pause, has) for has in (False, True)] for _ in range(ROUNDS)
+            ]
+            alone, followed = (statistics.mean(values) for values in zip(*rounds, strict=True))
+            figures[f"{name}_ms"] = round(alone, 2)
+            figures[f"{name}_with_consumer_ms"] = round(followed, 2)
+            figures[f"{name}_ratio"] = round(followed / alone, 2)
     print(json.dumps(figures))
 
 

@@ -38,15 +38,18 @@ struct FeedPageResource: Sendable {
 private struct PageSender {
     /// Just under the interval at which an idle feed is woken.
     private static let heartbeat = Duration.seconds(ChangeHub.beatSeconds - 1)
-    /// Writes within this time of a page share the next one, which bounds the cost of a consumer.
-    private static let linger = Duration.milliseconds(10)
+    /// The least time between two reads of a feed that has caught up. The writes in between share
+    /// a page, which bounds the cost of a consumer.
+    private static let interval = Duration.milliseconds(30)
 
     var pager: FeedPager
     let writer: ResponseWriter
     /// When the client last heard that it had caught up; nil if it has had other pages since.
     var lastCaughtUp: ContinuousClock.Instant?
+    var nextRead = ContinuousClock.now
 
     mutating func catchUp() async throws {
+        if nextRead > .now { try await Task.sleep(until: nextRead) }
         while true {
             let (events, isCaughtUp) = try pager.next()
             // Progress alone can wait, so a client that stores it in the mesh causes no cycle.
@@ -62,7 +65,7 @@ private struct PageSender {
             if isCaughtUp { break }
             await Task.yield()
         }
-        if pager.follows { try await Task.sleep(for: Self.linger) }
+        nextRead = .now + Self.interval
     }
 }
 
