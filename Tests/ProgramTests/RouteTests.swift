@@ -30,7 +30,7 @@ import Testing
 
     @Test func `tells them to OPTIONS too, and knows HEAD where it knows GET`() throws {
         let node = try node()
-        let options = try head(node, "OPTIONS", "/v1/changes")
+        let options = try head(node, "OPTIONS", "/v1/conflicts")
         #expect(options.first?.hasPrefix("HTTP/1.1 204") == true)
         #expect(options.contains("Allow: GET, HEAD, OPTIONS"))
         for path in ["/v1/status", "/v1/records/menu", "/v1/namespaces", "/v1/digest/menu@all"] {
