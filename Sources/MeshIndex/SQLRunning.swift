@@ -57,6 +57,7 @@ extension FieldIndex {
         try catchUp()
         let insight = try Insight(path, indexes, within: call.timeout)
         var warnings = try insight.run(call, into: &sink)
+        warnings += call.arguments.compactMap { FieldWarning(aboutOperand: $0) }
         for (namespace, columns) in insight.columnsRead.sorted(by: { $0.key < $1.key }) {
             warnings += try statistics(of: namespace).warnings(
                 for: columns.map { .init($0.path, .any) })

@@ -12,6 +12,8 @@ package struct Cell: Hashable, Sendable {
         case numericText, formattedNumber, booleanText, otherText
         /// A date that does not sort chronologically as text, such as `25.11.2019`.
         case localDate
+        /// Text such as `"1.200"` in a number field. It is read as 1.2, but may mean 1200.
+        case ambiguousNumber
 
         /// Whether an index counts the records that have this shape.
         package var isCounted: Bool { rawValue >= Self.invalid.rawValue }
@@ -36,7 +38,8 @@ package struct Cell: Hashable, Sendable {
             self.init(.text(value.words), Self.isLocalDate(value.words) ? .localDate : .plain)
         case (_, .text(let text)) where text.trimmed.isEmpty: self.init(.null, .null)
         case (.number, _):
-            self = Scalar(decimal: value.words).map { Cell($0, .plain) } ?? Cell(.null, .invalid)
+            let shape: Shape = Self.mayBeGrouped(value.words) ? .ambiguousNumber : .plain
+            self = Scalar(decimal: value.words).map { Cell($0, shape) } ?? Cell(.null, .invalid)
         case (.boolean, _):
             let flag = Self.booleans[value.words.trimmed.lowercased()]
             self = flag.map { Cell(.bool($0), .boolean) } ?? Cell(.null, .invalid)
@@ -66,6 +69,13 @@ package struct Cell: Hashable, Sendable {
                 || $0.properties.generalCategory == .currencySymbol
         }
         return isFormatted ? .formattedNumber : .otherText
+    }
+
+    private static func mayBeGrouped(_ text: String) -> Bool {
+        let parts = text.trimmed.utf8.drop { $0 == UInt8(ascii: "-") }
+            .split(separator: UInt8(ascii: "."))
+        return parts.count == 2 && parts[0].count <= 3 && parts[0].first != UInt8(ascii: "0")
+            && parts[1].count == 3 && parts[1].allSatisfy(\.isDigit)
     }
 
     private static func isLocalDate(_ text: String) -> Bool {

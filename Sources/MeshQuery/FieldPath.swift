@@ -48,7 +48,8 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
     /// Parses a path in a query.
     package static func parse(_ text: String) throws(QueryRefusal) -> FieldPath {
         guard let path = FieldPath(text) else {
-            throw QueryRefusal("'\(text)' is not a valid field path")
+            throw QueryRefusal(
+                "'\(text)' is not a valid field path; put a name with . , or : in double quotes")
         }
         return path
     }

@@ -8,6 +8,7 @@ package struct FieldWarning: Hashable, Sendable {
         case notScalar = "not_scalar"
         case untypedText = "untyped_text"
         case localDate = "local_date"
+        case ambiguousNumber = "ambiguous_number"
         case ambiguousName = "ambiguous_name"
     }
 
@@ -22,6 +23,18 @@ package struct FieldWarning: Hashable, Sendable {
         self.field = field
         self.count = count
         self.message = message
+    }
+
+    /// A warning if an operand looks like a number or a date, but is compared as text.
+    package init?(aboutOperand operand: Scalar, field: String = "") {
+        let message = "\(operand.json) is compared as text; write "
+        switch Cell(operand, as: .any).shape {
+        case .localDate:
+            self.init(.localDate, field: field, message: message + "dates as YYYY-MM-DD")
+        case .formattedNumber:
+            self.init(.invalidOperand, field: field, message: message + "numbers like 1299.50")
+        default: return nil
+        }
     }
 
     package var json: String {
@@ -55,7 +68,13 @@ package struct FieldStatistics: Sendable {
     private func operandWarnings(_ use: FieldUse) -> [FieldWarning] {
         let kind = definition.kind(of: use.path) ?? .any
         let invalid = use.test?.operands.first { Cell($0, as: kind).shape == .invalid }
-        guard let invalid else { return [] }
+        guard let invalid else {
+            guard let test = use.test, test.isRange else { return [] }
+            return test.operands.compactMap {
+                FieldWarning(aboutOperand: $0, field: use.path.title)
+            }
+            .filter { kind == .any || $0.code == .localDate }
+        }
         let message = "\(invalid.json) is not a \(kind), so it matches no value of '\(use.path)'"
         return [FieldWarning(.invalidOperand, field: use.path.title, message: message)]
     }
@@ -72,7 +91,7 @@ package struct FieldStatistics: Sendable {
     }
 
     private func shapes(thatAffect use: FieldUse) -> [Cell.Shape] {
-        let unusable: [Cell.Shape] = [.invalid, .object]
+        let unusable: [Cell.Shape] = [.invalid, .object, .ambiguousNumber]
         switch use.purpose {
         case .any:
             return unusable + [.list, .numericText, .formattedNumber, .booleanText, .localDate]
@@ -122,6 +141,11 @@ package struct FieldStatistics: Sendable {
         case .otherText: return (.untypedText, "text, which a numeric range never matches")
         case .localDate:
             return (.localDate, "a date that does not sort by time; store dates as YYYY-MM-DD")
+        case .ambiguousNumber:
+            return (
+                .ambiguousNumber,
+                "text such as \"1.200\", which counts as 1.2; import it with --decimal ',' or '.'"
+            )
         case .plain, .missing, .null, .boolean: return nil
         }
     }

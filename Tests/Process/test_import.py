@@ -205,6 +205,13 @@ class ImportTypes(ImportCase):
         found = self.load(content, "--decimal", ",", "--date-format", "MM/DD/YYYY")
         self.assertEqual((found, self.stderr), ({"1": row | {"kg": 1250, "day": "2026-03-04"}}, ""))
 
+    def test_a_decimal_mark_from_another_column_gets_a_warning(self):
+        self.assertEqual(self.column("sku;kg;price\n1;1,250;4.50\n", "kg", "--types"), [1250])
+        self.assertRegex(self.stderr, "column 'kg'.*of other columns.*--decimal")
+
+    def test_booleans_of_a_german_spreadsheet(self):
+        self.assertEqual(self.column("sku;active\n1;WAHR\n2;FALSCH\n", "active", "--types"), [True, False])
+
     def test_day_numbers_and_local_dates_in_json_get_a_warning(self):
         self.assertEqual(self.column("sku,since\n1,46085\n", "since", "--types"), ["46085"])
         self.assertIn("--column 'since:date'", self.stderr)

@@ -134,6 +134,13 @@ class Values(QueryCase):
         for query in ("order=price", "price=eq.12.9"):
             self.assertEqual(self.warnings(query), [("untyped_text", "price", 4)])
 
+    def test_numbers_and_dates_in_a_local_notation_are_reported(self):
+        self.load(column("stock", "1.200", "0.750", "12.90", 1.234), "stock:number")
+        self.assertEqual(self.warnings("stock=gt.1000"), [("ambiguous_number", "stock", 1)])
+        self.assertIn('"4,50" is compared as text', self.sql("SELECT key FROM $N WHERE stock < ?", "4,50").stderr)
+        self.load(column("since", "2026-07-01"), "since")
+        self.assertEqual(self.warnings("since=gte.01.06.2026"), [("local_date", "since", None)])
+
     def test_field_names(self):
         fields = {"Unit Price": "4.50", "No. of items": 3, "site": "x", "order": "2", "text": "hi", "value": "9"}
         records = {"1": fields, "2": dict.fromkeys(fields, "7")}

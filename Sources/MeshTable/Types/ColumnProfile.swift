@@ -63,7 +63,7 @@ struct ColumnProfile {
         if !isNumber { notNumbers.add(cell, line: line) }
         if !isNumber, addDate(cell, line: line) { return }
         notDates.add(cell, line: line)
-        if !isNumber, (2...5).contains(cell.count), ColumnType.boolean(cell) != nil {
+        if !isNumber, (2...9).contains(cell.count), ColumnType.boolean(cell) != nil {
             booleans += 1
             hasClearBoolean = hasClearBoolean || cell.count > 2
         }

@@ -31,10 +31,16 @@ package enum ColumnType: Equatable, CustomStringConvertible {
         }
     }
 
-    /// Reads true, false, yes, no, y, n, 1 and 0 in any case.
+    /// Spreadsheets write TRUE and FALSE in their user's language.
+    private static let trueWords = [
+        "true", "yes", "y", "1", "wahr", "vrai", "verdadero", "vero", "waar",
+    ]
+    private static let falseWords = ["false", "no", "n", "0", "falsch", "faux", "falso", "onwaar"]
+
+    /// Reads a boolean in any case.
     package static func boolean(_ cell: Bytes) -> Bool? {
-        if ["true", "yes", "y", "1"].contains(where: cell.matches) { return true }
-        return ["false", "no", "n", "0"].contains(where: cell.matches) ? false : nil
+        if trueWords.contains(where: cell.matches) { return true }
+        return falseWords.contains(where: cell.matches) ? false : nil
     }
 
     /// Appends a cell as JSON. Returns false if it does not fit the type.

@@ -94,16 +94,22 @@ struct TypeInference {
                     "\(point.description) and \(comma.description) have different decimal marks (see --decimal)"
             )
         }
-        mark =
-            mark
-            ?? (column.commaOnly.count > 0
-                ? .comma : column.pointOnly.count > 0 ? .point : commonMark)
+        if mark == nil, column.commaOnly.count + column.pointOnly.count > 0 {
+            mark = column.commaOnly.count > 0 ? .comma : .point
+        }
+        var notes = column.currency.map { ["the currency '\($0)' is not stored"] } ?? []
         if mark == nil, let example = column.eitherMark.first {
-            return Verdict(warning: Self.ambiguous(example))
+            guard let commonMark else { return Verdict(warning: Self.ambiguous(example)) }
+            mark = commonMark
+            notes.append(
+                """
+                \(example.description) is read with the decimal mark '\(commonMark.rawValue)' of \
+                other columns; confirm with --decimal
+                """)
         }
         return Verdict(
             type: .number(mark ?? .point),
-            warning: column.currency.map { "the currency '\($0)' is not stored" })
+            warning: notes.isEmpty ? nil : notes.joined(separator: "; "))
     }
 
     private func date(_ column: ColumnProfile) -> Verdict {
