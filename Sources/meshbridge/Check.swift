@@ -18,10 +18,12 @@ struct Check: AsyncParsableCommand {
         Log.print("ok      \(file.config)", to: .output)
         if offline { return }
         var identity = BridgeIdentity(meshID: "", site: "", bridge: settings.name)
+        var session: MeshSession?
         let isMeshReady = await Self.passes("mesh") {
             let mesh = try MeshSession(settings)
             identity = try await mesh.identify()
             try await Self.checkAccess(settings, mesh)
+            session = mesh
         }
         var results = [isMeshReady]
         for sink in settings.sinks {
@@ -30,7 +32,11 @@ struct Check: AsyncParsableCommand {
         }
         for source in settings.sources {
             let target = makeSource(source, identity: identity)
-            results.append(await Self.passes("source \(source.name)") { try await target.check() })
+            let isReady = await Self.passes("source \(source.name)") {
+                if let session { try await Self.check(source.mapping, session) }
+                try await target.check()
+            }
+            results.append(isReady)
         }
         if !isMeshReady { Self.printSetup(settings) }
         if results.contains(false) { throw ExitCode.failure }
@@ -60,6 +66,13 @@ struct Check: AsyncParsableCommand {
                 as Problem where problem.refusesRequest && problem.status != 403
             {}
         }
+    }
+
+    /// Finds the mistakes that would turn every message into a dead letter.
+    private static func check(_ mapping: Mapping, _ mesh: MeshSession) async throws {
+        guard let name = mapping.namespace.constant, let policy = try await mesh.policy(of: name)
+        else { return }
+        try mapping.check(policy)
     }
 
     private static func printSetup(_ settings: BridgeSettings) {

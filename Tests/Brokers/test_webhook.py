@@ -128,6 +128,14 @@ class WebhookTests(suite.SinkSuite, unittest.TestCase):
         bridge.start()
         bridge.wait_for("running", "out")
 
+    def test_check_finds_a_source_whose_every_write_would_be_refused(self):
+        source = {"type": "mqtt", "url": "mqtt://127.0.0.1:1", "topic": "#", "key": "{topic}"}
+        source["namespace"] = self.namespace(self.name, "register", "all")
+        faults = {"site": {"site": "s1"}, "operation": {"operation": "increment", "amount": "1", "id": "{hash}"}}
+        report = self.bridge(sources={name: source | fault for name, fault in faults.items()}).check().stdout
+        self.assertRegex(report, "failed  source site: .* is shared between sites")
+        self.assertIn("failed  source operation: the operation 'increment' does not apply to the register", report)
+
     def test_check_finds_a_missing_write_permission_without_writing(self):
         names = [self.namespace(f"{self.name}-{merge}", merge) for merge in ("log", "counter", "fields", "register")]
         source = {"type": "mqtt", "url": "mqtt://127.0.0.1:1", "topic": "#", "key": "{topic}"}

@@ -162,6 +162,10 @@ class OneServerTests(unittest.TestCase):
             self.assertEqual(response.status, 400, body)
             self.assertIn(cause, response.json()["detail"])
 
+    def test_a_misspelt_namespace_is_refused(self):
+        response = self.server.http("POST", "/v1/changes", {"namespaces": ["ordrs"], "follow": False})
+        self.assertEqual(response.json()["code"], "unknown_namespace")
+
     def test_lists_and_feeds_give_json_as_value(self):
         self.namespace("values")
         text = b'{\r\n "id": 340123450000000017\n}'

@@ -44,15 +44,23 @@ public struct ChangeService: Sendable {
 
     /// Opens the paged feed for the JSON of a `FeedRequest`. Reads the database.
     package func pager(for request: [UInt8], access: Access) throws -> FeedPager {
-        try FeedPager(node.store, try FeedRequestReader(request), access: access)
+        let request = try FeedRequestReader(request)
+        return try FeedPager(node.store, request, filter: try filter(of: request, access: access))
     }
 
     /// Measures what the paged feed would send for the same request. Reads the database.
     package func backlog(for request: [UInt8], access: Access) throws -> FeedBacklog {
         let request = try FeedRequestReader(request)
-        let filter = try ChangeFilter(request, access: access).paged
+        let filter = try filter(of: request, access: access).paged
         let (count, age) = try request.subscription.backlog(at: node.store, filter)
         return FeedBacklog(events: count, oldestMs: age.map { UInt64($0 / .milliseconds(1)) })
+    }
+
+    /// A misspelt namespace is refused, because its feed would look like one that has caught up.
+    private func filter(of request: FeedRequestReader, access: Access) throws -> ChangeFilter {
+        let filter = try ChangeFilter(request, access: access)
+        for name in filter.namespaces { _ = try ScopeResolver(node: node).policy(of: name) }
+        return filter
     }
 
     /// Yields after changes and at each heartbeat, until the node stops.

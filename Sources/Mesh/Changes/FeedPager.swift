@@ -17,10 +17,10 @@ package struct FeedPager: Sendable {
     package let follows: Bool
 
     /// Reads the database.
-    init(_ store: Store, _ request: FeedRequestReader, access: Access) throws {
-        (self.store, self.access, follows) = (store, access, request.follows)
+    init(_ store: Store, _ request: FeedRequestReader, filter: ChangeFilter) throws {
+        (self.store, self.access, follows) = (store, filter.access, request.follows)
         feed = try PagedFeed(
-            store, request.subscription, filter: ChangeFilter(request, access: access).paged)
+            store, request.subscription, filter: filter.paged)
     }
 
     /// Reads the next events from the database. After an error the pager is unusable.

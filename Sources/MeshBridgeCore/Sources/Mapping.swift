@@ -29,6 +29,24 @@ package struct Mapping: Sendable {
         return (namespace, site?.constant, key.render { _ in "check" })
     }
 
+    /// Throws if a namespace refuses every write of this mapping.
+    package func check(_ policy: NamespaceView) throws(BridgeError) {
+        guard site == nil || policy.audience == "site" else {
+            throw BridgeError("'\(policy.name)' is shared between sites; remove 'site'")
+        }
+        let kinds: [String] =
+            switch operation {
+            case .put: ["register", "fields", "log"]
+            case .patch: ["fields"]
+            case .increment: ["counter"]
+            case .delete: ["register", "fields"]
+            }
+        guard !kinds.contains(policy.merge) else { return }
+        throw BridgeError(
+            "the operation '\(operation.rawValue)' does not apply to the \(policy.merge) '\(policy.name)'"
+        )
+    }
+
     /// The write for a message, or nil if the message is to be ignored.
     ///
     /// - Parameter ownSource: `BridgeIdentity.eventSource`. Writing such events back would loop.

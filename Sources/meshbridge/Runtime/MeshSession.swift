@@ -46,7 +46,12 @@ final class MeshSession: Sendable {
     /// Nil if the namespace does not exist or is not readable.
     func mergeKind(of name: String) async throws -> String? {
         if let known = mergeKinds.withLock({ $0[name] }) { return known }
-        return try await loadPolicies().first { $0.name == name }?.merge
+        return try await policy(of: name)?.merge
+    }
+
+    /// Nil if the namespace does not exist or is not readable.
+    func policy(of name: String) async throws -> NamespaceView? {
+        try await loadPolicies().first { $0.name == name }
     }
 
     private func loadPolicies() async throws -> [NamespaceView] {
