@@ -8,6 +8,7 @@ import pika
 import suite
 from brokers import RabbitMQ
 from brokers.servers import PASSWORD, USER
+from harness import eventually
 
 
 class RabbitMQTests(suite.SourceSuite, unittest.TestCase):
@@ -19,6 +20,12 @@ class RabbitMQTests(suite.SourceSuite, unittest.TestCase):
     def setUp(self):
         super().setUp()
         self.bodies, self.exchange = [], "mesh"
+
+    def crash_target(self):
+        """RabbitMQ 3.10 saves the name of a new quorum queue a second late, and does not recover the queue without it."""
+        (names,) = self.server.folder.rglob("quorum/*/names.dets")
+        eventually(lambda: f"%2F_{self.name}".encode() in names.read_bytes(), "the queue to be registered on disk")
+        super().crash_target()
 
     def prepare_example(self):
         self.exchange = "amq.topic"
