@@ -52,7 +52,7 @@ extension OpenAPI {
                 "follow": ["type": "boolean", "default": true],
                 "start": ["type": "string", "enum": ["snapshot", "now"]],
                 "reset": ["type": "boolean", "description": "Send all current records again."],
-                "progress": feedProgress(entries: ["string"]),
+                "progress": ["anyOf": [feedProgress(entries: ["string"]), ["type": "null"]]],
             ], required: [], isClosed: true)
     }
 
@@ -60,7 +60,7 @@ extension OpenAPI {
         let entries: Object = ["type": "object", "additionalProperties": ["type": types]]
         return object(
             [
-                "cursor": text("The cursor of the last page."),
+                "cursor": ["type": ["string", "null"], "description": "That of the last page."],
                 "scopes": [
                     "type": "object", "additionalProperties": entries,
                     "description": "Opaque entries by scope. In a page, null removes an entry.",
