@@ -15,15 +15,22 @@ import threading
 import time
 from contextlib import closing
 from itertools import count
+from pathlib import Path
 
-from benchbed import Bed, cpu_seconds
+from harness import TOP, Mesh, Sandbox
 
+PROGRAMS = Path(os.environ.get("BENCH_BIN", TOP / ".build/release")).resolve()
 SITES = int(os.environ.get("BENCH_SITES", "1000"))
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "12"))
 PORT = 17673
 # Writes per round, and the pause after each. At the slow pace every write gets a page of its own.
 PACES = {"back_to_back": (400, 0.0), "spaced": (60, 0.035)}
 numbers = count()
+
+
+def cpu_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def write(writes: int, pause: float) -> None:
@@ -60,17 +67,18 @@ def milliseconds_per_write(pid: int, writes: int, pause: float, has_consumer: bo
     write(writes, pause)
     if has_consumer:
         consumer.join()
-    return 1000 * float(cpu_seconds(pid) - before) / writes
+    return 1000 * (cpu_seconds(pid) - before) / writes
 
 
 def main() -> None:
     figures: dict[str, float] = {"sites": SITES, "load_before": os.getloadavg()[0]}
-    with Bed("consumer") as bed:
-        bed.mesh()
-        bed.join("one", "hq", "--central")
-        server = bed.meshd("one", PORT, PORT + 1)
-        policy = ("--audience=site", "--writers=any", "--merge=log")
-        bed.meshctl("namespace", "create", "orders", *policy, "--keys", bed.folder / "keys", "--data", bed.folder / "one")
+    with Sandbox(PROGRAMS) as sandbox:
+        mesh = Mesh(sandbox)
+        centre = mesh.join("centre")
+        centre.http_port = PORT
+        centre.start()
+        mesh.namespace(centre, "orders", "log", audience="site")
+        server = centre.process
         write(2 * SITES, 0)
         for name, (writes, pause) in PACES.items():
             rounds = [

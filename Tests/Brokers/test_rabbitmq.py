@@ -22,7 +22,7 @@ class RabbitMQTests(suite.SourceSuite, unittest.TestCase):
         self.bodies, self.exchange = [], "mesh"
 
     def crash_target(self):
-        """RabbitMQ 3.10 saves the name of a new quorum queue a second late, and does not recover the queue without it."""
+        """RabbitMQ 3.10 saves the name of a new quorum queue a second late, and cannot recover it before."""
         (names,) = self.server.folder.rglob("quorum/*/names.dets")
         eventually(lambda: f"%2F_{self.name}".encode() in names.read_bytes(), "the queue to be registered on disk")
         super().crash_target()

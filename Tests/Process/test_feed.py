@@ -111,7 +111,9 @@ class OneServerTests(unittest.TestCase):
 
         eventually(is_trimmed, "the cursor's row to be trimmed", 180)
         self.server.http("PUT", RECORDS + "quiet/b", 2)
-        self.assertEqual([line.get("key") for line in lines(self.server, f"namespace=quiet&since={checkpoint}")], ["b", None])
+        self.assertEqual(
+            [line.get("key") for line in lines(self.server, f"namespace=quiet&since={checkpoint}")], ["b", None]
+        )
         self.assertEqual(summary(consumer.read(self.server)), [("change", "b", "2")])
 
     def test_an_origin_is_reported_only_if_no_other_write_contributes(self):
@@ -171,7 +173,10 @@ class OneServerTests(unittest.TestCase):
         text = b'{\r\n "id": 340123450000000017\n}'
         self.server.http("PUT", RECORDS + "values/json", text, {"Content-Type": "application/json"})
         self.server.http("PUT", RECORDS + "values/text", b"17", {"Content-Type": "text/plain"})
-        for records in (self.server.http("GET", RECORDS + "values").json()["records"], lines(self.server, "namespace=values")):
+        for records in (
+            self.server.http("GET", RECORDS + "values").json()["records"],
+            lines(self.server, "namespace=values"),
+        ):
             self.assertEqual((records[0]["value"], records[0]["text"]), ({"id": 340123450000000017}, text.decode()))
             self.assertNotIn("value", records[1])
 
@@ -264,7 +269,9 @@ class TwoServerTests(unittest.TestCase):
         events = consumer.read(self.one)
         orders, prices = ([event for event in events if event["namespace"] == name] for name in ("orders", "prices"))
         self.assertEqual([event["type"] for event in orders], ["retraction", "reset", "change", "complete"])
-        self.assertEqual([orders[0][name] for name in ("author", "life", "sequence")], [good["author"], good["life"], 1])
+        self.assertEqual(
+            [orders[0][name] for name in ("author", "life", "sequence")], [good["author"], good["life"], 1]
+        )
         self.assertEqual(orders[2]["id"], good["id"])
         restored = [event for event in prices if event["type"] == "change"][-1]
         self.assertEqual((restored["text"], restored["etag"]), ("1", price["etag"]))
