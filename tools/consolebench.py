@@ -44,13 +44,9 @@ return performance.now();
 
 
 def core_percent(server: Server) -> float:
-    def used() -> float:
-        fields = Path(f"/proc/{server.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-    before, began = used(), time.monotonic()
+    before, began = server.cpu_seconds(), time.monotonic()
     time.sleep(SECONDS)
-    return round(100 * (used() - before) / (time.monotonic() - began), 2)
+    return round(100 * (server.cpu_seconds() - before) / (time.monotonic() - began), 2)
 
 
 def links(centre: Server) -> int:

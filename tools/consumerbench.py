@@ -17,7 +17,7 @@ from contextlib import closing
 from itertools import count
 from pathlib import Path
 
-from harness import TOP, Mesh, Sandbox
+from harness import TOP, Mesh, Sandbox, Server
 
 PROGRAMS = Path(os.environ.get("BENCH_BIN", TOP / ".build/release")).resolve()
 SITES = int(os.environ.get("BENCH_SITES", "1000"))
@@ -26,11 +26,6 @@ PORT = 17673
 # Writes per round, and the pause after each. At the slow pace every write gets a page of its own.
 PACES = {"back_to_back": (400, 0.0), "spaced": (60, 0.035)}
 numbers = count()
-
-
-def cpu_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def write(writes: int, pause: float) -> None:
@@ -56,18 +51,18 @@ def consume(events: int, is_ready: threading.Event) -> None:
                 is_ready.set()
 
 
-def milliseconds_per_write(pid: int, writes: int, pause: float, has_consumer: bool) -> float:
+def milliseconds_per_write(server: Server, writes: int, pause: float, has_consumer: bool) -> float:
     is_ready = threading.Event()
     consumer = threading.Thread(target=consume, args=(writes, is_ready))
     if has_consumer:
         consumer.start()
         if not is_ready.wait(60):
             raise SystemExit("the consumer did not catch up")
-    before = cpu_seconds(pid)
+    before = server.cpu_seconds()
     write(writes, pause)
     if has_consumer:
         consumer.join()
-    return 1000 * (cpu_seconds(pid) - before) / writes
+    return 1000 * (server.cpu_seconds() - before) / writes
 
 
 def main() -> None:
@@ -78,11 +73,10 @@ def main() -> None:
         centre.http_port = PORT
         centre.start()
         mesh.namespace(centre, "orders", "log", audience="site")
-        server = centre.process
         write(2 * SITES, 0)
         for name, (writes, pause) in PACES.items():
             rounds = [
-                [milliseconds_per_write(server.pid, writes, pause, has) for has in (False, True)] for _ in range(ROUNDS)
+                [milliseconds_per_write(centre, writes, pause, has) for has in (False, True)] for _ in range(ROUNDS)
             ]
             alone, followed = (statistics.mean(values) for values in zip(*rounds, strict=True))
             figures[f"{name}_ms"] = round(alone, 2)

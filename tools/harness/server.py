@@ -3,6 +3,7 @@
 
 import http.client
 import json
+import os
 import signal
 import socket
 import subprocess
@@ -84,6 +85,11 @@ class Server:
     def stop(self, how: signal.Signals = signal.SIGTERM) -> int:
         self.process.send_signal(how)
         return self.process.wait(60)
+
+    def cpu_seconds(self) -> float:
+        """The user and system time of the running process."""
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def ctl(self, *arguments: object, check: bool = True) -> subprocess.CompletedProcess[str]:
         return self.sandbox.run(self.programs / "meshctl", *arguments, check=check, env={"MESH_DATA": str(self.data)})
