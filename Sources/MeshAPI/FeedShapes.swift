@@ -149,7 +149,7 @@ public struct FeedEvent: Codable, Sendable {
     public var siblings: Int?
     /// The server that wrote the shown version, or the revoked server; hexadecimal.
     public var author: String?
-    /// The incarnation of `author`, as decimal digits. Each start of a server begins a new one.
+    /// The writer generation of `author`, as decimal digits. A reboot begins a new one.
     public var life: String?
     /// The version's number in the log of `author` and `life`, or the last valid number.
     public var sequence: UInt64?

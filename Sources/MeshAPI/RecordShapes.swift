@@ -82,7 +82,7 @@ public struct RecordView: Codable, Sendable {
     public var cursor: String?
     /// In the feed: identifies the log entry, or the state of the key, on every server.
     public var id: String?
-    /// In the feed: the incarnation of `author`, as decimal digits.
+    /// In the feed: the writer generation of `author`, as decimal digits.
     public var life: String?
     /// In the feed: `log`, `register`, `fields` or `counter`.
     public var merge: String?

@@ -82,7 +82,7 @@ extension OpenAPI {
                 "etag": text("The entity tag of the key."),
                 "siblings": number("The number of other concurrent versions of the key."),
                 "author": text("The server that wrote it, or that was revoked."),
-                "life": text("The incarnation of that server, in decimal digits."),
+                "life": text("That server's writer generation, in decimal digits."),
                 "sequence": number("The sequence number, or the last valid one."),
                 "written_ms": number("The time of the write, in milliseconds since 1970."),
                 "origin": text("The `Mesh-Origin` of the write."),

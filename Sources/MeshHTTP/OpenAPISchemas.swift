@@ -72,7 +72,7 @@ extension OpenAPI {
                 "cursor": text("The position of this change in the feed, for `since`."),
                 "value": ["description": "The value, if it is JSON."],
                 "id": text("In the feed: identifies the log entry or the state on every server."),
-                "life": text("In the feed: the incarnation of the author, in decimal digits."),
+                "life": text("In the feed: the author's writer generation, in decimal digits."),
                 "merge": text("In the feed: the merge kind."),
                 "origin": text("In the feed: the `Mesh-Origin` of the write."),
                 "cause": text("In the feed: the record that arrived, as AUTHOR/LIFE/SEQUENCE."),

@@ -10,7 +10,7 @@ import Testing
 private let prices = Scope("prices@site/s1")!
 private let orders = Scope("orders@site/s1")!
 
-/// Keeps its progress as text and connects anew for every read.
+/// Keeps its progress as text and reconnects for every read.
 private struct Consumer {
     private var cursor: String?
     private var entries: [Scope: [String: String]] = [:]
