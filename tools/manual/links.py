@@ -61,12 +61,16 @@ def check_file_names(root: Path) -> list[str]:
 
 
 def install(root: Path, folder: Path) -> None:
-    """Copy every page with its path. A link to anything but a page, such as source code, becomes plain text."""
+    """Copy every page and its images with their paths. A link to anything else, such as code, becomes plain text."""
     pages = markdown.pages(root)
     for page in pages:
         text = page.read_text()
         for match, target, _ in reversed(list(_local_links(page, text))):
-            if target.exists() and target not in pages:
+            if target.suffix == ".png" and target.exists():
+                image = folder / target.relative_to(root)
+                image.parent.mkdir(parents=True, exist_ok=True)
+                image.write_bytes(target.read_bytes())
+            elif target.exists() and target not in pages:
                 text = text[: match.start()] + text[match.start(1) : match.end(1)] + text[match.end() :]
         copy = folder / page.relative_to(root)
         copy.parent.mkdir(parents=True, exist_ok=True)
