@@ -9,7 +9,7 @@ package enum LinkSpecification {
     /// The first four bytes of a connection.
     package static let magic: [UInt8] = Array("MSH1".utf8)
     /// The lowest and highest protocol version of this program.
-    package static let versions: ClosedRange<UInt8> = 1...2
+    package static let versions: ClosedRange<UInt8> = 1...3
     /// Bytes before the handshake: magic, versions, epoch of the mesh secret, what the end offers.
     package static let preambleByteCount = 12
     /// Longest handshake message, in bytes.

@@ -22,11 +22,11 @@ extension Engine {
     private func session(
         with link: LinkState, _ role: SyncSession.Role, round: Int, _ now: Instant
     ) -> SyncSession {
-        let (own, peer) = (own, link.peer.certificate)
+        let (own, peer) = (own, link.peer)
         return SyncSession(
             role: role, salt: link.peer.salt, round: round,
             held: waits.held(now: now),
-            mayShare: { own.allows(.read, $0) && peer.allows(.read, $0) })
+            mayShare: { own.allows(.read, $0) && peer.replicates($0) })
     }
 
     /// Something is missing here: a comparison is wanted soon, but not one for each of many

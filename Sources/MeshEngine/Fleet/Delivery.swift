@@ -137,7 +137,7 @@ extension Engine {
 
     private mutating func sendConfirmed(_ logs: [LogName], to id: LinkID) {
         guard let peer = links[id]?.peer, peer.wireVersion >= 2 else { return }
-        var rest = logs.filter { peer.certificate.allows(.read, $0.scope) }.sorted()[...]
+        var rest = logs.filter { peer.replicates($0.scope) }.sorted()[...]
         while !rest.isEmpty {
             var positions: [LogName: UInt64] = [:]
             for log in rest.prefix(LinkMessage.deliveredMax) {

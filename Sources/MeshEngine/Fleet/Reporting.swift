@@ -63,6 +63,7 @@ extension Engine {
         var content = ServerReport.Content()
         content.unsent = unsent(now: now).map { PendingRecords(sum: $0.values) }
         content.program = reporting.host.program
+        content.wireVersion = LinkSpecification.versions.upperBound
         content.disk = reporting.host.disk
         content.troubles = troubles(holdings, isDamaged: mendDamage(holdings, now), now)
         if content.unsent?.isStalled == true { content.troubles.append(.unsent) }

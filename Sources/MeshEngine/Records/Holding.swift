@@ -74,7 +74,7 @@ extension Engine {
     }
 
     private mutating func ask(_ log: LogName, _ through: UInt64, level: AckLevel) {
-        let holders = links.filter { $0.value.peer.certificate.allows(.read, log.scope) }
+        let holders = links.filter { $0.value.peer.replicates(log.scope) }
         let near = holders.filter { $0.value.site == own.ticket.site }.keys.sorted()
         switch level {
         case .local: break
@@ -96,7 +96,7 @@ extension Engine {
     private func centralLinks(_ scope: Scope) -> [LinkID] {
         links.filter {
             $0.value.peer.certificate.ticket.isCentral
-                && $0.value.peer.certificate.allows(.read, scope)
+                && $0.value.peer.replicates(scope)
         }.keys.sorted()
     }
 
@@ -189,7 +189,7 @@ extension Engine {
             link.node == log.author.node
             || membership.member(log.author.node)?.site == link.site
         return isOfSite && own.allows(.read, log.scope)
-            && link.peer.certificate.allows(.read, log.scope)
+            && link.peer.replicates(log.scope)
     }
 
     mutating func measured(

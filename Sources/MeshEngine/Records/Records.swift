@@ -89,7 +89,7 @@ extension Engine {
             if link.peer.certificate.node == author {
                 links[other]?.losers.add()
                 pump(other)
-            } else if other != id, link.peer.certificate.allows(.read, message.scope),
+            } else if other != id, link.peer.replicates(message.scope),
                 link.credit.hasRoom
             {
                 transmit(other, message, encoded: encoded)

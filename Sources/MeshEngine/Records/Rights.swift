@@ -61,7 +61,7 @@ extension Engine {
         }
         // Who may write depends on the namespace's policy, which the store checks.
         guard let link = links[id], !isRevoked,
-            link.peer.certificate.allows(.read, message.scope), own.allows(.read, message.scope)
+            link.peer.replicates(message.scope), own.allows(.read, message.scope)
         else { return counters.add(.rightsRefused) }
         guard link.rightsWanted < limits.rightsWanted else { return counters.add(.rightsOverLimit) }
         links[id]?.rightsWanted += 1

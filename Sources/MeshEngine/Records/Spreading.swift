@@ -29,7 +29,7 @@ extension Engine {
         var encoded: [UInt8]?
         for id in links.keys.sorted() where id != source {
             guard let link = links[id], link.node != message.author.node,
-                link.peer.certificate.allows(.read, message.scope)
+                link.peer.replicates(message.scope)
             else { continue }
             if source != nil {
                 let isWanted =

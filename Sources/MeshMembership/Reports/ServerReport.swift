@@ -72,6 +72,8 @@ package struct ServerReport: Hashable, Sendable {
         package var isWhole = true
         /// Its site's records that the centre has not confirmed; nil if it does not know.
         package var unsent: PendingRecords?
+        /// The highest wire version that the server supports; nil before wire version 3.
+        package var wireVersion: UInt8?
 
         /// Nothing is known, and nothing is wrong.
         package init() {}
@@ -84,9 +86,10 @@ package struct ServerReport: Hashable, Sendable {
 
     /// Most scopes that a report names: a central server has those of all sites.
     package static let scopesMax = 64
-    /// Entries of the scope list that carry `unsent`. Released servers reject any added field, but
-    /// relay these and ignore them like every reserved scope.
-    package static let reservedScopes = 2
+    /// Entries of the scope list that carry `unsent` and `wireVersion`. Released servers reject
+    /// any added field, but relay these and ignore them like every reserved scope.
+    package static let reservedScopes = 3
+    private static let wire = Scope(namespace: "_wire", audience: .all)
     private static let unsentCount = Scope(namespace: "_unsent", audience: .all)
     private static let unsentSeconds = Scope(namespace: "_unsent-age", audience: .all)
     private static let troublesMax = 32
@@ -128,6 +131,7 @@ package struct ServerReport: Hashable, Sendable {
             counts[unsentCount] = unsent.count
             counts[unsentSeconds] = UInt64(UInt32(clamping: unsent.age.components.seconds))
         }
+        counts[wire] = content.wireVersion.map(UInt64.init)
         writer.count(counts.count)
         for (scope, count) in counts.sorted(by: { $0.key < $1.key }) {
             writer.scope(scope)
@@ -171,6 +175,10 @@ package struct ServerReport: Hashable, Sendable {
             content.unsent = PendingRecords(count: count, age: .seconds(seconds))
             content.known[Self.unsentCount] = nil
             content.known[Self.unsentSeconds] = nil
+        }
+        if let version = content.known[Self.wire].flatMap({ UInt8(exactly: $0) }) {
+            content.wireVersion = version
+            content.known[Self.wire] = nil
         }
         self.content = content
         signature = try reader.signature()

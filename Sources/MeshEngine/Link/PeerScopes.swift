@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshTrust
+
+extension LinkMachine.Peer {
+    /// Built-in namespaces that servers before wire version 3 have no policy for.
+    private static let laterNamespaces: Set = ["_ended", "_fleet"]
+
+    /// Whether a scope's records may be exchanged with this peer.
+    func replicates(_ scope: Scope) -> Bool {
+        certificate.allows(.read, scope)
+            && (wireVersion >= 3 || !scope.isOfMesh
+                || !Self.laterNamespaces.contains(scope.namespace))
+    }
+}
