@@ -18,7 +18,10 @@ BIN: Path = Path(os.environ.get("HOLDFAST_BIN", TOP / ".build/debug")).resolve()
 T = TypeVar("T")
 
 # Below the kernel's ephemeral range, so an outgoing connection cannot take the port of a stopped server.
-_ports: list[int] = random.SystemRandom().sample(range(10_000, 20_000), 10_000)
+# Suites that run at the same time have different slots, from 0 to 3, and share no port.
+_slot: str | None = os.environ.get("TEST_SLOT")
+_range: range = range(10_000, 20_000) if _slot is None else range(10_000 + int(_slot), 20_000, 4)
+_ports: list[int] = random.SystemRandom().sample(_range, len(_range))
 
 
 def free_port() -> int:
