@@ -35,6 +35,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case keyHanded = "key_handed"
 
     // Records and their disk.
+    case retentionFailed = "retention_failed"
     case diskFailed = "disk_failed"
     case databaseCorrupt = "database_corrupt"
     case databaseRebuilt = "database_rebuilt"
@@ -78,7 +79,9 @@ package enum LogCode: String, CaseIterable, Sendable {
             .locked, .keyHanded:
             .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
-        case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified: .records
+        case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
+            .retentionFailed:
+            .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
             .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
             .content
@@ -103,7 +106,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .contentUnreadable, .contentChanged, .contentRefused, .probeNotRun, .certificateUnread,
             .settingsWrong:
             .error
-        case .databaseRebuilt, .retryUnverified: .warning
+        case .databaseRebuilt, .retryUnverified, .retentionFailed: .warning
         case .operatorAction: .notice
         case .databaseCorrupt, .probeFailed: .error
         case .diskFailed, .revoked, .writesLost: .critical

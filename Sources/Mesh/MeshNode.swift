@@ -25,6 +25,7 @@ public final class MeshNode: Sendable {
     private enum Item: Sendable {
         case input(Input)
         case snapshot(CheckedContinuation<NodeSnapshot, Never>)
+        case purgeEvidence(CheckedContinuation<PurgeEvidence, Never>)
         case neighbours(CheckedContinuation<Neighbours, Never>)
         /// Who of the site is there is to be told to the content's lane.
         case roll
@@ -158,6 +159,9 @@ public final class MeshNode: Sendable {
             }
             tasks.addTask(executorPreference: store.readers) { await self.keepHouse() }
             tasks.addTask(executorPreference: store.readers) {
+                await RetentionWorker(node: self).run()
+            }
+            tasks.addTask(executorPreference: store.readers) {
                 await StorageMonitor(node: self).run()
             }
             tasks.addTask(executorPreference: store.readers) {
@@ -230,21 +234,22 @@ public final class MeshNode: Sendable {
     package func count(_ event: NodeEvent) { counters.withLock { $0.events.add(event) } }
 
     /// Asks the engine for what it knows now.
-    package func snapshot() async -> NodeSnapshot {
-        await withCheckedContinuation { continuation in
-            switch feed.yield(.snapshot(continuation)) {
-            case .enqueued: break
-            default: continuation.resume(returning: NodeSnapshot())
-            }
-        }
-    }
+    package func snapshot() async -> NodeSnapshot { await ask(Item.snapshot, or: NodeSnapshot()) }
 
     /// The other servers of this site that are there.
-    package func neighbours() async -> Neighbours {
+    package func neighbours() async -> Neighbours { await ask(Item.neighbours, or: Neighbours()) }
+
+    func purgeEvidence() async -> PurgeEvidence {
+        await ask(Item.purgeEvidence, or: PurgeEvidence())
+    }
+
+    private func ask<Value: Sendable>(
+        _ item: (CheckedContinuation<Value, Never>) -> Item, or fallback: Value
+    ) async -> Value {
         await withCheckedContinuation { continuation in
-            switch feed.yield(.neighbours(continuation)) {
+            switch feed.yield(item(continuation)) {
             case .enqueued: break
-            default: continuation.resume(returning: Neighbours())
+            default: continuation.resume(returning: fallback)
             }
         }
     }
@@ -292,6 +297,8 @@ public final class MeshNode: Sendable {
                     returning: Neighbours(
                         linked: linked.intersection(site.map(\.node)),
                         alive: Set(site.filter { $0.state == .alive }.map(\.node))))
+            case .purgeEvidence(let continuation):
+                continuation.resume(returning: engine.purgeEvidence(now: now))
             case .snapshot(let continuation):
                 var counters = counters.withLock { $0.named }
                 counters[NodeEvent.halfOpenRefused.rawValue] = port.refused

@@ -27,6 +27,11 @@ package struct Namespaces: Sendable {
                 (view.id, view.current) = ($0.id.description, $0.isCurrent)
                 view.ack = $0.document.acknowledged.name
                 view.document = Hex.encode($0.document.encoded)
+                view.retain = $0.document.retention.period?.description
+                view.dropped = $0.document.retention == .dropped ? true : nil
+                if $0.isCurrent {
+                    view.obstacle = try RetentionStatus(store: store).obstacle(in: $0.namespace)
+                }
                 return view
             })
     }
@@ -53,6 +58,9 @@ package struct Namespaces: Sendable {
         let history = try store.knownPolicies(of: name)
         if let known = history.first {
             if known.document == document { return (view(name, known.policy), false) }
+            guard known.document.retention != .dropped else {
+                throw Problem(.policyConflict, "'\(name)' was dropped; use another name")
+            }
             let both = [known.document, document].map(\.encoded)
             guard PolicyDocument.ordered(both, root: root).first == document else {
                 throw Problem(

@@ -118,6 +118,10 @@ public struct FeedEvent: Codable, Sendable {
         case complete
         /// A revocation voided the records of `author` and `life` after `sequence`.
         case retraction
+        /// The server no longer stores `key`, because of retention. An archive keeps it.
+        case expiry
+        /// An operator has erased `key`. An archive has to delete everything that it has of it.
+        case erasure
     }
 
     /// What happened.

@@ -139,6 +139,7 @@ extension RecordView {
             writer.member("life", life)
             writer.member("merge", merge)
             writer.member("origin", origin)
+            writer.member("removal", removal)
             writer.member("scope", scope)
             writer.member("sequence", sequence)
             writer.member("siblings", siblings)

@@ -20,6 +20,12 @@ public struct NamespaceView: Codable, Sendable {
     public var current: Bool?
     /// What an operator has signed, hexadecimal; layout: the article `PolicyFormat`.
     public var document: String?
+    /// How long log entries and tombstones are kept, such as `400d`; absent for ever.
+    public var retain: String?
+    /// Whether the namespace was dropped; absent if not.
+    public var dropped: Bool?
+    /// At a central server: what holds up the removal of records.
+    public var obstacle: String?
 
     /// Names a policy.
     public init(
@@ -90,12 +96,14 @@ public struct RecordView: Codable, Sendable {
     public var origin: String?
     /// In the feed: the record whose arrival caused the change, as `AUTHOR/LIFE/SEQUENCE`.
     public var cause: String?
+    /// In the feed: `expired` or `erased` if that, and no client, has removed the key.
+    public var removal: String?
     /// Has `write(to:)` repeat `text`, which must be valid JSON, as `value`.
     package var isJSON = false
 
     private enum CodingKeys: String, CodingKey {
         case scope, key, contentType, text, base64, etag, deleted, author, sequence, writtenMs
-        case siblings, twin, field, cursor, id, life, merge, origin, cause
+        case siblings, twin, field, cursor, id, life, merge, origin, cause, removal
     }
 
     /// Fills in a version.

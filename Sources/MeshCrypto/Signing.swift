@@ -24,6 +24,8 @@ package enum SigningContext: String, CaseIterable, Sendable {
     case secret = "MESH1 secret"
     case approval = "MESH1 approve"
     case holding = "MESH1 holding"
+    case erasure = "MESH1 erase"
+    case erasedKey = "MESH1 erased key"
 
     /// The label, padded with zeros to 32 bytes.
     package var label: [UInt8] {

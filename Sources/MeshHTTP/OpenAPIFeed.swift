@@ -71,7 +71,10 @@ extension OpenAPI {
     private static var feedEvent: Object {
         object(
             [
-                "type": ["type": "string", "enum": ["change", "reset", "complete", "retraction"]],
+                "type": [
+                    "type": "string",
+                    "enum": ["change", "reset", "complete", "retraction", "expiry", "erasure"],
+                ],
                 "id": text("The same whenever this consumer receives this event."),
                 "scope": text("The scope."), "namespace": text("The namespace of the scope."),
                 "site": text("The site of the scope."), "key": text("The key."),

@@ -183,6 +183,9 @@ enum OperatorSchemas {
             optional: [
                 "ack": text("The default acknowledgement level."), "id": text("The policy's ID."),
                 "current": flag("Whether new writes use this policy."),
+                "retain": text("How long log entries and tombstones are kept, such as `400d`."),
+                "dropped": flag("Whether the namespace was dropped."),
+                "obstacle": text("At a central server: what holds up the removal of records."),
                 "document": text("The signed policy, hexadecimal."),
             ])
     }

@@ -75,6 +75,8 @@ extension OpenAPI {
                 "life": text("In the feed: the author's writer generation, in decimal digits."),
                 "merge": text("In the feed: the merge kind."),
                 "origin": text("In the feed: the `Mesh-Origin` of the write."),
+                "removal": text(
+                    "In the feed: `expired` or `erased`, if no client deleted the key."),
                 "cause": text("In the feed: the record that arrived, as AUTHOR/LIFE/SEQUENCE."),
             ],
             required: [

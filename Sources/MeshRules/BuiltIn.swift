@@ -11,7 +11,8 @@ package enum BuiltIn {
     package static func policy(of namespace: String) -> NamespacePolicy? {
         switch namespace {
         case NamespacePolicy.meshNamespace: .mesh
-        case ContentSpecification.namespace, Inventory.namespace: .content
+        case ContentSpecification.namespace, Inventory.namespace, Erasure.namespace: .content
+        case PurgeList.namespace: .purgeLists
         case Revocation.namespace: .revocations
         case AppToken.namespace: .tokens
         case ContentSpecification.statusNamespace, Inquiry.namespace: .status

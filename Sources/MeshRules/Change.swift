@@ -51,6 +51,12 @@ package enum Change: Sendable {
     /// identity; all others keep the commit for him, by its own, with what lived of it. Of two
     /// messages with parts of one commit, the store keeps all that is in either.
     case loser(Digest, of: NodeID, CommitsMessage?)
+    /// A commit that lost its place is deleted.
+    case forgetLoser(Digest)
+    /// The feed's notices up to a position are deleted.
+    case forgetNotices(through: FeedPosition)
+    /// A local value is stored under a name. It is never replicated.
+    case mark(String, [UInt8])
     /// A revocation is known for good.
     case revocation(Revocation)
     /// An answer is kept under its name.
@@ -101,7 +107,8 @@ extension Change {
         switch self {
         case .revive, .remove, .removePast, .removeLog, .mend, .discard, .notice, .epoch: true
         case .insert, .supersede, .rekey, .commit, .removeCommit, .head, .hole, .doubt, .filled,
-            .evidence, .forgetEvidence, .loser, .revocation, .answer, .life:
+            .evidence, .forgetEvidence, .loser, .revocation, .answer, .life, .forgetLoser,
+            .forgetNotices, .mark:
             false
         }
     }
@@ -181,6 +188,8 @@ package struct RuleCounts: Hashable, Sendable {
     package var transfersRefused = 0
     package var retriesReconciled = 0
     package var retriesUnverified = 0
+    package var purged = 0
+    package var purgedRefused = 0
 
     /// Nothing was counted yet.
     package init() {}
@@ -196,7 +205,7 @@ package struct RuleCounts: Hashable, Sendable {
             \.signedAgain, \.recordsRevoked, \.recordsRestored, \.undoDropped, \.losersDropped,
             \.contextsCut, \.sealed, \.logsForgotten,
             \.waiting, \.transferred, \.transfersRefused, \.retriesReconciled,
-            \.retriesUnverified,
+            \.retriesUnverified, \.purged, \.purgedRefused,
         ]
     }
 }

@@ -357,6 +357,8 @@ package enum RecordJob: Sendable {
     /// No linked server can prove what has lost its proof here: it is to be written anew, but for
     /// what servers of these sites may know more of, which are away.
     case rewriteUnproven(exceptOf: Set<String>)
+    /// A step of retention or of an erasure.
+    case purge(PurgeJob)
 }
 
 /// What became of a job.
@@ -377,6 +379,8 @@ package enum RuleLimits {
     package static let draftBytes = 96 * 1024
     /// Lives of one lineage. More make first commits longer; fewer make contexts longer.
     package static let lineageLives = CommitHeader.inheritsMax
+    /// Records of a log beyond this one are never listed, whatever frontier its author has signed.
+    static let purgedSequenceMax: UInt64 = 1 << 30
     /// Lineages of a scope that one life seals; a later life seals the rest.
     static let sealsAtOnce = 16
     /// Commits of one node that lost their place and are kept for it; the oldest goes.

@@ -15,6 +15,8 @@ package struct RuleContext: Sendable {
     package let certificates: [Certificate]
     /// How many of its lives make one lineage, 2 to 64. Peers need not agree on it.
     package let lineageLives: Int
+    /// The erasures that are in force.
+    package var erasures: [Scope: ErasureSet] = [:]
 
     /// Names a node.
     package init(
@@ -100,6 +102,7 @@ package struct RecordTransaction: Sendable {
         case judgeAnew(retired: Set<NodeID>, revocations: [Revocation])
         case trim
         case rewriteUnproven(exceptOf: Set<String>)
+        case purge(PurgeJob)
     }
 
     let context: RuleContext
@@ -146,6 +149,7 @@ package struct RecordTransaction: Sendable {
             case .judgeAnew(let nodes, let revocations):
                 return .judgeAnew(retired: nodes, revocations: revocations)
             case .trim: return .trim
+            case .purge(let job): return .purge(job)
             case .rewriteUnproven(let sites): return .rewriteUnproven(exceptOf: sites)
             case .ingest(let message):
                 guard let records = Self.decoded(message) else { return .refused(.malformed) }
@@ -178,6 +182,7 @@ package struct RecordTransaction: Sendable {
             case .damaged(let damage): Quarantine(damage).add(to: &needs)
             case .trim: needs.undoShares = true
             case .rewriteUnproven: needs.unproven = UnprovenRewrite.batchSize
+            case .purge(let job): add(job, to: &needs)
             case .judgeAnew, .refused: break
             }
         }
@@ -257,6 +262,10 @@ package struct RecordTransaction: Sendable {
                     work.add(revocation)
                     newlyRevoked.append(revocation)
                 }
+                conclusion.answers.append(.done)
+            case .purge(let job):
+                signDrafts()
+                apply(job)
                 conclusion.answers.append(.done)
             case .trim:
                 trims = true

@@ -13,7 +13,11 @@ struct Workspace {
     private var lives: [Scope: ScopeLives] = [:]
     private var changes: [Change] = []
     private(set) var touched = TouchedKeys()
-    private var policies: [String: [NamedPolicy]] = [:]
+    private var policies: [String: [NamedPolicy]] = [:] {
+        didSet { if policies.isEmpty { documents = [:] } }
+    }
+    private var documents: [String: [PolicyDocument]] = [:]
+    private var purgeLists: [KeyName: PurgeList] = [:]
 
     /// A policy of a namespace with its name.
     struct NamedPolicy {
@@ -30,6 +34,7 @@ struct Workspace {
         }
         lives = [:]
         policies = [:]
+        purgeLists = [:]
         for (name, family) in new.families {
             lives[name.scope, default: ScopeLives()][node: name.node] = family.lives
         }
@@ -112,15 +117,31 @@ struct Workspace {
         let found: [NamedPolicy]
         if let builtIn = BuiltIn.policy(of: namespace) {
             found = [NamedPolicy(id: .builtIn, policy: builtIn)]
-        } else if let name = BuiltIn.policyKey(of: namespace) {
-            found = PolicyDocument.ordered(live(name).map(\.record.body), root: root).map {
+        } else {
+            found = policyDocuments(of: namespace, root: root).map {
                 NamedPolicy(id: $0.policy.id(for: namespace, in: root.meshID), policy: $0.policy)
             }
-        } else {
-            found = []
         }
         policies[namespace] = found
         return found
+    }
+
+    /// The signed policies of a namespace, in the same order; none if they were not asked for.
+    mutating func policyDocuments(of namespace: String, root: RootDocument) -> [PolicyDocument] {
+        if let known = documents[namespace] { return known }
+        let versions = BuiltIn.policyKey(of: namespace).flatMap { facts.keys[$0] } ?? []
+        let found = PolicyDocument.ordered(versions.map(\.record.body), root: root)
+        documents[namespace] = found
+        return found
+    }
+
+    /// Whether a purge list names a record. The sweep catches what a list of this same transaction
+    /// adds.
+    mutating func isListed(_ sequence: UInt64, of log: LogName) -> Bool {
+        let name = KeyName(listOf: log, holding: sequence)
+        let list = purgeLists[name] ?? PurgeList(uniting: live(name).map(\.record))
+        purgeLists[name] = list
+        return list.logs[log.author.life]?.contains(sequence) ?? false
     }
 
     // MARK: Changes
@@ -255,6 +276,24 @@ struct Workspace {
             HeldCommit(
                 header: header, signature: signature, proof: proof, parity: parity, rows: rows()))
         facts.commits[header.log]?.sort { $0.header.first < $1.header.first }
+    }
+
+    /// Replaces removed records of a commit with their hashes, and drops it if it has none left.
+    mutating func shrink(_ commit: HeldCommit, without removed: [UInt64: Digest]) {
+        var dropped: [Int: Digest] = [:]
+        for offset in commit.proof.presentOffsets {
+            dropped[offset] = removed[commit.header.sequence(at: offset)]
+        }
+        let proof = commit.proof.dropping(dropped)
+        // The first commit stays for what it says of the lives before.
+        if proof.isEmpty, commit.header.first > 1 {
+            removeCommit(commit.header)
+        } else if !dropped.isEmpty {
+            keep(
+                commit.header, commit.signature, proof: proof,
+                parity: commit.parity.dropping(dropped),
+                rows: commit.rows.filter { removed[$0.key] == nil })
+        }
     }
 
     mutating func removeCommit(_ header: CommitHeader) {

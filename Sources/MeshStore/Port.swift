@@ -125,26 +125,6 @@ package enum FeedEntry: Sendable {
     }
 }
 
-/// A stored record with its bytes, verified as it was read.
-package struct StoredRow: Sendable {
-    /// Its place.
-    package let sequence: UInt64
-    /// Its identity.
-    package let id: Digest
-    /// Its bytes.
-    package let bytes: [UInt8]
-    /// Whether nothing supersedes it.
-    package let isLive: Bool
-
-    /// Describes a row.
-    package init(sequence: UInt64, id: Digest, bytes: [UInt8], isLive: Bool) {
-        self.sequence = sequence
-        self.id = id
-        self.bytes = bytes
-        self.isLive = isLive
-    }
-}
-
 /// One consistent state of a store. Whatever has rotted is left out, and noted in `damage`.
 package protocol RecordSnapshot: RecordIndex {
     /// The mesh whose records they are.
@@ -272,6 +252,12 @@ package protocol RecordSnapshot: RecordIndex {
 
     /// The certificates by keys that the mesh has retired.
     func retiredCertificates() throws -> [Certificate]
+
+    /// The value that `Change.mark` stored under a name.
+    func mark(_ name: String) throws -> [UInt8]?
+
+    /// The position of the last of the oldest `limit` notices up to a position; nil if there is none.
+    func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition?
 
     /// Bytes that the store takes.
     func byteCount() throws -> Int

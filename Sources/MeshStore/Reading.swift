@@ -20,6 +20,8 @@ package struct StoredChange: Sendable {
     package let position: FeedPosition
     /// What stands of the key now; nil if nothing does, or where that was not asked for.
     package let state: KeyState?
+    /// Why the key has no records left, if retention or an erasure removed them.
+    package var removal: Removal?
 }
 
 extension RecordSnapshot {
@@ -210,7 +212,8 @@ extension Store {
                 case .went(let name, let position):
                     change = StoredChange(
                         scope: name.scope, key: name.key, version: nil, position: position,
-                        state: try state(of: name))
+                        state: try state(of: name),
+                        removal: showsState(name.scope) ? try removal(of: name, in: snapshot) : nil)
                 }
                 bytes += change.state?.versions.reduce(0) { $0 + $1.record.body.count } ?? 0
                 changes.append(change)
@@ -222,7 +225,7 @@ extension Store {
     /// Where a follower goes on that has come to a position of an epoch; nil where it must list
     /// anew.
     package func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
-        try read { try $0.resume(position, of: epoch) }
+        purging.hasOutrun(position) ? nil : try read { try $0.resume(position, of: epoch) }
     }
 
     /// Where a log ends, and by which commit; nil where nothing of it is here, two machines wrote

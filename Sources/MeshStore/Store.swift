@@ -51,6 +51,8 @@ package final class Store: Sendable {
     let certificateCache: CertificateDirectory.Cache
     let recovery = Mutex<(any RecoveryStatus)?>(nil)
     let revocationPlans = Revocations.Plans()
+    /// Erasures and the progress of retention.
+    package let purging: PurgeState
     /// Counters for metrics.
     package let statistics = StoreStatistics()
 
@@ -96,6 +98,7 @@ package final class Store: Sendable {
                 Present(
                     lease.start, revoked: Set(revocations.map(\.node) + retired),
                     tickets: Set(revocations.flatMap(\.serials))))
+            purging = try records.read { try PurgeState($0, root: identity.root) }
             feedEnd = Mutex(lease.feed)
             caches = ReadCaches(site: identity.certificate.ticket.site)
             certificateCache = CertificateDirectory.Cache(own: identity.certificate)
@@ -258,9 +261,10 @@ package final class Store: Sendable {
 
     private func perform(_ jobs: [Job]) {
         let input = nextInput()
-        let context = RuleContext(
+        var context = RuleContext(
             root: identity.root, key: identity.nodeKey,
             certificates: directory.own, lineageLives: lineageLives)
+        context.erasures = purging.erasures
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         records.perform(transaction, under: lease) { result in
             switch result {
@@ -296,6 +300,7 @@ package final class Store: Sendable {
         // Before anybody is answered: no later process may go on without what is acknowledged.
         if committed.hasChanged { leaveMark() }
         caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
+        let noted = Result { try purging.note(conclusion, in: records) }
         var answers = conclusion.answers[...]
         // Whoever is answered may ask at once who else holds what was written.
         if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }
@@ -307,7 +312,10 @@ package final class Store: Sendable {
         quarantine(committed.damage)
         if conclusion.wantsTrim { submit(.trim) }
         // The jobs are answered: what fails from here on is nobody's answer.
-        do { try records.catchUp() } catch {
+        do {
+            try noted.get()
+            try records.catchUp()
+        } catch {
             let error = StoreError(error)
             stopUnlessFull(error)?.failed(error)
         }

@@ -14,6 +14,7 @@ extension Store {
         case damaged(Set<Damage>)
         case judgeAnew(retired: Set<NodeID>, revocations: [Revocation])
         case trim
+        case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
         case rewriteUnproven(exceptOf: Set<String>)
 
         /// What the rules are asked.
@@ -25,6 +26,7 @@ extension Store {
             case .damaged(let damage): [.damaged(damage)]
             case .judgeAnew(let nodes, let list): [.judgeAnew(retired: nodes, revocations: list)]
             case .trim: [.trim]
+            case .purge(let job, _): [.purge(job)]
             case .rewriteUnproven(let sites): [.rewriteUnproven(exceptOf: sites)]
             }
         }
@@ -48,6 +50,9 @@ extension Store {
             case .transfer(_, let done):
                 _ = answers.popFirst()
                 done()
+            case .purge(_, let done):
+                _ = answers.popFirst()
+                done(.success(()))
             case .damaged, .judgeAnew, .trim, .rewriteUnproven: _ = answers.popFirst()
             }
         }
@@ -56,6 +61,7 @@ extension Store {
             switch self {
             case .write(_, let done): done(.failure(error))
             case .ingest(_, let done): done(.failure(error))
+            case .purge(_, let done): done(.failure(error))
             case .transfer(_, let done): done()
             case .damaged, .judgeAnew, .trim, .rewriteUnproven: break
             }

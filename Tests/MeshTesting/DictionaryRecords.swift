@@ -55,6 +55,7 @@ package final class DictionaryRecords: RecordStore {
         var certificates: [NodeID: [Certificate]] = [:]
         var revocations: [Revocation] = []
         var answers: [String: StoredAnswer] = [:]
+        var marks: [String: [UInt8]] = [:]
         var position: UInt64 = 0
         var lease: UInt64 = 0
         var stored: StoredStart?
@@ -206,6 +207,9 @@ extension DictionaryRecords.State {
             logs[log, default: .init()].head = head
             logs[log]?.end = (header, signature)
         case .removeLog(let log): removeLog(log)
+        case .forgetLoser(let name): losers[name] = nil
+        case .forgetNotices(let last): notices = notices.filter { $0.value > last.column }
+        case .mark(let name, let value): marks[name] = value
         case .notice(let name):
             advance()
             notices[name] = position

@@ -253,9 +253,19 @@ final class DictionarySnapshot: RecordSnapshot {
     func rows(of log: LogName, in range: ClosedRange<UInt64>) -> [StoredRow] {
         rows { $0 == log && range.contains($1) && $2.bytes.count > 0 }.map {
             StoredRow(
-                sequence: $0.sequence, id: $0.row.id, bytes: $0.row.bytes,
-                isLive: $0.row.gone == nil)
+                HeldVersion(
+                    dot: Dot(author: log.author, sequence: $0.sequence), id: $0.row.id,
+                    record: $0.row.record, merge: $0.row.merge),
+                bytes: $0.row.bytes, isLive: $0.row.gone == nil,
+                position: FeedPosition(column: $0.row.gone?.number ?? $0.row.position))
         }
+    }
+
+    func mark(_ name: String) -> [UInt8]? { state.marks[name] }
+
+    func lastNotice(through position: FeedPosition, limit: Int) -> FeedPosition? {
+        state.notices.values.filter { $0 <= position.column }.sorted().prefix(limit).last
+            .map(FeedPosition.init(column:))
     }
 
     func end(

@@ -148,10 +148,12 @@ package final class TestMesh {
 
     /// The write that defines a namespace, as an operator has signed it.
     package func define(
-        _ namespace: String, _ policy: NamespacePolicy, created: UInt64 = 1_700_000_000_000
+        _ namespace: String, _ policy: NamespacePolicy, retention: Retention = .forever,
+        created: UInt64 = 1_700_000_000_000
     ) throws -> Write {
         let document = PolicyDocument(
-            of: namespace, policy, created: created, key: enrol, mesh: root.meshID)
+            of: namespace, policy, retention: retention, created: created, key: enrol,
+            mesh: root.meshID)
         return Write(.put, try NamespacePolicy.key(of: namespace), body: document.encoded)
     }
 

@@ -21,13 +21,14 @@ package struct ChangeReader: Sendable {
     private let filter: ChangeFilter
     private let start: FollowerStart
     private let epoch: [UInt8]
+    private let horizon: FeedPosition
     private var position: FeedPosition
     /// The store's count of corrupt reads when this run of changes began.
     private var corruptReads: Int?
 
     init(_ store: Store, _ filter: ChangeFilter, from start: FollowerStart) {
         (self.store, self.filter, self.start) = (store, filter, start)
-        (position, epoch) = (start.position, store.epoch)
+        (position, epoch, horizon) = (start.position, store.epoch, store.purging.horizon)
     }
 
     /// Reads the database.
@@ -41,6 +42,7 @@ package struct ChangeReader: Sendable {
         corruptReads = before
         let (changes, reached) = try store.changes(
             after: position, limit: Self.pageSize, showsState: { filter.includes($0) })
+        if store.purging.hasOutrun(position, since: horizon) { throw MeshError.cursorGone }
         if reached > position {
             position = reached
             let wanted = changes.filter {
@@ -70,6 +72,6 @@ package struct ChangeReader: Sendable {
 extension MeshError {
     static let cursorGone = MeshError(
         .cursorGone,
-        "this server cannot resume from the cursor, which is from an earlier database or from a server with changes that this one lacks; list the records and follow from the list's cursor"
+        "this server cannot resume from the cursor, which is from an earlier database, from before a purge, or from a server with changes that this one lacks; list the records and follow from the list's cursor"
     )
 }

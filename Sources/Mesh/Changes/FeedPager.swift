@@ -31,6 +31,8 @@ package struct FeedPager: Sendable {
         do {
             let page = try feed.nextPage(at: .now - start)
             return (page.items.map(FeedEvent.init), page.isCaughtUp)
+        } catch PagedFeed.Interruption.outrun {
+            throw MeshError(.busy, "records were purged while the feed was behind; resume the feed")
         } catch is PagedFeed.Interruption {
             throw MeshError(.busy, "the server is repairing its database; resume the feed")
         }
@@ -54,6 +56,8 @@ extension FeedEvent {
         switch item.kind {
         case .reset: type = .reset
         case .complete: type = .complete
+        case .removal(let key, let cause):
+            (type, self.key) = (cause == .erased ? .erasure : .expiry, key.description)
         case .retraction(let last):
             type = .retraction
             set(last)

@@ -236,6 +236,11 @@ private struct NodeMetrics {
                 "Writes that arrived too late to be checked for duplicates.",
                 counts.retriesUnverified
             ),
+            ("store_purged_total", "Rows removed by retention or an erasure.", counts.purged),
+            (
+                "store_purged_refused_total", "Purged records that a peer sent again.",
+                counts.purgedRefused
+            ),
         ]
         return all.map { .counter($0.name, $0.help, value: $0.count) }
     }

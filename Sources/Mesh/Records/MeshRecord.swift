@@ -19,6 +19,8 @@ public struct MeshRecord: Sendable {
     var position: FeedPosition
     /// In the change feed, the record whose arrival caused the change.
     package var cause: Dot?
+    /// In the change feed: `expired` or `erased` if that, and no client, has removed the key.
+    public private(set) var removal: String?
 
     /// Identifies the state of the key, for a conditional write. It is the HTTP API's entity tag.
     public let version: String
@@ -39,6 +41,7 @@ public struct MeshRecord: Sendable {
         (scope, recordKey, stored, stateOrigin) = (change.scope, change.key, nil, nil)
         (self.epoch, position) = (epoch, change.position)
         (version, siblings, hasOtherEntries) = (EntityTag.of([]), 0, false)
+        removal = change.removal?.rawValue
     }
 
     /// The namespace.

@@ -72,6 +72,8 @@ enum CloudEventType: String {
     case reset = "holdfast.scope.reset"
     case complete = "holdfast.scope.complete"
     case retracted = "holdfast.scope.retracted"
+    case expired = "holdfast.record.expired"
+    case erased = "holdfast.record.erased"
 
     init(_ event: FeedEvent) {
         self =
@@ -80,6 +82,8 @@ enum CloudEventType: String {
             case .reset: .reset
             case .complete: .complete
             case .retraction: .retracted
+            case .expiry: .expired
+            case .erasure: .erased
             }
     }
 }

@@ -19,7 +19,7 @@ package struct Delivery: Sendable {
         switch event.type {
         case .change: snapshot.map { "\(event.id)-\($0)" } ?? event.id
         case .reset, .complete: "\(event.id)-\(event.type.rawValue)"
-        case .retraction: event.id
+        case .retraction, .expiry, .erasure: event.id
         }
     }
 
@@ -54,7 +54,9 @@ package struct DeliveryPlanner: Sendable {
                 return Delivery(event, snapshot: event.id)
             case .complete:
                 return Delivery(event, snapshot: resets.removeValue(forKey: event.scope))
-            case .retraction: return Delivery(event)
+            case .retraction, .erasure: return Delivery(event)
+            // A target is an archive: it keeps what the mesh no longer stores.
+            case .expiry: return nil
             case .change:
                 let snapshot = event.isLogEntry ? nil : resets[event.scope]
                 // A snapshot has to be complete, so it includes echoes.

@@ -90,7 +90,7 @@ package struct Mapping: Sendable {
             }
             return message
         }
-        let isMarker = [.reset, .complete, .retracted].contains(
+        let isMarker = [.reset, .complete, .retracted, .expired, .erased].contains(
             CloudEventType(rawValue: envelope.type))
         return isMarker || envelope.source.hasPrefix(ownSource) ? nil : try envelope.unwrap(message)
     }

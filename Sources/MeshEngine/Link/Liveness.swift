@@ -49,6 +49,9 @@ struct Liveness {
         lastPing = nil
     }
 
+    /// Discards the measured offset, after this host's clock was set.
+    mutating func forgetClock() { clockOffset = nil }
+
     /// Why the link should end; nil if it should not.
     ///
     /// - Parameter isNear: whether the peer is of the same site. Neighbours are probed by datagrams

@@ -6,7 +6,7 @@ internal import MeshTrust
 
 extension LinkMachine.Peer {
     /// Built-in namespaces that servers before wire version 3 have no policy for.
-    private static let laterNamespaces: Set = ["_ended", "_fleet"]
+    private static let laterNamespaces: Set = ["_ended", "_erasures", "_fleet"]
 
     /// Whether a scope's records may be exchanged with this peer.
     func replicates(_ scope: Scope) -> Bool {

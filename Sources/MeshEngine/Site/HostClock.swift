@@ -12,6 +12,8 @@ struct HostClock {
     static let tolerance = Duration.seconds(120)
 
     private var shown: (wall: UInt64, at: Instant)?
+    /// When the clock was first read, or last set.
+    private(set) var steadySince: Instant?
     private var correction = Duration.zero
 
     /// The host's clock shows so many milliseconds since 1970.
@@ -19,8 +21,9 @@ struct HostClock {
     /// - Returns: whether somebody has set it: what peers said of it holds no more.
     mutating func shows(_ wall: UInt64, now: Instant) -> Bool {
         defer { shown = (wall, now) }
-        guard let expected = self.wall(now: now) else { return false }
-        return max(wall, expected) - min(wall, expected) > 10_000
+        let isSet = self.wall(now: now).map { max(wall, $0) - min(wall, $0) > 10_000 } ?? false
+        if isSet || steadySince == nil { steadySince = now }
+        return isSet
     }
 
     /// What it shows now; nil if it was never read.
@@ -53,6 +56,9 @@ extension Engine {
     /// Asks all peers what their clocks show where this host's has been set.
     mutating func look(atClock wall: UInt64, _ now: Instant) {
         guard clock.shows(wall, now: now) else { return }
-        for id in links.keys.sorted() { links[id]?.liveness.hurry(now: now) }
+        for id in links.keys.sorted() {
+            links[id]?.liveness.forgetClock()
+            links[id]?.liveness.hurry(now: now)
+        }
     }
 }

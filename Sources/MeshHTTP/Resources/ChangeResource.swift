@@ -133,6 +133,7 @@ private struct FeedFormat: Sendable {
             var view = RecordView(record)
             (view.id, view.merge, view.origin) = (record.eventID, record.merge, record.origin)
             view.life = record.dot.map { String($0.author.life.value) }
+            view.removal = record.removal
             view.cause = record.cause.map {
                 "\($0.author.node)/\($0.author.life.value)/\($0.sequence)"
             }

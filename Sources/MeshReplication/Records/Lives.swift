@@ -77,6 +77,11 @@ package struct Lives: Hashable, Sendable {
     /// How far seals say that a life went; 0 if none lists it.
     package func sealedEnd(of life: Life) -> UInt64 { sealedEnds[life] ?? 0 }
 
+    /// Everything that a version vector covers by naming a life, according to any header.
+    func ancestors(of life: Life) -> [Inheritance] {
+        inherited(by: life) + (seals[life] ?? [:]).flatMap { inherited(by: $0.key)[..<$0.value] }
+    }
+
     /// Whether a seal says of a life what its own first commit says.
     package func isRepeated(_ life: Life) -> Bool {
         seals[life]?.contains { seal, index in
@@ -136,6 +141,13 @@ package struct ScopeLives: Hashable, Sendable {
     /// Whether a seal lists a log at least as far as a sequence, which counts from 1.
     package func isSealed(_ author: Author, through sequence: UInt64) -> Bool {
         nodes[author.node]?.sealedEnd(of: author.life) ?? 0 >= max(sequence, 1)
+    }
+
+    /// The ends of the earlier logs that a version vector covers by naming a log.
+    package func ancestors(of author: Author) -> [Dot] {
+        self[node: author.node].ancestors(of: author.life).map {
+            Dot(author: Author(node: author.node, life: $0.life), sequence: $0.through)
+        }
     }
 
     /// The lives of a node.

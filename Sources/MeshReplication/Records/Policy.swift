@@ -132,6 +132,10 @@ package struct NamespacePolicy: Hashable, Sendable {
     /// The namespace in which the centre says, now and then, that it is there.
     package static let fresh = NamespacePolicy(audience: .all, writers: .central, merge: .register)
 
+    /// The namespace of purge lists.
+    package static let purgeLists = NamespacePolicy(
+        audience: .each, writers: .central, merge: .register)
+
     /// Where the centre says by which fields the records of other namespaces are found.
     package static let indexNamespace = "_indexes"
     /// Where it says what their values have to be.

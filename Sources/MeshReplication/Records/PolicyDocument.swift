@@ -23,6 +23,8 @@ package struct PolicyDocument: Hashable, Sendable {
     /// How durable a write of the namespace is to be where its app does not say: a matter of the
     /// server that takes it, and no rule of what is valid.
     package let acknowledged: AckLevel
+    /// What may be purged. Like the acknowledgement level, it is not part of the policy's id.
+    package let retention: Retention
     /// The signed bytes.
     package let body: [UInt8]
     private let key: Bytes32
@@ -35,13 +37,14 @@ package struct PolicyDocument: Hashable, Sendable {
     /// Makes and signs a document; the caller has checked the namespace's name.
     package init(
         of namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel = .local,
-        created: UInt64, key: SigningKey, mesh: MeshID
+        retention: Retention = .forever, created: UInt64, key: SigningKey, mesh: MeshID
     ) {
         precondition(Name.isValidNamespace(namespace), "the caller checks the name")
         self.namespace = namespace
         self.created = created
         self.policy = policy
         self.acknowledged = acknowledged
+        self.retention = retention
         var writer = WireWriter()
         writer.u8(1)
         writer.short(namespace.utf8)
@@ -49,7 +52,7 @@ package struct PolicyDocument: Hashable, Sendable {
         writer.medium(policy.encoded)
         let field = Extensions.Field(
             tag: Self.acknowledgedTag, bytes: Array(acknowledged.name.utf8))
-        Extensions(acknowledged == .local ? [] : [field]).encode(to: &writer)
+        Extensions((acknowledged == .local ? [] : [field]) + retention.fields).encode(to: &writer)
         let document = SignedDocument(writer.bytes, .definition, key: key, mesh: mesh)
         (body, self.key, encoded) = (document.body, document.key, document.encoded)
     }
@@ -92,6 +95,7 @@ package struct PolicyDocument: Hashable, Sendable {
         // A level of a later version is none that is known here.
         acknowledged =
             level.flatMap { AckLevel(name: String(decoding: $0.bytes, as: UTF8.self)) } ?? .local
+        retention = Retention(extensions)
         try fields.finish()
         encoded = bytes
     }

@@ -22,6 +22,10 @@ package enum Refusal: String, Error, CaseIterable, Sendable {
     case badInventory = "bad_inventory"
     /// The policy in it is not one, or stands under the key of no namespace.
     case badPolicy = "bad_policy"
+    /// The purge list in it is malformed.
+    case badPurgeList = "bad_purge_list"
+    /// The erasure in it is not signed by an enrol key, or is stored under another key.
+    case badErasure = "bad_erasure"
     /// The author was revoked, and its log ends before this.
     case revoked
     /// The record breaks its namespace's merge kind.
@@ -38,7 +42,7 @@ package enum Refusal: String, Error, CaseIterable, Sendable {
     package var blocksLog: Bool {
         switch self {
         case .notGranted, .wrongAudience, .badRelease, .badRevocation, .badInventory,
-            .badPolicy, .wrongMerge, .badContext, .newer:
+            .badPolicy, .badPurgeList, .badErasure, .wrongMerge, .badContext, .newer:
             true
         case .malformed, .badSignature, .authorUnknown, .revoked, .unavailable: false
         }

@@ -8,7 +8,7 @@ internal import MeshReplication
 package enum EventID {
     private enum Kind: UInt8 {
         case namedEntry = 1
-        case entry, state, retraction, reset, complete
+        case entry, state, retraction, reset, complete, removal
     }
 
     /// The id of a log entry. All attempts of a request with an idempotency key share it.
@@ -46,6 +46,14 @@ package enum EventID {
         hash(.retraction, scope) {
             $0.author(last.author)
             $0.u64(last.sequence)
+        }
+    }
+
+    /// The id of an expiry or an erasure. It differs between servers.
+    static func removal(of key: RecordKey, in scope: Scope, at position: FeedPosition) -> String {
+        hash(.removal, scope) {
+            $0.medium(key.utf8)
+            $0.short(position.description.utf8)
         }
     }
 

@@ -11,6 +11,8 @@ package struct FeedItem: Sendable {
         case change(RecordKey, version: StoredVersion?, state: KeyState, origin: WriteOrigin?)
         /// The records of a log after this one were revoked.
         case retraction(Dot)
+        /// Retention or an erasure has removed the records of a key.
+        case removal(RecordKey, Removal)
         /// All records of the scope follow.
         case reset
         /// All records of the scope were sent since the last reset.
@@ -45,6 +47,12 @@ package struct FeedItem: Sendable {
     package init(retractionAfter last: Dot, in scope: Scope) {
         (id, self.scope) = (EventID.retraction(after: last, in: scope), scope)
         kind = .retraction(last)
+    }
+
+    /// The removal of a key's records at a position of this server's feed.
+    package init(removalOf name: KeyName, _ cause: Removal, at position: FeedPosition) {
+        (id, scope) = (EventID.removal(of: name.key, in: name.scope, at: position), name.scope)
+        kind = .removal(name.key, cause)
     }
 
     /// The beginning or the end of a reset.

@@ -13,7 +13,8 @@ package struct ScopeProgress: Sendable {
         case valid
         /// It is missing, expired or from another server.
         case unusable
-        /// It is from this server, whose feed a repair has restarted since.
+        /// It is from this server, whose feed a repair has restarted since, or it lies before
+        /// deletions that the feed has forgotten.
         case invalidated
     }
 

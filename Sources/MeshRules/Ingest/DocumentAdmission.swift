@@ -15,6 +15,7 @@ package enum DocumentAdmission {
     package static func appliesTo(_ scope: Scope) -> Bool {
         scope.namespace == ContentSpecification.namespace
             || scope.namespace == Revocation.namespace || scope.namespace == Inventory.namespace
+            || scope.namespace == Erasure.namespace
     }
 
     /// Whether a key of the mesh's own namespace is one of policies: all that are signed stand
@@ -46,6 +47,12 @@ package enum DocumentAdmission {
             guard kind == .put, key == Inventory.key(of: Inventory.name(of: body)) else {
                 throw .badInventory
             }
+        case PurgeList.namespace:
+            guard kind == .put, (try? PurgeList(decoding: body)) != nil else { throw .badPurgeList }
+        case Erasure.namespace:
+            guard kind == .put, let erasure = try? Erasure(decoding: body, root: root),
+                Erasure.scope(for: erasure.scope) == scope, erasure.key == key
+            else { throw .badErasure }
         case NamespacePolicy.meshNamespace:
             guard isOfPolicies(key) else { return }
             guard kind == .put, let namespace = NamespacePolicy.namespace(of: key),

@@ -15,6 +15,7 @@ extension RecordTransaction {
         needs.families.insert(FamilyName(scope: scope, node: context.node))
         needs.families.insert(FamilyName(scope: scope, node: node))
         if let name = BuiltIn.policyKey(of: scope.namespace) { needs.keys.insert(name) }
+        addLists(for: message, to: &needs)
         var ranges: [ClosedRange<UInt64>] = []
         for (commit, list) in zip(message.commits, records) {
             ranges.append(commit.header.range)
@@ -112,8 +113,8 @@ extension RecordTransaction {
         for (commit, list) in zip(message.commits, records) {
             if message.isRun, commit.header.last <= head.frontier, !isOffer(message) { continue }
             do throws(Obstacle) {
-                admitted.append(
-                    try judge(commit, list, certificates: certificates, policies: policies))
+                let whole = try judge(commit, list, certificates: certificates, policies: policies)
+                admitted.append(withoutPurged(whole))
                 conclusion.counts.verifications += 1
             } catch {
                 switch error {

@@ -78,7 +78,8 @@ extension RecordTransaction {
     /// It goes into a life that inherits nothing, since it had seen nothing of what this node wrote
     /// elsewhere; what its app had seen is named in its context.
     mutating func rewrite() {
-        for one in rewrites {
+        for one in rewrites
+        where context.erasures[one.scope]?.covers(one.record, at: one.origin) != true {
             let live = work.live(KeyName(scope: one.scope, key: one.record.key))
             if live.contains(where: { $0.dot.author.node == context.node && $0.isSameWrite(one) }) {
                 continue

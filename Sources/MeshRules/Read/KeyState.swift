@@ -61,6 +61,8 @@ package struct KeyState: Sendable {
     package let key: RecordKey
     /// Live versions, deletions among them, in the order of display.
     package let versions: [StoredVersion]
+    /// The live versions as they are stored, before they are merged for display.
+    package let stored: [StoredVersion]
 
     /// Puts versions in the order of display, each write once, though several servers took it. Of
     /// values the one with the latest stamp comes first; of entries of a log the one that was
@@ -69,7 +71,7 @@ package struct KeyState: Sendable {
     /// Cells of a counter are shown as the value that they add up to, fields as the object that
     /// they make, before what else is there of a field.
     init(_ key: RecordKey, _ versions: [StoredVersion]) {
-        self.key = key
+        (self.key, stored) = (key, versions)
         etag = EntityTag.of(versions.map(\.dot))
         origin = versions.first.flatMap { WriteOrigin($0.record.extensions) }.flatMap { origin in
             versions.allSatisfy { WriteOrigin($0.record.extensions) == origin } ? origin : nil

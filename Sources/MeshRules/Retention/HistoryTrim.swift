@@ -74,25 +74,9 @@ struct HistoryTrim {
         }
         for (log, ids) in gone.sorted(by: { $0.key < $1.key }) {
             for commit in work.commits(of: log, overlapping: 1...Dot.sequenceMax) {
-                var dropped: [Int: Digest] = [:]
-                for (offset, isPresent) in commit.proof.present.enumerated() where isPresent {
-                    dropped[offset] = ids[commit.header.sequence(at: offset)]
-                }
-                drop(dropped, from: commit, in: &work)
+                work.shrink(commit, without: ids)
             }
         }
         trimmedLogs = Set(gone.keys)
-    }
-
-    private func drop(_ dropped: [Int: Digest], from commit: HeldCommit, in work: inout Workspace) {
-        if dropped.isEmpty { return }
-        let proof = commit.proof.dropping(dropped)
-        // The first commit stays for what it says of the lives before.
-        if proof.isEmpty, commit.header.first > 1 {
-            work.change(.removeCommit(commit.header.log, first: commit.header.first))
-        } else {
-            let parity = commit.parity.dropping(dropped)
-            work.change(.commit(commit.header, commit.signature, proof, parity))
-        }
     }
 }

@@ -49,8 +49,9 @@ extension RecordTransaction {
     mutating func chooseLineage(in scope: Scope, policy: PolicyID, merge: MergeKind)
         -> [Inheritance]
     {
-        // Entries of a log replace nothing and live for ever.
-        if rescueLives.contains(life) || merge == .log { return [] }
+        if rescueLives.contains(life) { return [] }
+        // Log entries replace nothing. They need lineages only so that expired logs get sealed.
+        if merge == .log, !purgeRule(of: scope).isEnabled { return [] }
         let open = work.family(FamilyName(scope: scope, node: context.node))
             .openLineages(except: life)
         let chosen = open.first { $0.count < context.lineageLives && hasSeen($0, in: scope) } ?? []

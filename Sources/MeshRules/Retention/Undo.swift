@@ -77,6 +77,8 @@ package struct KeptVersion: Sendable {
         self.scope = scope
         self.held = held
     }
+
+    var log: LogName { LogName(scope: scope, author: held.dot.author) }
 }
 
 /// A superseded record as trimming sees it.

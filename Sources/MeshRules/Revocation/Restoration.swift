@@ -69,12 +69,7 @@ struct Restoration {
             seen.insert(KeyPlace(scope: $0.scope, dot: $0.held.dot)).inserted
         }
         var needs = Needs()
-        for one in kept {
-            needs.keys.insert(KeyName(scope: one.scope, key: one.held.record.key))
-            for dot in one.held.record.context.dots + [one.held.dot] {
-                needs.families.insert(FamilyName(scope: one.scope, node: dot.author.node))
-            }
-        }
+        for one in kept { needs.add(keyOf: one) }
         for one in rewrites {
             needs.keys.insert(KeyName(scope: one.scope, key: one.record.key))
             for node in [context.node, one.origin.author.node] {
@@ -90,20 +85,37 @@ struct Restoration {
         _ kept: [KeptVersion], in work: inout Workspace, conclusion: inout Conclusion
     ) {
         for one in kept.sorted(by: { ($0.scope, $0.held.dot) < ($1.scope, $1.held.dot) }) {
-            let log = LogName(scope: one.scope, author: one.held.dot.author)
-            let live = work.live(KeyName(scope: one.scope, key: one.held.record.key))
-            let lives = work.lives(in: one.scope)
-            switch Merge.integrate(one.held.version, into: live.map(\.version), lives: lives) {
-            case .superseded(let winner):
-                let undo = UndoShare(one.scope, of: one.held.dot, by: winner)
-                work.change(.rekey(log, one.held.dot.sequence, by: winner, undo))
-            case .lives(let superseded):
-                for old in live where superseded.contains(old.dot) {
-                    work.supersede(old, in: one.scope, by: one.held.dot)
-                }
-                work.revive(one)
-                conclusion.counts.recordsRestored += 1
+            if work.restore(one) { conclusion.counts.recordsRestored += 1 }
+        }
+    }
+}
+
+extension Needs {
+    /// Asks for what `Workspace.restore` reads.
+    mutating func add(keyOf kept: KeptVersion) {
+        keys.insert(KeyName(scope: kept.scope, key: kept.held.record.key))
+        for dot in kept.held.record.context.dots + [kept.held.dot] {
+            families.insert(FamilyName(scope: kept.scope, node: dot.author.node))
+        }
+    }
+}
+
+extension Workspace {
+    /// Makes a superseded record live again. Returns false if another one supersedes it too.
+    mutating func restore(_ kept: KeptVersion) -> Bool {
+        let live = live(KeyName(scope: kept.scope, key: kept.held.record.key))
+        let lives = lives(in: kept.scope)
+        switch Merge.integrate(kept.held.version, into: live.map(\.version), lives: lives) {
+        case .superseded(let winner):
+            let undo = UndoShare(kept.scope, of: kept.held.dot, by: winner)
+            change(.rekey(kept.log, kept.held.dot.sequence, by: winner, undo))
+            return false
+        case .lives(let superseded):
+            for old in live where superseded.contains(old.dot) {
+                supersede(old, in: kept.scope, by: kept.held.dot)
             }
+            revive(kept)
+            return true
         }
     }
 }

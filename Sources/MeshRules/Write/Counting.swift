@@ -161,7 +161,8 @@ extension RecordTransaction {
                 }
         }
         if hasNewShared { retries.counters.insert(KeyName(scope: scope, key: key)) }
-        append(cell.record(key, stamp: nextStamp()), at: dot, .counter, to: scope)
+        append(
+            cell.record(key, stamp: nextStamp(for: key, in: scope)), at: dot, .counter, to: scope)
     }
 
     func writtenCells(_ versions: [HeldVersion]) -> [CounterCell.Written] {

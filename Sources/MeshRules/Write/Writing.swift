@@ -196,7 +196,8 @@ extension RecordTransaction {
         func put(_ part: PartialWrite, _ extensions: Extensions) {
             let dot = nextPlace(in: scope, policy.id, merge)
             let record = Record(
-                kind: part.kind, stamp: nextStamp(), key: write.key, part: part.part,
+                kind: part.kind, stamp: nextStamp(for: write.key, in: scope), key: write.key,
+                part: part.part,
                 context: contextOfWrite(part.part, of: write.key, at: dot, in: scope, merge),
                 contentType: part.contentType, body: part.body, extensions: extensions)
             append(record, at: dot, merge, to: scope)

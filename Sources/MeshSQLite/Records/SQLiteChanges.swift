@@ -118,6 +118,10 @@ final class SQLiteChanges {
         case .evidence(let log, let headers): try keepEvidence(log, headers, db: db)
         case .forgetEvidence(let log): try forgetEvidence(log, db)
         case .loser(let name, let node, let message): try keepLoser(name, of: node, message, db: db)
+        case .forgetLoser(let name): try db.run("DELETE FROM loser WHERE name = ?", .fixed(name))
+        case .forgetNotices(let position):
+            try db.run("DELETE FROM notice WHERE arrival <= ?", .sequence(position.column))
+        case .mark(let name, let value): try Meta.set(db, "mark/" + name, value: value)
         case .revocation(let revocation):
             try db.run(
                 "INSERT OR REPLACE INTO revocation VALUES(?, ?)",

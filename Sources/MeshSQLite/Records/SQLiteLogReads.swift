@@ -31,6 +31,17 @@ extension SQLiteSnapshot {
             .map { ($0.held, FeedPosition(column: $0.arrival)) }
     }
 
+    func mark(_ name: String) throws -> [UInt8]? { try Meta.get(db, "mark/" + name) }
+
+    func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
+        try db.first(
+            """
+            SELECT max(arrival) FROM
+            (SELECT arrival FROM notice WHERE arrival <= ? ORDER BY arrival LIMIT ?)
+            """, .sequence(position.column), .int(Int64(limit))
+        ) { $0.isNull(0) ? nil : FeedPosition(column: $0.sequence(0)) }.flatMap(\.self)
+    }
+
     func sealedLogs(in scope: Scope) throws -> [Author: UInt64] {
         guard let id = try caches.scopeID(db, scope) else { return [:] }
         let listed = try SQLiteLogs.seals(in: id, db).flatMap { seal in

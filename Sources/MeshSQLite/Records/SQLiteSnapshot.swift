@@ -47,7 +47,10 @@ final class SQLiteSnapshot: RecordSnapshot {
         let log: LogName
         let held: HeldVersion
         let bytes: [UInt8]
-        let isLive: Bool
+        /// The position at which it was superseded.
+        let gone: UInt64?
+
+        var isLive: Bool { gone == nil }
     }
 
     /// Verifies a row: its sum, its hash and its key. A rotten one is noted.
@@ -81,7 +84,7 @@ final class SQLiteSnapshot: RecordSnapshot {
         return RecordRow(
             arrival: arrival, log: log,
             held: HeldVersion(dot: dot, id: hash, record: record, merge: merge), bytes: bytes,
-            isLive: place.gone == nil)
+            gone: place.gone?.0)
     }
 
     /// Rows of a query that begins with `recordColumns`.
@@ -108,7 +111,8 @@ final class SQLiteSnapshot: RecordSnapshot {
     func rows(of log: LogName, in range: ClosedRange<UInt64>) throws -> [StoredRow] {
         try records(of: log, in: range).map {
             StoredRow(
-                sequence: $0.held.dot.sequence, id: $0.held.id, bytes: $0.bytes, isLive: $0.isLive)
+                $0.held, bytes: $0.bytes, isLive: $0.isLive,
+                position: FeedPosition(column: $0.gone ?? $0.arrival))
         }
     }
 

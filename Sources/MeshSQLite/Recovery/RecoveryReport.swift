@@ -3,6 +3,7 @@
 internal import Foundation
 internal import MeshCore
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 
 /// What one rebuild of the database saved and what it may have lost.

@@ -16,6 +16,8 @@ package struct PagedFeed: Sendable {
         case newEpoch
         /// A row could not be read. Progress past it would lose the record.
         case corruptRow
+        /// The feed has forgotten deletions that the connection had not reached.
+        case outrun
     }
 
     /// The events of one snapshot.
@@ -53,6 +55,7 @@ package struct PagedFeed: Sendable {
     private let store: Store
     private let filter: FeedSubscription.Filter
     private let epoch: [UInt8]
+    private let horizon: FeedPosition
     private var startsNow: Bool
     private let pageSize: Int
     private var position: FeedPosition
@@ -70,7 +73,7 @@ package struct PagedFeed: Sendable {
         _ store: Store, _ subscription: FeedSubscription, filter: FeedSubscription.Filter,
         pageSize: Int = 500
     ) throws {
-        self.pageSize = pageSize
+        (self.pageSize, horizon) = (pageSize, store.purging.horizon)
         (self.store, self.filter, epoch) = (store, filter, store.epoch)
         let worth = try subscription.cursor.map { try Self.worth(of: $0, at: store) } ?? .unusable
         position =
@@ -93,6 +96,7 @@ package struct PagedFeed: Sendable {
     private static func worth(of cursor: PagedCursor, at store: Store) throws
         -> ScopeProgress.Cursor
     {
+        if store.purging.hasOutrun(cursor.position) { return .invalidated }
         if try store.resume(cursor.position, of: cursor.epoch) != nil { return .valid }
         let isOwn = cursor.server == ProgressText.abbreviation(of: store.author.node.array)
         return try isOwn && store.resume(.beginning, of: cursor.epoch) == nil
@@ -103,6 +107,7 @@ package struct PagedFeed: Sendable {
     ///
     /// - Parameter now: The time on a monotonic clock.
     package mutating func nextPage(at now: Duration) throws -> Page {
+        let start = position
         let page = try store.read { snapshot in
             var page = Page(itemsMax: pageSize)
             try fill(&page, from: snapshot, at: now)
@@ -113,6 +118,7 @@ package struct PagedFeed: Sendable {
             return snapshot.damage.isEmpty ? page : nil
         }
         guard store.epoch == epoch else { throw Interruption.newEpoch }
+        if store.purging.hasOutrun(start, since: horizon) { throw Interruption.outrun }
         guard let page else { throw Interruption.corruptRow }
         return page
     }
@@ -220,7 +226,13 @@ package struct PagedFeed: Sendable {
                     page.add(followers[scope]?.take(version, of: versions, at: now))
                     page.moved.insert(LogName(scope: scope, author: version.dot.author))
                 } else {
-                    page.add(followers[scope]?.takeRemoval(of: key, leaving: versions))
+                    let name = KeyName(scope: scope, key: key)
+                    let cause =
+                        versions?.isEmpty == true ? try store.removal(of: name, in: snapshot) : nil
+                    if cause != .expired {
+                        page.add(followers[scope]?.takeRemoval(of: key, leaving: versions))
+                    }
+                    page.add(cause.map { FeedItem(removalOf: name, $0, at: entry.position) })
                 }
                 touch(scope)
             } else {

@@ -185,6 +185,7 @@ struct FeedBookmarks {
     func resume(
         _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
     ) throws -> FollowerStart? {
+        if store.purging.hasOutrun(bookmark.position) { return nil }
         if let position = try store.resume(bookmark.position, of: epoch) {
             return FollowerStart(at: position)
         }

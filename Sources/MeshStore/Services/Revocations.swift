@@ -100,7 +100,8 @@ struct Revocations {
         let retired = Set(nodes).subtracting([store.identity.certificate.node])
         let revocations = replicatedRevocations()
         let documents = ((try? store.scopes()) ?? []).filter {
-            [ContentSpecification.namespace, Inventory.namespace].contains($0.namespace)
+            [ContentSpecification.namespace, Inventory.namespace, Erasure.namespace].contains(
+                $0.namespace)
         }.flatMap { scope in
             self.documents(in: scope).filter { retired.contains($0.dot.author.node) }.map {
                 (scope, $0.record)

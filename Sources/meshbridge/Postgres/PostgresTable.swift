@@ -24,8 +24,8 @@ struct PostgresTable {
         for delivery in deliveries {
             switch delivery.event.type {
             case .change: changes.append(delivery)
-            case .reset: break
-            case .complete, .retraction:
+            case .reset, .expiry: break
+            case .complete, .retraction, .erasure:
                 rejections += try applyChanges(exchange(&changes, with: []))
                 rejections += try isolating([delivery]) { _ in try remove(after: delivery) }
             }
@@ -114,7 +114,7 @@ struct PostgresTable {
             """, primaryKeys(rows))
     }
 
-    /// Removes the states that a reset did not repeat, or the log entries that were retracted.
+    /// Removes the states that a reset did not repeat, retracted log entries, or an erased key.
     private func remove(after marker: Delivery) throws {
         let event = marker.event
         if event.type == .complete, let snapshot = marker.snapshot {
@@ -123,6 +123,10 @@ struct PostgresTable {
                 DELETE FROM \(name)
                 WHERE scope = $1::text AND entry = '' AND snapshot IS DISTINCT FROM $2::text
                 """, text: event.scope, snapshot)
+        } else if event.type == .erasure, let key = event.key {
+            try connection.query(
+                "DELETE FROM \(name) WHERE scope = $1::text AND key = $2::text", text: event.scope,
+                key)
         } else if let author = event.author, let life = event.life, let last = event.sequence {
             try connection.query(
                 """

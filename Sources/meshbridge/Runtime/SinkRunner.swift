@@ -126,8 +126,8 @@ final class SinkRunner: Sendable {
     /// Delivers a dead letter, unless later events have made it wrong.
     private func replay(_ event: FeedEvent, _ planner: DeliveryPlanner) async throws -> String? {
         switch event.type {
-        case .reset, .complete: return nil
-        case .retraction: break
+        case .reset, .complete, .expiry: return nil
+        case .retraction, .erasure: break
         case .change:
             let current = try await mesh.value(
                 event.key ?? "", in: event.namespace, site: event.site)

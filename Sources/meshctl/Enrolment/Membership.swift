@@ -218,13 +218,14 @@ struct KeyFolder {
 
     /// Signs a namespace's policy with the enrol key, now.
     func define(
-        _ namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel
+        _ namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel, retention: Retention
     ) throws -> PolicyDocument {
         try Sodium.start()
         let root = try root()
         let key = try enrolKey(of: root)
         return PolicyDocument(
-            of: namespace, policy, acknowledged: acknowledged, created: try nextPolicyTime(),
+            of: namespace, policy, acknowledged: acknowledged, retention: retention,
+            created: try nextPolicyTime(),
             key: key, mesh: root.meshID)
     }
 

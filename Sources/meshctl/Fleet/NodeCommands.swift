@@ -245,8 +245,10 @@ struct Sync: AsyncParsableCommand {
 /// Policies.
 struct NamespaceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "namespace", abstract: "Create, list and retire namespaces.",
-        subcommands: [Create.self, ListAll.self, Show.self, Schema.self, Retire.self],
+        commandName: "namespace", abstract: "Create, list, retire and drop namespaces.",
+        subcommands: [
+            Create.self, ListAll.self, Show.self, Schema.self, Retire.self, NamespaceDrop.self,
+        ],
         defaultSubcommand: ListAll.self)
 
     struct Create: AsyncParsableCommand {
@@ -272,12 +274,32 @@ struct NamespaceCommand: AsyncParsableCommand {
             help:
                 "The default acknowledgement level: local, site:K or central."
         ) var ack = "local"
+        @Option(
+            help:
+                "How long to keep log entries, or tombstones: a period such as 400d, 12h, 30m or 5s, or 'forever'. Default: unchanged, or forever for a new namespace."
+        ) var retain: String?
         @OptionGroup var keys: KeysOption
         @Flag(help: "Replace the policy of an existing namespace.") var change = false
 
         func validate() throws {
             _ = try policy()
             _ = try level()
+            _ = try retention()
+        }
+
+        private func retention() throws -> Retention? {
+            guard let retain else { return nil }
+            if retain == "forever" { return .forever }
+            guard let period = RetentionPeriod(retain) else {
+                throw ValidationError(
+                    "--retain must be 'forever' or 1s to 49710d, with the unit d, h, m or s, not '\(retain)'"
+                )
+            }
+            guard merge != MergeKind.counter.name else {
+                throw ValidationError(
+                    "--retain does not apply to counters, which have no old records")
+            }
+            return .period(period)
         }
 
         private func level() throws -> AckLevel {
@@ -309,21 +331,25 @@ struct NamespaceCommand: AsyncParsableCommand {
         func run() async throws {
             let policy = try policy()
             let client = try connection.client()
-            if let known = try await client.namespaces().namespaces.first(where: {
-                $0.name == name && $0.current == true
-            }) {
+            let all = try await client.namespaces().namespaces
+            let known = all.first { $0.name == name && $0.current == true }
+            let retention = try retention() ?? known?.retention ?? .forever
+            if let known {
+                guard known.retention != .dropped else {
+                    throw Failure("'\(name)' was dropped; use another name")
+                }
                 let same = (known.audience, known.writers, known.merge, known.ack ?? "local")
-                if same == (audience, writers, merge, ack) {
+                if same == (audience, writers, merge, ack), retention == known.retention {
                     return Console.complain("'\(name)' already has this policy; nothing was signed")
                 }
                 guard change else {
                     throw Failure(
-                        "'\(name)' already has a different policy: audience \(known.audience), writers \(known.writers), merge \(known.merge), ack \(known.ack ?? "local"); use --change to replace it"
+                        "'\(name)' already has a different policy: audience \(known.audience), writers \(known.writers), merge \(known.merge), ack \(known.ack ?? "local"), retain \(known.retain ?? "forever"); use --change to replace it"
                     )
                 }
             }
             let document = try keys.folder(for: connection).define(
-                name, policy, acknowledged: try level())
+                name, policy, acknowledged: try level(), retention: retention)
             _ = try await client.define(name, document.encoded)
         }
     }
@@ -370,16 +396,24 @@ struct NamespaceCommand: AsyncParsableCommand {
         func row(_ policy: NamespaceView) -> [String] {
             [policy.name, policy.audience, policy.writers, policy.merge, policy.ack ?? "local"]
         }
+        func retain(_ policy: NamespaceView) -> String {
+            policy.dropped == true ? "dropped" : policy.retain ?? "forever"
+        }
         switch output.output {
         case .json: try Console.json(view)
         case .ndjson: for namespace in view.namespaces { try Console.json(namespace) }
         case .name: for namespace in current { Console.line(namespace.name) }
-        case .table: Console.table(header, current.map(row), noHeaders: output.noHeaders)
+        case .table:
+            let rows = current.map { row($0) + [retain($0)] }
+            Console.table(header + ["RETAIN"], rows, noHeaders: output.noHeaders)
         case .wide:
             let rows = view.namespaces.map {
-                row($0) + [$0.current == false ? "replaced" : "current"]
+                row($0) + [$0.current == false ? "replaced" : "current", retain($0)]
             }
-            Console.table(header + ["POLICY"], rows, noHeaders: output.noHeaders)
+            Console.table(header + ["POLICY", "RETAIN"], rows, noHeaders: output.noHeaders)
+        }
+        for policy in current {
+            if let obstacle = policy.obstacle { Console.complain("\(policy.name): \(obstacle)") }
         }
     }
 }

@@ -14,7 +14,7 @@ extension NamespaceCommand {
             discussion: """
                 Signs a policy that forbids all writes. Existing records stay readable. With \
                 --delete, they are first deleted from every scope that the connected server holds, \
-                so run this against a central server. Log entries and counters cannot be deleted.
+                so run this against a central server. For log entries and counters, see 'namespace drop'.
 
                 Offline servers accept writes until they receive the policy, and those writes are \
                 kept. 'meshctl namespace create --change' makes the namespace writable again. Its \
@@ -43,13 +43,13 @@ extension NamespaceCommand {
             }
             guard !delete || merge == .register || merge == .fields else {
                 throw Failure(
-                    "'\(name)' is a \(known.merge) namespace, whose records cannot be deleted; retire it without --delete"
+                    "'\(name)' is a \(known.merge) namespace, whose records cannot be deleted; retire it without --delete, or use 'meshctl namespace drop'"
                 )
             }
             // A key that is missing is missed before anything is deleted.
             let policy = NamespacePolicy(audience: audience, writers: .nobody, merge: merge)
             let document = try keys.folder(for: connection).define(
-                name, policy, acknowledged: .local)
+                name, policy, acknowledged: .local, retention: known.retention)
             try Console.demand(
                 name, given: confirm, to: delete ? "delete all its records" : "retire it")
             if delete {

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshStore
+internal import MeshTrust
+
+/// Explains to an operator what holds up a namespace's retention at this server.
+struct RetentionStatus {
+    let store: Store
+
+    func obstacle(in namespace: String) throws -> String? {
+        guard let (scope, obstacle) = store.purging.obstacle(in: namespace) else { return nil }
+        switch obstacle {
+        case .clock:
+            return "nothing expires until another linked server confirms this server's clock"
+        case .outdated(let node):
+            let ticket = try store.certificate(of: node)?.ticket
+            let name = ticket.map { "\($0.site)/\($0.node)" } ?? node.description
+            return "nothing is removed from \(scope) until \(name) is upgraded or revoked"
+        case .overflow:
+            return "the live records of \(scope) are too scattered to list its tombstones"
+        case .lateWrites:
+            return "\(scope) has received writes since the drop; they are removed after 30 days"
+        }
+    }
+}

@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshCrypto
+package import MeshTrust
+
+/// An operator's order to remove all versions of some keys of a scope, up to a time.
+///
+/// It holds hashes, because a key may itself be personal data. The article `Purging` has the format.
+package struct Erasure: Hashable, Sendable {
+    /// The built-in namespace of erasures.
+    package static let namespace = "_erasures"
+    /// The media type of an erasure's record.
+    package static let contentType = "application/vnd.mesh.erasure"
+    /// The most targets of one erasure.
+    package static let targetsMax = 1000
+    /// The most places of one erasure.
+    package static let placesMax = 512
+    private static let byteCountMax = 60_000
+
+    /// A key, or all keys with a prefix.
+    package struct Target: Hashable, Sendable {
+        /// The length of the prefix; nil for one whole key.
+        package let prefixLength: Int?
+        let hash: Digest
+
+        /// One key.
+        package init(key: RecordKey, in scope: Scope, mesh: MeshID) {
+            (prefixLength, hash) = (nil, Self.hash(key.utf8[...], in: scope, mesh: mesh))
+        }
+
+        /// All keys with a prefix of at most `RecordKey.byteCountMax` bytes.
+        package init(prefix: ArraySlice<UInt8>, in scope: Scope, mesh: MeshID) {
+            (prefixLength, hash) = (prefix.count, Self.hash(prefix, in: scope, mesh: mesh))
+        }
+
+        fileprivate init(from reader: inout WireReader) throws(WireError) {
+            let length = try reader.count("prefix", limit: RecordKey.byteCountMax + 1)
+            (prefixLength, hash) = (length == 0 ? nil : length - 1, try reader.bytes32())
+        }
+
+        private static func hash(
+            _ bytes: ArraySlice<UInt8>, in scope: Scope, mesh: MeshID
+        ) -> Digest {
+            var writer = WireWriter()
+            writer.scope(scope)
+            writer.append(bytes)
+            return Blake2b.hash(SigningContext.erasedKey.message(mesh: mesh, body: writer.bytes))
+        }
+    }
+
+    /// The scope of the keys.
+    package let scope: Scope
+    /// Versions stamped up to this time, in milliseconds since 1970, are erased.
+    package let before: UInt64
+    /// The keys.
+    package let targets: [Target]
+    /// Versions up to these places are erased whatever their stamps, since a clock may be ahead.
+    package let places: Context
+    /// The signed bytes.
+    package let body: [UInt8]
+    private let signer: Bytes32
+    /// The body with its signature.
+    package let encoded: [UInt8]
+
+    /// Signs an erasure with an enrol key.
+    ///
+    /// - Throws: If a limit is exceeded, or the scope is built in.
+    package init(
+        of targets: [Target], in scope: Scope, before: UInt64, places: Context, key: SigningKey,
+        mesh: MeshID
+    ) throws(WireError) {
+        var writer = WireWriter()
+        writer.u8(1)
+        writer.scope(scope)
+        writer.u64(before)
+        writer.count(targets.count)
+        for target in targets {
+            writer.count(target.prefixLength.map { $0 + 1 } ?? 0)
+            writer.append(target.hash)
+        }
+        places.encode(to: &writer)
+        guard writer.bytes.count <= Self.byteCountMax else {
+            throw .tooLong("erasure", writer.bytes.count, limit: Self.byteCountMax)
+        }
+        try self.init(
+            verified: SignedDocument(writer.bytes, .erasure, key: key, mesh: mesh).encoded)
+    }
+
+    private static func envelope(_ bytes: [UInt8]) throws(WireError) -> SignedDocument {
+        try SignedDocument(decoding: bytes, name: "erasure", limit: byteCountMax)
+    }
+
+    /// Decodes an erasure and verifies its signature.
+    package init(decoding bytes: [UInt8], root: RootDocument) throws(TrustError) {
+        let envelope: SignedDocument
+        do throws(WireError) {
+            envelope = try Self.envelope(bytes)
+            try self.init(verified: bytes)
+        } catch {
+            throw .malformed("erasure", error)
+        }
+        _ = try envelope.verify(
+            "erasure", .erasure, by: .enrol, root: root, unknown: .unknownEnrolKey)
+    }
+
+    /// Decodes an erasure that admission has verified.
+    package init(verified bytes: [UInt8]) throws(WireError) {
+        let envelope = try Self.envelope(bytes)
+        (body, signer, encoded) = (envelope.body, envelope.key, bytes)
+        var reader = WireReader(body)
+        guard try reader.u8() == 1 else { throw .invalid("erasure version") }
+        scope = try reader.scope()
+        guard !scope.isOfMesh else { throw .invalid("scope") }
+        before = try reader.u64()
+        guard before < UInt64.max >> 17 else { throw .invalid("time") }
+        var targets: [Target] = []
+        for _ in 0..<(try reader.count("targets", limit: Self.targetsMax)) {
+            targets.append(try Target(from: &reader))
+        }
+        self.targets = targets
+        places = try Context(from: &reader)
+        guard places.dots.count <= Self.placesMax else {
+            throw .tooLong("places", places.dots.count, limit: Self.placesMax)
+        }
+        try reader.finish()
+    }
+
+    /// The first 16 bytes of the body's hash, in hexadecimal.
+    package var id: String { Hex.encode(Blake2b.hash(body).array.prefix(16)) }
+
+    /// Where the erasures of a scope are stored.
+    package static func scope(for scope: Scope) -> Scope {
+        Scope(namespace: namespace, audience: scope.audience)
+    }
+
+    /// The key of the erasure's record.
+    package var key: RecordKey {
+        guard let key = try? RecordKey("\(scope.namespace)/\(id)") else {
+            preconditionFailure("a namespace and an id make a valid key")
+        }
+        return key
+    }
+
+    /// Whether its key is current, or it was honoured when the key was retired.
+    package func stands(under root: RootDocument) -> Bool {
+        root.standing(of: signer, as: .enrol, of: body, for: .erasure) == .good
+    }
+}

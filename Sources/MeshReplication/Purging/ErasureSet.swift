@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// The erasures of one scope, indexed by target.
+package struct ErasureSet: Sendable {
+    private struct Reach {
+        var before: UInt64 = 0
+        var places: [Dot] = []
+    }
+
+    private let scope: Scope
+    private let mesh: MeshID
+    private var reach: [Erasure.Target: Reach] = [:]
+    private var prefixLengths: Set<Int> = []
+    /// The ids of the erasures, the newest first.
+    package let ids: [String]
+
+    /// Indexes erasures of `scope`.
+    package init(_ erasures: [Erasure], of scope: Scope, mesh: MeshID) {
+        (self.scope, self.mesh) = (scope, mesh)
+        let times = Dictionary(erasures.map { ($0.id, $0.before) }, uniquingKeysWith: max)
+        ids = times.sorted { ($0.value, $0.key) > ($1.value, $1.key) }.map(\.key)
+        for erasure in erasures {
+            for target in erasure.targets {
+                var merged = reach[target] ?? Reach()
+                merged.before = max(merged.before, erasure.before)
+                merged.places =
+                    merged.places.isEmpty
+                    ? erasure.places.dots : merged.places + erasure.places.dots
+                reach[target] = merged
+                if let length = target.prefixLength { prefixLengths.insert(length) }
+            }
+        }
+    }
+
+    private func matches(_ key: RecordKey) -> [Reach] {
+        let bytes = key.utf8
+        let prefixes = prefixLengths.filter { $0 <= bytes.count }.map {
+            Erasure.Target(prefix: bytes[..<$0], in: scope, mesh: mesh)
+        }
+        return (prefixes + [Erasure.Target(key: key, in: scope, mesh: mesh)]).compactMap {
+            reach[$0]
+        }
+    }
+
+    /// Whether a version is erased.
+    package func covers(_ record: Record, at dot: Dot) -> Bool {
+        matches(record.key).contains { reach in
+            record.stamp.milliseconds <= reach.before
+                || reach.places.contains { $0.author == dot.author && dot.sequence <= $0.sequence }
+        }
+    }
+
+    /// A commit without its erased records; nil if it has none.
+    package func removing(from commit: Commit) -> Commit? {
+        var dropped: [Int: Digest] = [:]
+        var rest: [[UInt8]] = []
+        for (sequence, bytes) in zip(commit.sequences, commit.records) {
+            let dot = Dot(author: commit.header.author, sequence: sequence)
+            if let record = try? Record(decoding: bytes), covers(record, at: dot) {
+                dropped[commit.header.offset(of: sequence)] = Record.id(of: bytes, in: mesh)
+            } else {
+                rest.append(bytes)
+            }
+        }
+        if dropped.isEmpty { return nil }
+        return Commit(
+            header: commit.header, signature: commit.signature,
+            proof: commit.proof.dropping(dropped), records: rest)
+    }
+
+    /// The lowest stamp that a new version of a key needs to survive; nil if it was never erased.
+    package func firstStamp(of key: RecordKey) -> HybridTime? {
+        matches(key).map(\.before).max().map { HybridTime(($0 + 1) << 16) }
+    }
+}

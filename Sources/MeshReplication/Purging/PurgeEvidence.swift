@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// What a central server knows of its peers when it decides what to purge.
+package struct PurgeEvidence: Sendable {
+    /// The time in milliseconds since 1970, as the peers have seen it.
+    package var now: UInt64 = 0
+    /// Whether most linked peers, and at least one, show the same time.
+    package var isClockConfirmed = false
+    /// For how long the clock has run without being set.
+    package var clockSteadyFor = Duration.zero
+    /// Servers that are not known to support purge lists.
+    package var outdated: [(node: NodeID, site: String, isCentral: Bool)] = []
+    /// Servers that have left, or whose site has just proved that it holds the same as this server.
+    /// A record of theirs that is missing here was superseded, and not lost on the way.
+    package var settled: Set<NodeID> = []
+
+    /// Nothing is known, so nothing is purged by age.
+    package init() {}
+
+    /// Whether `now` can be trusted to measure a period.
+    package func canMeasure(_ period: Duration) -> Bool {
+        isClockConfirmed || clockSteadyFor >= period
+    }
+
+    /// A server that may hold a scope and would not purge it.
+    package func outdatedHolder(of scope: Scope) -> NodeID? {
+        guard case .site(let site) = scope.audience else { return outdated.first?.node }
+        return outdated.first { $0.isCentral || $0.site == site }?.node
+    }
+}

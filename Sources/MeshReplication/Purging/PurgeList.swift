@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Sequence numbers whose records no server is to keep. The article `Purging` has the format.
+///
+/// Central servers write the lists of a scope as records of `_ended`. Lists only grow, so
+/// concurrent versions merge by union.
+package struct PurgeList: Hashable, Sendable {
+    /// The built-in namespace of lists.
+    package static let namespace = "_ended"
+    /// The media type of a list's record.
+    package static let contentType = "application/vnd.mesh.purge-list"
+    /// How many consecutive sequence numbers of a log one list covers.
+    package static let span: UInt64 = 16_384
+    private static let buckets: UInt64 = 16
+
+    /// The listed sequence numbers of one node, by life.
+    package private(set) var logs: [Life: SequenceSet] = [:]
+    /// How many records of the scope the signer knew. A server that knows fewer may lack the
+    /// successors of listed versions.
+    package var knownCount: UInt64 = 0
+
+    /// An empty list.
+    package init() {}
+
+    /// Where the lists of a scope are stored.
+    package static func scope(for scope: Scope) -> Scope {
+        Scope(namespace: namespace, audience: scope.audience)
+    }
+
+    /// What the keys of a scope's lists start with.
+    package static func prefix(for scope: Scope) -> [UInt8] { Array("\(scope.namespace)/".utf8) }
+
+    /// The key of the only list that can contain a sequence number of a log.
+    package static func key(of log: LogName, holding sequence: UInt64) -> RecordKey {
+        let (node, bucket) = (Hex.encode(log.author.node.array), log.author.life.value % buckets)
+        let text = "\(log.scope.namespace)/\(node)/\(bucket)/\((sequence - 1) / span)"
+        guard let key = try? RecordKey(text) else {
+            preconditionFailure("'\(text)' is a valid key")
+        }
+        return key
+    }
+
+    /// The node that a list's key names.
+    package static func node(of key: RecordKey) -> NodeID? {
+        let parts = key.description.split(separator: "/")
+        return parts.count == 4 ? Hex.decode(parts[1]).flatMap { NodeID($0) } : nil
+    }
+
+    /// The union of the versions of a list. Admission has refused malformed ones.
+    package init(uniting versions: some Sequence<Record>) {
+        for list in versions.compactMap({ try? PurgeList(decoding: $0.body) }) {
+            logs.merge(list.logs) { $0.union($1) }
+            knownCount = max(knownCount, list.knownCount)
+        }
+    }
+
+    /// Adds sequence numbers of a log.
+    package mutating func add(_ set: SequenceSet, of life: Life) {
+        if !set.ranges.isEmpty { logs[life] = logs[life]?.union(set) ?? set }
+    }
+
+    /// The body of the list's record.
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.u8(1)
+        writer.varint(knownCount)
+        writer.count(logs.count)
+        for (life, set) in logs.sorted(by: { $0.key.value < $1.key.value }) {
+            writer.u64(life.value)
+            set.encode(to: &writer)
+        }
+        return writer.bytes
+    }
+
+    /// Decodes the body of a list's record.
+    package init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        guard try reader.u8() == 1 else { throw .invalid("purge list version") }
+        knownCount = try reader.varint()
+        var previous: UInt64?
+        for _ in 0..<(try reader.count("logs", limit: Record.bodyBytesMax)) {
+            let life = try reader.u64()
+            if let previous, previous >= life { throw .unordered("logs") }
+            logs[Life(life)] = try SequenceSet(from: &reader)
+            previous = life
+        }
+        try reader.finish()
+    }
+}

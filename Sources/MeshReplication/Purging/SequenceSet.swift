@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// A set of sequence numbers of one log, stored as ranges.
+package struct SequenceSet: Hashable, Sendable {
+    /// Ascending, and neither overlapping nor adjacent.
+    package private(set) var ranges: [ClosedRange<UInt64>] = []
+
+    /// The union of ranges within `1...Dot.sequenceMax`.
+    package init(_ ranges: [ClosedRange<UInt64>] = []) {
+        for range in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) { append(range) }
+    }
+
+    /// The highest member, or 0.
+    package var last: UInt64 { ranges.last?.upperBound ?? 0 }
+
+    /// Whether a sequence number is a member.
+    package func contains(_ sequence: UInt64) -> Bool {
+        var (low, high) = (0, ranges.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if ranges[middle].upperBound < sequence { low = middle + 1 } else { high = middle }
+        }
+        return low < ranges.count && ranges[low].lowerBound <= sequence
+    }
+
+    /// Adds a range that starts no earlier than the last one.
+    package mutating func append(_ range: ClosedRange<UInt64>) {
+        guard let previous = ranges.last, range.lowerBound <= previous.upperBound + 1 else {
+            return ranges.append(range)
+        }
+        ranges[ranges.count - 1] = previous.lowerBound...max(last, range.upperBound)
+    }
+
+    /// The members of either set.
+    package func union(_ other: SequenceSet) -> SequenceSet { SequenceSet(ranges + other.ranges) }
+
+    /// The members up to a sequence number.
+    package func prefix(through end: UInt64) -> SequenceSet {
+        SequenceSet(ranges.filter { $0.lowerBound <= end }.map { $0.clamped(to: 0...end) })
+    }
+
+    func encode(to writer: inout WireWriter) {
+        writer.count(ranges.count)
+        var next: UInt64 = 1
+        for range in ranges {
+            writer.varint(range.lowerBound - next)
+            writer.varint(range.upperBound - range.lowerBound)
+            next = range.upperBound + 2
+        }
+    }
+
+    init(from reader: inout WireReader) throws(WireError) {
+        var next: UInt64 = 1
+        for _ in 0..<(try reader.count("ranges", limit: Record.bodyBytesMax)) {
+            let (gap, span) = (try reader.varint(), try reader.varint())
+            guard UInt128(next) + UInt128(gap) + UInt128(span) <= UInt128(Dot.sequenceMax) else {
+                throw .invalid("range")
+            }
+            ranges.append((next + gap)...(next + gap + span))
+            next = last + 2
+        }
+    }
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+
+/// Decides which sequence numbers of a scope a central server lists. It reads each log in order.
+package protocol PurgePlan {
+    /// Takes the next row of a log. Returns false if the rest of that log is too young.
+    ///
+    /// - Parameter versions: Looks up the live versions of the row's key.
+    mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) rethrows -> Bool
+
+    /// Notes that a log has no further row.
+    mutating func finish(_ author: Author, frontier: UInt64)
+
+    /// What to list.
+    var additions: [Author: SequenceSet] { get }
+}
+
+/// Lists log entries that the centre has held for the retention period.
+///
+/// Only stored rows are listed, so an entry that has not reached the centre never expires. Both
+/// the arrival and the writer's stamp must be old enough, so one wrong clock expires nothing.
+package struct ExpiryPlan: PurgePlan {
+    private let rule: PurgeRule
+    private let period: Duration
+    package private(set) var additions: [Author: SequenceSet] = [:]
+
+    /// Starts a plan.
+    package init(_ rule: PurgeRule, period: Duration) { (self.rule, self.period) = (rule, period) }
+
+    package mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) -> Bool {
+        guard rule.age(of: row) >= period else { return false }
+        if row.held.merge == .log, rule.age(of: row.held.record) >= period {
+            additions[row.held.dot.author, default: SequenceSet()]
+                .append(row.sequence...row.sequence)
+        }
+        return true
+    }
+
+    package func finish(_ author: Author, frontier: UInt64) {}
+}
+
+/// Lists everything in a dropped namespace, except writes that have arrived recently since the drop.
+package struct DropPlan: PurgePlan {
+    private let rule: PurgeRule
+    private let droppedAt: FeedPosition
+    private let isClockConfirmed: Bool
+    package private(set) var additions: [Author: SequenceSet] = [:]
+    /// Whether a late write was left.
+    package private(set) var hasLateWrites = false
+
+    /// - Parameter droppedAt: When the policy arrived here.
+    package init(_ rule: PurgeRule, droppedAt: FeedPosition, _ evidence: PurgeEvidence) {
+        (self.rule, self.droppedAt) = (rule, droppedAt)
+        isClockConfirmed = evidence.canMeasure(PurgeRule.lateWriteGrace)
+    }
+
+    package mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) -> Bool {
+        let isDue =
+            !row.isLive || row.position <= droppedAt
+            || (isClockConfirmed && rule.age(of: row) >= PurgeRule.lateWriteGrace)
+        if !isDue {
+            hasLateWrites = true
+            finish(row.held.dot.author, frontier: row.sequence - 1)
+        }
+        return isDue
+    }
+
+    package mutating func finish(_ author: Author, frontier: UInt64) {
+        if frontier > 0 { additions[author] = SequenceSet([1...frontier]) }
+    }
+}

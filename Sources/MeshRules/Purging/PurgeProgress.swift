@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// When a server last listed and swept one scope. It is stored with the records.
+package struct PurgeProgress: Hashable, Sendable {
+    /// A finished round.
+    package struct Round: Hashable, Sendable {
+        /// Milliseconds since 1970.
+        fileprivate var at: UInt64 = 0
+        /// A hash of the documents that the round followed.
+        fileprivate var input: [UInt8] = []
+
+        /// A round that has not happened.
+        package init() {}
+
+        /// A round that followed `input` at a time.
+        package init(at: UInt64, input: [UInt8]) { (self.at, self.input) = (at, input) }
+
+        /// The time until the next round. New input or a clock that went back makes it due.
+        package func remaining(of interval: Duration, now: UInt64, input: [UInt8]) -> Duration {
+            guard input == self.input, now >= at else { return .zero }
+            return max(.zero, interval - .milliseconds(now - at))
+        }
+    }
+
+    /// The last round of listing, at a central server.
+    package var listing = Round()
+    /// The last complete sweep.
+    package var sweep = Round()
+
+    /// Unreadable progress makes both rounds due.
+    package init(decoding bytes: [UInt8]?) {
+        var reader = WireReader(bytes ?? [])
+        listing = (try? Round(at: reader.u64(), input: reader.short())) ?? Round()
+        sweep = (try? Round(at: reader.u64(), input: reader.short())) ?? Round()
+    }
+
+    /// The stored form.
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        for round in [listing, sweep] {
+            writer.u64(round.at)
+            writer.short(round.input)
+        }
+        return writer.bytes
+    }
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+package import MeshReplication
+package import MeshTrust
+
+/// What a namespace's policies let purge lists do at one time. See the article `Purging`.
+package struct PurgeRule: Sendable {
+    /// What becomes of a stored record.
+    package enum Action: Sendable {
+        /// It becomes a superseded row, which a revocation of the list can restore.
+        case hide
+        /// Its row is deleted.
+        case remove
+    }
+
+    private static let day = Duration.seconds(86_400)
+    /// How long a write that reaches a dropped namespace late can be exported.
+    package static let lateWriteGrace = day * 30
+
+    /// The retention of the newest policy.
+    package let retention: Retention
+    /// Whether any policy had a retention. Tombstones may be gone since, so lists stay in force.
+    package let isEnabled: Bool
+    /// Milliseconds since 1970 on this server's clock.
+    package let now: UInt64
+
+    /// - Parameter documents: The namespace's policies, the newest first.
+    package init(_ documents: [PolicyDocument], root: RootDocument, now: UInt64) {
+        let all = documents.filter { $0.stands(under: root) }.map(\.retention)
+        (retention, isEnabled) = (all.first ?? .forever, all.contains { $0 != .forever })
+        self.now = now
+    }
+
+    /// The time between two rounds of listing, and between two sweeps.
+    package var interval: Duration {
+        guard retention != .dropped else { return Self.day }
+        let week = Self.day * 7
+        guard let period = retention.period else { return week }
+        return min(period.duration / 8, week)
+    }
+
+    /// How long a superseded row stays, even if it is listed.
+    private var grace: Duration { min(retention.period?.duration ?? Self.day * 30, Self.day * 30) }
+
+    /// Whether a listed record is purged.
+    ///
+    /// This server checks the age of a log entry itself, so neither the centre's clock nor its key
+    /// suffices to delete one early.
+    package func purges(_ record: Record, _ merge: MergeKind) -> Bool {
+        if retention == .dropped { return true }
+        switch merge {
+        case .log: return retention.period.map { age(of: record) >= $0.duration } ?? false
+        case .register, .fields: return isEnabled
+        case .counter: return false
+        }
+    }
+
+    /// What becomes of a listed row now; nil if it stays as it is.
+    package func action(for row: StoredRow) -> Action? {
+        guard purges(row.held.record, row.held.merge) else { return nil }
+        if retention == .dropped || row.held.merge == .log { return .remove }
+        if row.isLive { return .hide }
+        return age(of: row) >= grace ? .remove : nil
+    }
+
+    /// Whether a server has to wait for records before it hides the values that a list names.
+    package func mustWait(for list: PurgeList, arrived: FeedPosition, knownCount: UInt64) -> Bool {
+        retention != .dropped && knownCount < list.knownCount
+            && arrived <= FeedPosition(at: now + 60_000)
+            && arrived.age(at: now) < min(grace, Self.day)
+    }
+
+    /// The time since a record was written, by its writer's clock.
+    package func age(of record: Record) -> Duration {
+        .milliseconds(now - min(now, record.stamp.milliseconds))
+    }
+
+    /// The time since a row arrived or was superseded here.
+    package func age(of row: StoredRow) -> Duration { age(of: row.held.record, at: row.position) }
+
+    /// The time since a position was given to a record.
+    ///
+    /// Positions never decrease, so they are useless after a clock that was far ahead is corrected.
+    package func age(of record: Record, at position: FeedPosition) -> Duration {
+        position.earlier(by: Self.day) > FeedPosition(at: now)
+            ? age(of: record) : position.age(at: now)
+    }
+}

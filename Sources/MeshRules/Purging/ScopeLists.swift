@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+
+/// All purge lists of one scope, as a server holds them.
+package struct ScopeLists: Sendable {
+    /// A list would not fit in a record.
+    package struct Overflow: Error {}
+
+    private let scope: Scope
+    private var lists: [RecordKey: PurgeList] = [:]
+    /// The listed sequence numbers of each log.
+    package private(set) var listed: [Author: SequenceSet] = [:]
+    /// Changes whenever a list does.
+    package let etag: String
+    /// The list that arrived last, with its position; nil if there is none.
+    package private(set) var newest: (list: PurgeList, position: FeedPosition)?
+
+    /// - Parameter states: The records of the lists.
+    package init(of scope: Scope, _ states: [KeyState]) {
+        self.scope = scope
+        etag = EntityTag.of(states.flatMap { $0.versions.map(\.dot) })
+        for state in states {
+            guard let node = PurgeList.node(of: state.key) else { continue }
+            let list = PurgeList(uniting: state.versions.map(\.record))
+            lists[state.key] = list
+            for (life, set) in list.logs {
+                let author = Author(node: node, life: life)
+                listed[author] = listed[author]?.union(set) ?? set
+            }
+            let position = state.versions.map(\.position).max() ?? .beginning
+            if position >= newest?.position ?? .beginning { newest = (list, position) }
+        }
+    }
+
+    /// Whether a record is listed.
+    package func contains(_ dot: Dot) -> Bool {
+        listed[dot.author]?.contains(dot.sequence) ?? false
+    }
+
+    /// The requests that add sequence numbers to the lists. Unchanged lists are not written.
+    package func requests(
+        adding additions: [Author: SequenceSet], knownCount: UInt64
+    ) throws(Overflow) -> [WriteRequest] {
+        var grown: [RecordKey: PurgeList] = [:]
+        for (author, set) in additions {
+            for (key, part) in split(set, of: LogName(scope: scope, author: author)) {
+                grown[key, default: lists[key] ?? PurgeList()].add(part, of: author.life)
+            }
+        }
+        var batches: [(writes: [Write], byteCount: Int)] = []
+        for key in grown.keys.sorted(by: { $0.utf8.lexicographicallyPrecedes($1.utf8) }) {
+            guard var list = grown[key], list.logs != lists[key]?.logs else { continue }
+            list.knownCount = knownCount
+            let body = list.encoded
+            guard body.count <= Record.bodyBytesMax else { throw Overflow() }
+            // The allowance covers the key and a version vector.
+            let byteCount = body.count + 2048
+            if batches.last.map({ $0.byteCount + byteCount > RuleLimits.draftBytes }) ?? true {
+                batches.append(([], 0))
+            }
+            batches[batches.count - 1].writes.append(
+                Write(.put, key, contentType: PurgeList.contentType, body: body))
+            batches[batches.count - 1].byteCount += byteCount
+        }
+        return batches.map { WriteRequest(scope: PurgeList.scope(for: scope), writes: $0.writes) }
+    }
+
+    /// Splits a set at the borders of lists.
+    private func split(_ set: SequenceSet, of log: LogName) -> [RecordKey: SequenceSet] {
+        var parts: [RecordKey: SequenceSet] = [:]
+        for range in set.prefix(through: RuleLimits.purgedSequenceMax).ranges {
+            var first = range.lowerBound
+            while first <= range.upperBound {
+                let last = min(
+                    range.upperBound, ((first - 1) / PurgeList.span + 1) * PurgeList.span)
+                parts[PurgeList.key(of: log, holding: first), default: SequenceSet()]
+                    .append(first...last)
+                first = last + 1
+            }
+        }
+        return parts
+    }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+package import MeshReplication
+internal import MeshRules
+internal import MeshTrust
+
+/// Removes the rows that erasures cover. Its methods block, so call them on a reader thread.
+package struct Eraser: Sendable {
+    private let store: Store
+
+    /// Works on a store.
+    package init(_ store: Store) { self.store = store }
+
+    /// The scopes with an erasure that this server has not confirmed.
+    package func pending() throws -> [(scope: Scope, erasures: ErasureSet)] {
+        let all = store.purging.erasures.sorted { $0.key < $1.key }
+        if all.isEmpty { return [] }
+        return try store.read { snapshot in
+            try all.filter { try Self.isPending($0.value, of: $0.key, snapshot) }
+                .map { ($0.key, $0.value) }
+        }
+    }
+
+    /// Removes the covered records of a scope: live ones, superseded ones, and the losers of forks.
+    ///
+    /// Erasures hold only hashes of keys, so this reads the whole scope. The keys remain in the
+    /// feed's notices until `Store.forgetNotices` removes those.
+    ///
+    /// - Parameter pause: Called between steps. It may wait, or throw to end the work.
+    package func removeRows(
+        of scope: Scope, _ erasures: ErasureSet, pause: @escaping () throws -> Void
+    ) throws {
+        let scan = try ScopeScan(scope, in: store, pause: pause)
+        for (log, head) in scan.logs {
+            try scan.read(log, through: head.frontier) { page in
+                let covered = page.rows.filter { erasures.covers($0.held.record, at: $0.held.dot) }
+                if !covered.isEmpty {
+                    try store.purge(.rows(log, page.range, covered.map { ($0, .remove) }))
+                }
+                return true
+            }
+        }
+        for node in try store.nodesWithLosers() { try trimLosers(of: node, in: scope, erasures) }
+    }
+
+    /// Records that these erasures are done, in the database that they were done to.
+    package func confirm(_ erasures: ErasureSet, of scope: Scope) throws {
+        try store.purge(.mark(Self.mark(of: scope), Self.hash(of: erasures)))
+    }
+
+    private func trimLosers(of node: NodeID, in scope: Scope, _ erasures: ErasureSet) throws {
+        let mesh = store.identity.root.meshID
+        var after: UInt64 = 0
+        while true {
+            let page = try store.read {
+                try $0.losers(of: node, after: after, limit: StoreLimits.losersPerRead)
+            }
+            guard let last = page.last else { return }
+            after = last.number
+            for message in page.compactMap(\.message) where message.scope == scope {
+                guard let commit = message.commits.first,
+                    let rest = erasures.removing(from: commit)
+                else { continue }
+                let replacement = CommitsMessage(
+                    scope: scope, author: message.author, after: 0, through: 0, commits: [rest])
+                try store.purge(.replaceLoser(commit.header.id(in: mesh), with: replacement))
+            }
+        }
+    }
+
+    static func isPending(
+        _ erasures: ErasureSet, of scope: Scope, _ snapshot: any RecordSnapshot
+    ) throws -> Bool { try snapshot.mark(mark(of: scope)) != hash(of: erasures) }
+
+    private static func mark(of scope: Scope) -> String { "erased/\(scope)" }
+
+    private static func hash(of erasures: ErasureSet) -> [UInt8] {
+        Blake2b.hash(erasures.ids.flatMap(\.utf8)).array
+    }
+}

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Dispatch
+package import MeshRules
+internal import Synchronization
+
+/// Blocking calls for background work, which runs on a reader thread.
+extension Store {
+    private static let noticesPerJob = 4096
+
+    func wait<Value: Sendable>(
+        for job: (@escaping @Sendable (Result<Value, StoreError>) -> Void) -> Job
+    ) throws(StoreError) -> Value {
+        let done = DispatchSemaphore(value: 0)
+        let outcome = Mutex<Result<Value, StoreError>?>(nil)
+        submit(
+            job { result in
+                outcome.withLock { $0 = result }
+                done.signal()
+            })
+        done.wait()
+        return try (outcome.withLock { $0 } ?? .failure(.closed)).get()
+    }
+
+    func purge(_ job: PurgeJob) throws(StoreError) { try wait { .purge(job, $0) } }
+
+    /// Makes cursors before a position unusable. Call it before the feed loses a deletion.
+    func raiseHorizon(to position: FeedPosition) throws(StoreError) {
+        guard position > purging.horizon else { return }
+        try purge(.mark(PurgeState.horizonMark, Array(position.description.utf8)))
+        purging.raiseHorizon(to: position)
+    }
+
+    /// Deletes the feed's notices of removed records up to a position, and with them their keys.
+    package func forgetNotices(through position: FeedPosition) throws {
+        while let last = try read({
+            try $0.lastNotice(through: position, limit: Self.noticesPerJob)
+        }) {
+            try raiseHorizon(to: last)
+            try purge(.forgetNotices(through: last))
+        }
+    }
+}

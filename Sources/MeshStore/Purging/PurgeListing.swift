@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+
+/// One round in which a central server extends the purge lists of a scope. The plans decide.
+struct PurgeListing {
+    let store: Store
+    let scope: Scope
+    let rule: PurgeRule
+    let lists: ScopeLists
+    let scan: ScopeScan
+    let evidence: PurgeEvidence
+
+    /// Whether a tombstone round can judge the logs of every author.
+    var isEveryAuthorSettled: Bool { scan.logs.allSatisfy { isSettled($0.log.author.node) } }
+
+    private func isSettled(_ node: NodeID) -> Bool {
+        evidence.settled.contains(node) || store.isRevoked(node)
+    }
+
+    func listEntries(olderThan period: Duration) throws {
+        var plan = ExpiryPlan(rule, period: period)
+        try run(&plan)
+    }
+
+    /// - Returns: Whether tombstones were left for another round.
+    func listTombstones(olderThan period: Duration) throws -> Bool {
+        let broken = Set(
+            scan.logs.filter { !$0.head.isWhole || !$0.head.hasBeginning }.map(\.log.author))
+        var plan = TombstonePlan(rule, period: period, lives: scan.lives) {
+            isSettled($0.node) && !broken.contains($0)
+        }
+        return try run(&plan) && plan.isFull
+    }
+
+    /// - Returns: Whether late writes were left.
+    func listEverything(droppedAt position: FeedPosition) throws -> Bool {
+        var plan = DropPlan(rule, droppedAt: position, evidence)
+        try run(&plan)
+        return plan.hasLateWrites
+    }
+
+    /// - Returns: Whether a list has grown.
+    @discardableResult
+    private func run(_ plan: inout some PurgePlan) throws -> Bool {
+        var forgotten = scan.sealed
+        for (log, head) in scan.logs {
+            forgotten[log.author] = nil
+            let isFinished = try scan.read(log, through: head.frontier) { page in
+                try page.rows.allSatisfy { row in
+                    try plan.add(row) {
+                        try store.read {
+                            try $0.state(of: KeyName(scope: scope, key: row.held.record.key))
+                        }
+                    }
+                }
+            }
+            if isFinished { plan.finish(log.author, frontier: head.frontier) }
+        }
+        for (author, end) in forgotten { plan.finish(author, frontier: end) }
+        let requests = try lists.requests(adding: plan.additions, knownCount: scan.knownCount)
+        for request in requests { _ = try store.wait { .write(request, $0) } }
+        return !requests.isEmpty
+    }
+}

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+package import MeshRules
+internal import MeshTrust
+internal import Synchronization
+
+/// What a store keeps in memory about retention and erasure.
+package final class PurgeState: Sendable {
+    /// Why a central server lists nothing of a namespace now.
+    package enum Obstacle: Hashable, Sendable {
+        /// No other server confirms the clock.
+        case clock
+        /// This server is not known to support purge lists.
+        case outdated(NodeID)
+        /// A list would not fit in a record.
+        case overflow
+        /// Writes have arrived since the namespace was dropped.
+        case lateWrites
+    }
+
+    /// The documents that have changed since the purger last looked.
+    struct News {
+        /// A policy or a revocation, which may concern any scope.
+        var isGeneral = true
+        var audiences: Set<Audience> = []
+
+        var isEmpty: Bool { !isGeneral && audiences.isEmpty }
+    }
+
+    static let horizonMark = "horizon"
+
+    let news = Mutex(News())
+    let obstacles = Mutex<[Scope: Obstacle]>([:])
+    private let erasureSets = Mutex<[Scope: ErasureSet]>([:])
+    private let horizonPosition: Mutex<FeedPosition>
+    private let root: RootDocument
+
+    init(_ snapshot: any RecordSnapshot, root: RootDocument) throws {
+        self.root = root
+        let text = try snapshot.mark(Self.horizonMark).map { String(decoding: $0, as: UTF8.self) }
+        horizonPosition = Mutex(text.flatMap(FeedPosition.init) ?? .beginning)
+        try loadErasures(from: snapshot.scopes(), snapshot)
+    }
+
+    /// The erasures that are in force.
+    package var erasures: [Scope: ErasureSet] { erasureSets.withLock { $0 } }
+
+    /// The feed has forgotten deletions up to this position, so an earlier cursor is unusable.
+    package var horizon: FeedPosition { horizonPosition.withLock { $0 } }
+
+    /// Whether a cursor lies before the horizon. Whoever starts at the beginning has missed nothing.
+    package func hasOutrun(_ position: FeedPosition) -> Bool {
+        position > .beginning && position < horizon
+    }
+
+    /// Whether the horizon has passed a connected consumer, which began when it was at `start`.
+    package func hasOutrun(_ position: FeedPosition, since start: FeedPosition) -> Bool {
+        horizon != start && hasOutrun(position)
+    }
+
+    /// What holds up a namespace, in its first such scope.
+    package func obstacle(in namespace: String) -> (scope: Scope, obstacle: Obstacle)? {
+        obstacles.withLock { $0.filter { $0.key.namespace == namespace } }.min { $0.key < $1.key }
+            .map { ($0.key, $0.value) }
+    }
+
+    func raiseHorizon(to position: FeedPosition) {
+        horizonPosition.withLock { $0 = max($0, position) }
+    }
+
+    /// Call after a commit and before the next transaction, which must refuse what was erased.
+    func note(_ conclusion: Conclusion, in records: any RecordStore) throws {
+        guard conclusion.touched.touchesMesh else { return }
+        let documents = conclusion.touched.scopes.filter {
+            $0.namespace == PurgeList.namespace || $0.namespace == Erasure.namespace
+        }
+        if documents.contains(where: { $0.namespace == Erasure.namespace }) {
+            try records.read { try loadErasures(from: documents, $0) }
+        }
+        news.withLock {
+            $0.audiences.formUnion(documents.map(\.audience))
+            if conclusion.touchesPolicies || !conclusion.revoked.isEmpty { $0.isGeneral = true }
+        }
+    }
+
+    private func loadErasures(from scopes: some Sequence<Scope>, _ snapshot: any RecordSnapshot)
+        throws
+    {
+        for scope in scopes where scope.namespace == Erasure.namespace {
+            let all = try snapshot.everything(in: scope, prefix: []).compactMap { state in
+                state.value.flatMap { try? Erasure(verified: $0.record.body) }
+            }
+            for (target, list) in Dictionary(
+                grouping: all.filter { $0.stands(under: root) }, by: \.scope)
+            {
+                let set = ErasureSet(list, of: target, mesh: root.meshID)
+                erasureSets.withLock { $0[target] = set }
+            }
+        }
+    }
+}
+
+extension RecordSnapshot {
+    /// All documents under a prefix of a built-in scope.
+    func everything(in scope: Scope, prefix: [UInt8]) throws -> [KeyState] {
+        try Store.list(scope, prefix: prefix, after: nil, limit: .max, self) { _ in false }
+    }
+}

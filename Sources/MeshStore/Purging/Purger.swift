@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+package import MeshReplication
+internal import MeshRules
+internal import Synchronization
+
+/// Schedules retention for all scopes of a store. `run` blocks, so call it on a reader thread.
+package struct Purger: Sendable {
+    /// How long the feed keeps the notice that a record was removed.
+    private static let noticeLifetime = Duration.seconds(30 * 86_400)
+    private static let waitMax = Duration.seconds(86_400)
+    private static let retry = Duration.seconds(30)
+
+    private struct Timer {
+        let start: UInt64
+        let wait: Duration
+
+        /// A clock that went back makes it due.
+        func remaining(at now: UInt64) -> Duration {
+            now < start ? .zero : max(.zero, wait - .milliseconds(now - start))
+        }
+    }
+
+    private let store: Store
+    private var timers: [Scope: Timer] = [:]
+    private var next = Timer(start: 0, wait: .zero)
+
+    /// Works on a store.
+    package init(_ store: Store) { self.store = store }
+
+    /// Whether `run` has anything to look at. It does not read the database.
+    package var isDue: Bool {
+        next.remaining(at: store.milliseconds) == .zero || !store.purging.news.withLock(\.isEmpty)
+    }
+
+    /// Lists and sweeps the scopes that are due.
+    ///
+    /// - Parameter pause: Called between steps. It may wait, or throw to end the work.
+    /// - Throws: The first failure. The other scopes are still tried, and that one again later.
+    package mutating func run(_ evidence: PurgeEvidence, pause: @escaping () throws -> Void) throws
+    {
+        let now = store.milliseconds
+        let news = store.purging.news.withLock {
+            exchange(&$0, with: PurgeState.News(isGeneral: false))
+        }
+        timers = timers.filter { !news.isGeneral && !news.audiences.contains($0.key.audience) }
+        next = Timer(start: now, wait: Self.retry)
+        // A scope of a namespace with a short retention may appear at any time.
+        let periods = try store.policies().compactMap(\.document.retention.period?.duration)
+        var wait = min(Self.waitMax, periods.min() ?? Self.waitMax)
+        var failure: (any Error)?
+        for scope in try store.scopes() where !scope.isOfMesh {
+            if timers[scope]?.remaining(at: now) ?? .zero == .zero {
+                try pause()
+                do {
+                    var purge = try ScopePurge(scope, in: store, pause: pause)
+                    timers[scope] = Timer(
+                        start: now, wait: try purge?.run(evidence) ?? Self.waitMax)
+                } catch {
+                    failure = failure ?? error
+                    timers[scope] = Timer(start: now, wait: Self.retry)
+                }
+            }
+            wait = min(wait, timers[scope]?.remaining(at: now) ?? wait)
+        }
+        try store.forgetNotices(through: store.lastPosition.earlier(by: Self.noticeLifetime))
+        next = Timer(start: now, wait: wait)
+        if let failure { throw failure }
+    }
+}

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+
+extension Store {
+    /// Why a key has lost its records; nil for a revocation, a repair or a missed tombstone.
+    func removal(of name: KeyName, in snapshot: any RecordSnapshot) throws -> Removal? {
+        if let erasures = purging.erasures[name.scope], erasures.firstStamp(of: name.key) != nil,
+            try Eraser.isPending(erasures, of: name.scope, snapshot)
+        {
+            return .erased
+        }
+        guard let key = BuiltIn.policyKey(of: name.scope.namespace) else { return nil }
+        let bodies = try snapshot.versions(of: key).map(\.held.record.body)
+        return PolicyDocument.ordered(bodies, root: identity.root).first.flatMap(Removal.init)
+    }
+}

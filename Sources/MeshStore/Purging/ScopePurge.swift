@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshTrust
+internal import Synchronization
+
+/// Lists and sweeps one scope, as far as either is due.
+struct ScopePurge {
+    /// How soon a round that had to wait is tried again, at most.
+    private static let retry = Duration.seconds(300)
+    /// The same for a server that is catching up.
+    private static let catchUpRetry = Duration.seconds(10)
+
+    private let store: Store
+    private let scope: Scope
+    private let policies: KeyState
+    private let documents: [PolicyDocument]
+    private let pause: () throws -> Void
+    private var progress: PurgeProgress
+    private var mark: String { "purged/\(scope)" }
+
+    /// Returns nil if the namespace has never had a retention.
+    init?(_ scope: Scope, in store: Store, pause: @escaping () throws -> Void) throws {
+        guard let name = BuiltIn.policyKey(of: scope.namespace),
+            let policies = try store.get(name.key, in: name.scope)
+        else { return nil }
+        documents = PolicyDocument.ordered(
+            policies.versions.map(\.record.body), root: store.identity.root)
+        guard documents.contains(where: { $0.retention != .forever }) else { return nil }
+        (self.store, self.scope, self.policies, self.pause) = (store, scope, policies, pause)
+        progress = PurgeProgress(decoding: try store.read { try $0.mark("purged/\(scope)") })
+    }
+
+    /// - Returns: The time until something is due again.
+    mutating func run(_ evidence: PurgeEvidence) throws -> Duration {
+        let before = progress
+        let next = min(try list(evidence), try sweep())
+        if progress != before { try store.purge(.mark(mark, progress.encoded)) }
+        return next
+    }
+
+    private func rule(at now: UInt64) -> PurgeRule {
+        PurgeRule(documents, root: store.identity.root, now: now)
+    }
+
+    private func lists() throws -> ScopeLists {
+        try store.read(allOf: PurgeList.scope(for: scope)) { snapshot in
+            let states = try snapshot.everything(
+                in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
+            guard snapshot.damage.isEmpty else { return nil }
+            return ScopeLists(of: scope, states)
+        } ?? { throw ScopeScan.Incomplete() }()
+    }
+
+    private func report(_ obstacle: PurgeState.Obstacle?) {
+        store.purging.obstacles.withLock { $0[scope] = obstacle }
+    }
+
+    private mutating func list(_ evidence: PurgeEvidence) throws -> Duration {
+        let (rule, input) = (rule(at: evidence.now), Array(policies.etag.utf8))
+        guard rule.retention != .forever,
+            NamespacePolicy.purgeLists.admits(store.directory.own, to: PurgeList.scope(for: scope))
+        else {
+            report(nil)
+            return rule.interval
+        }
+        let remaining = progress.listing.remaining(
+            of: rule.interval, now: evidence.now, input: input)
+        guard remaining == .zero else { return remaining }
+        let retry = min(rule.interval, rule.retention == .dropped ? Self.catchUpRetry : Self.retry)
+        let isUnmeasured = rule.retention.period.map { !evidence.canMeasure($0.duration) } ?? false
+        let obstacle =
+            evidence.outdatedHolder(of: scope).map(PurgeState.Obstacle.outdated)
+            ?? (isUnmeasured ? .clock : nil)
+        report(obstacle)
+        guard obstacle == nil else { return retry }
+        let listing = PurgeListing(
+            store: store, scope: scope, rule: rule, lists: try lists(),
+            scan: try ScopeScan(scope, in: store, pause: pause), evidence: evidence)
+        // A shop may be switched off at the hour at which rounds fall due.
+        let mayWait = progress.listing.remaining(
+            of: rule.interval * 2, now: evidence.now, input: input)
+        do {
+            guard try run(listing, mayWait: mayWait > .zero) else { return retry }
+        } catch is ScopeLists.Overflow { report(.overflow) }
+        progress.listing = PurgeProgress.Round(at: evidence.now, input: input)
+        return rule.interval
+    }
+
+    /// - Returns: False if the round has to be repeated soon.
+    private func run(_ listing: PurgeListing, mayWait: Bool) throws -> Bool {
+        guard let period = listing.rule.retention.period?.duration else {
+            let drop = policies.versions.filter { $0.record.body == documents.first?.encoded }
+            let droppedAt = drop.map(\.position).min() ?? .beginning
+            if try listing.listEverything(droppedAt: droppedAt) { report(.lateWrites) }
+            return true
+        }
+        switch documents.first?.policy.merge {
+        case .log: try listing.listEntries(olderThan: period)
+        case .register, .fields:
+            if mayWait, !listing.isEveryAuthorSettled { return false }
+            return try !listing.listTombstones(olderThan: period)
+        case .counter, nil: break
+        }
+        return true
+    }
+
+    private mutating func sweep() throws -> Duration {
+        let (rule, lists) = (rule(at: store.milliseconds), try lists())
+        let revocations = try store.revocations().count
+        let input = Blake2b.hash(Array("\(policies.etag) \(lists.etag) \(revocations)".utf8)).array
+        let remaining = progress.sweep.remaining(of: rule.interval, now: rule.now, input: input)
+        guard remaining == .zero else { return remaining }
+        let scan = try ScopeScan(scope, in: store, pause: pause)
+        if let newest = lists.newest, documents.first?.policy.merge != .log {
+            if rule.mustWait(
+                for: newest.list, arrived: newest.position, knownCount: scan.knownCount)
+            {
+                return min(rule.interval, Self.catchUpRetry)
+            }
+            // A consumer from another server may have missed tombstones that never came here.
+            if let period = rule.retention.period {
+                try store.raiseHorizon(to: newest.position.earlier(by: period.duration))
+            }
+        }
+        let sweep = PurgeSweep(store: store, scope: scope, rule: rule, lists: lists, scan: scan)
+        if revocations > 0 { try sweep.restoreUnlisted() }
+        guard try sweep.run() else { return min(rule.interval, Self.retry) }
+        progress.sweep = PurgeProgress.Round(at: rule.now, input: input)
+        return rule.interval
+    }
+}

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+
+/// Reads the logs of a scope in short snapshots, so that neither memory nor the WAL grows with it.
+struct ScopeScan {
+    /// A row could not be read. It is being fetched again, and the scan has to be repeated.
+    struct Incomplete: Error {}
+
+    /// The rows of a range of a log.
+    struct Page {
+        let range: ClosedRange<UInt64>
+        let rows: [StoredRow]
+        /// Whether a commit that has no records is stored in the range.
+        let hasEmptyCommits: Bool
+    }
+
+    private static let rowsPerPage = 256
+
+    private let store: Store
+    private let pause: () throws -> Void
+    /// The logs that have a head here, in order.
+    private(set) var logs: [(log: LogName, head: LogHead)] = []
+    /// How far seals list each log.
+    let sealed: [Author: UInt64]
+    private(set) var lives = ScopeLives()
+
+    /// - Parameter pause: Called before each page. It may wait, or throw to end the scan.
+    init(_ scope: Scope, in store: Store, pause: @escaping () throws -> Void) throws {
+        (self.store, self.pause) = (store, pause)
+        let (sealed, families) = try store.read { snapshot in
+            let sealed = try snapshot.sealedLogs(in: scope)
+            let authors = try snapshot.heads(in: scope, limit: .max).map(\.log.author) + sealed.keys
+            var needs = Needs()
+            needs.families = Set(authors.map { FamilyName(scope: scope, node: $0.node) })
+            return (sealed, try snapshot.facts(needs).families)
+        }
+        self.sealed = sealed
+        for (name, family) in families {
+            lives[node: name.node] = family.lives
+            for (life, head) in family.heads where !life.isSeal && head.frontier > 0 {
+                logs.append(
+                    (LogName(scope: scope, author: Author(node: name.node, life: life)), head))
+            }
+        }
+        logs.sort { $0.log < $1.log }
+    }
+
+    /// The number of records that were written, as far as this server knows.
+    var knownCount: UInt64 {
+        let ends = sealed.merging(
+            logs.map { ($0.log.author, $0.head.frontier) }, uniquingKeysWith: max)
+        return UInt64(clamping: ends.values.reduce(UInt128(0)) { $0 + UInt128($1) })
+    }
+
+    /// Passes the rows of a log up to `end` to `body`, until it returns false.
+    ///
+    /// - Returns: Whether `body` took all of them.
+    @discardableResult
+    func read(_ log: LogName, through end: UInt64, _ body: (Page) throws -> Bool) throws -> Bool {
+        var done: UInt64 = 0
+        while done < end {
+            try pause()
+            let page = try store.read { snapshot in
+                let page = try Self.page(of: log, in: (done + 1)...end, snapshot)
+                return snapshot.damage.isEmpty ? page : nil
+            }
+            guard let page else { throw Incomplete() }
+            guard try body(page) else { return false }
+            done = page.range.upperBound
+        }
+        return true
+    }
+
+    private static func page(
+        of log: LogName, in rest: ClosedRange<UInt64>, _ snapshot: any RecordSnapshot
+    ) throws -> Page {
+        let found = try snapshot.commits(of: log, after: rest.lowerBound - 1, limit: rowsPerPage)
+        var (last, count, hasEmptyCommits) = (found.next ?? .max, 0, false)
+        for commit in found.commits where commit.header.first <= rest.upperBound {
+            count += commit.proof.presentCount
+            if commit.proof.isEmpty, commit.header.first > 1 { hasEmptyCommits = true }
+            guard count >= rowsPerPage else { continue }
+            last = commit.header.last
+            break
+        }
+        let range = rest.lowerBound...min(max(last, rest.lowerBound), rest.upperBound)
+        return Page(
+            range: range, rows: try snapshot.rows(of: log, in: range),
+            hasEmptyCommits: hasEmptyCommits)
+    }
+}

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshClient
+import MeshReplication
+
+/// `meshctl namespace drop`.
+struct NamespaceDrop: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "drop", abstract: "Remove all records of a namespace from every server.",
+        discussion: """
+            Signs a final policy that forbids writes. The centre then has every server remove the \
+            records that have reached it. Writes that an offline site delivers later stay readable \
+            for 30 days. This cannot be undone, and the name cannot be used again.
+
+            Example:
+              meshctl namespace drop loyalty-2024 --keys ./keys
+            """)
+
+    @OptionGroup var connection: Connection
+    @Argument(help: "The namespace.") var name: String
+    @OptionGroup var keys: KeysOption
+    @Option(help: "Confirm without a prompt by repeating the namespace's name.")
+    var confirm: String?
+
+    func run() async throws {
+        let client = try connection.client()
+        let all = try await client.namespaces().namespaces
+        guard let known = all.first(where: { $0.name == name && $0.current == true }),
+            let audience = NamespacePolicy.AudienceRule(name: known.audience),
+            let merge = MergeKind(name: known.merge)
+        else {
+            throw Failure("unknown namespace '\(name)' (run: meshctl namespace list)", code: 4)
+        }
+        if known.retention == .dropped { return Console.complain("'\(name)' is already dropped") }
+        let policy = NamespacePolicy(audience: audience, writers: .nobody, merge: merge)
+        let document = try keys.folder(for: connection).define(
+            name, policy, acknowledged: .local, retention: .dropped)
+        try Console.demand(name, given: confirm, to: "remove all its records from every server")
+        _ = try await client.define(name, document.encoded)
+        Console.complain(
+            "'\(name)' is dropped; 'meshctl namespace list' shows what holds it up, if anything")
+    }
+}
+
+extension NamespaceView {
+    var retention: Retention {
+        if dropped == true { return .dropped }
+        return retain.flatMap(RetentionPeriod.init).map(Retention.period) ?? .forever
+    }
+}

@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Synchronization
+import Testing
+
+private let orders = Scope("orders@site/s1")!
+private let carts = Scope("carts@site/s1")!
+private let day: UInt64 = 86_400_000
+
+private final class Clock: Sendable {
+    let milliseconds = Atomic<UInt64>(1_700_000_000_000)
+    var now: UInt64 { milliseconds.load(ordering: .relaxed) }
+
+    func advance(days: UInt64) { milliseconds.add(days * day, ordering: .relaxed) }
+}
+
+/// The centre and two servers of a site, with a retention of 100 days and a clock each.
+private struct Fleet {
+    let mesh: TestMesh
+    let clocks = [Clock(), Clock(), Clock()]
+    let stores: [Store]
+    var centre: Store { stores[0] }
+    var shop: Store { stores[1] }
+    var other: Store { stores[2] }
+
+    init() async throws {
+        let mesh = try TestMesh()
+        self.mesh = mesh
+        let identities = [
+            mesh.identity("centre", site: "hq", central: true), mesh.identity("a"),
+            mesh.identity("b"),
+        ]
+        stores = try zip(identities, clocks).map { identity, clock in
+            try mesh.store(identity, clock: { clock.now })
+        }
+        for (name, merge) in [("orders", MergeKind.log), ("carts", .register)] {
+            let policy = NamespacePolicy(audience: .site, writers: .site, merge: merge)
+            let write = try mesh.define(name, policy, retention: .period(RetentionPeriod("100d")!))
+            _ = try await centre.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+        }
+        try await sync(shop, other)
+    }
+
+    func pass(days: UInt64) { for clock in clocks { clock.advance(days: days) } }
+
+    func sync(_ servers: Store...) async throws {
+        for server in servers { _ = try await server.reconcile(with: centre) }
+    }
+
+    func purge(_ servers: Store..., unsettled: Store? = nil) throws {
+        for server in servers {
+            var evidence = PurgeEvidence()
+            (evidence.now, evidence.isClockConfirmed) = (server.milliseconds, true)
+            evidence.settled = Set(stores.filter { $0 !== unsettled }.map(\.author.node))
+            var purger = Purger(server)
+            try purger.run(evidence) {}
+        }
+    }
+
+    /// Writes a list as whoever holds the centre's key can.
+    func forge(_ dots: [Dot], in scope: Scope) async throws {
+        let sets = Dictionary(grouping: dots, by: \.author).mapValues {
+            SequenceSet($0.map { $0.sequence...$0.sequence })
+        }
+        for request in try ScopeLists(of: scope, []).requests(adding: sets, knownCount: 0) {
+            _ = try await centre.write(request)
+        }
+    }
+}
+
+@Suite struct PurgeTests {
+    @Test func anEntryIsKeptUntilTheCentreHasHeldItForThePeriod() async throws {
+        let fleet = try await Fleet()
+        _ = try await fleet.shop.put(orders, "1", "x")
+        fleet.pass(days: 500)
+        try await fleet.sync(fleet.shop)
+        fleet.pass(days: 99)
+        try fleet.purge(fleet.centre)
+        #expect(try fleet.centre.text(orders, "1") == "x")
+        fleet.pass(days: 8)
+        try fleet.purge(fleet.centre)
+        #expect(try fleet.centre.text(orders, "1") == nil)
+        // The shop has not swept yet, and offers the entry again.
+        try await fleet.sync(fleet.shop)
+        #expect(try fleet.centre.text(orders, "1") == nil)
+        #expect(fleet.centre.statistics.counts.purgedRefused > 0)
+        try fleet.purge(fleet.shop)
+        #expect(try fleet.shop.root(of: orders) == fleet.centre.root(of: orders))
+    }
+
+    @Test func aListCannotRemoveAYoungEntry() async throws {
+        let fleet = try await Fleet()
+        let receipt = try await fleet.shop.put(orders, "1", "x")
+        try await fleet.forge([receipt.dot!], in: orders)
+        try await fleet.sync(fleet.shop, fleet.other)
+        try fleet.purge(fleet.centre, fleet.shop, fleet.other)
+        for store in fleet.stores { #expect(try store.text(orders, "1") == "x") }
+    }
+
+    @Test func revokingTheCentreRestoresWhatItsListHid() async throws {
+        let fleet = try await Fleet()
+        let receipt = try await fleet.shop.put(carts, "k", "x")
+        let honest = try fleet.shop.logs(of: fleet.centre.author.node, before: nil).map(\.cut)
+        try await fleet.forge([receipt.dot!], in: carts)
+        try await fleet.sync(fleet.shop)
+        try fleet.purge(fleet.shop)
+        #expect(try fleet.shop.text(carts, "k") == nil)
+        fleet.pass(days: 29)
+        try fleet.purge(fleet.shop)
+        let revocation = Revocation(
+            of: fleet.centre.author.node, created: fleet.clocks[0].now, reason: "stolen",
+            cuts: honest, serials: [], key: fleet.mesh.revoke, mesh: fleet.mesh.root.meshID)
+        await withCheckedContinuation { done in fleet.shop.revoke(revocation) { _ in done.resume() } }
+        try fleet.purge(fleet.shop)
+        #expect(try fleet.shop.text(carts, "k") == "x")
+    }
+
+    @Test func aTombstoneStaysWhileAnAuthorThatItCoversIsUnsettled() async throws {
+        let fleet = try await Fleet()
+        _ = try await fleet.other.put(carts, "k", "x")
+        try await fleet.sync(fleet.other, fleet.shop)
+        try await fleet.shop.delete(carts, "k")
+        try await fleet.sync(fleet.shop)
+        fleet.pass(days: 101)
+        try fleet.purge(fleet.centre, unsettled: fleet.other)
+        #expect(try fleet.centre.liveCount(in: carts) == 1)
+        fleet.pass(days: 8)
+        try fleet.purge(fleet.centre)
+        #expect(try fleet.centre.liveCount(in: carts) == 0)
+
+        try await fleet.sync(fleet.other)
+        #expect(try fleet.centre.text(carts, "k") == nil)
+        try fleet.purge(fleet.other)
+        #expect(try fleet.other.text(carts, "k") == nil)
+        #expect(try fleet.other.root(of: carts) == fleet.centre.root(of: carts))
+    }
+
+    @Test func anErasureCoversUnsentAndFutureVersionsButNotALaterWrite() async throws {
+        let fleet = try await Fleet()
+        fleet.clocks[2].advance(days: 1000)
+        let future = try await fleet.other.put(carts, "ann", "future")
+        _ = try await fleet.shop.put(carts, "ann", "unsent")
+        _ = try await fleet.shop.put(carts, "anna", "another key")
+        fleet.clocks[0].advance(days: 1)
+        let mesh = fleet.mesh.root.meshID
+        let erasure = try Erasure(
+            of: [Erasure.Target(key: RecordKey("ann"), in: carts, mesh: mesh)], in: carts,
+            before: fleet.clocks[0].now, places: Context([future.dot!]), key: fleet.mesh.enrol,
+            mesh: mesh)
+        _ = try await fleet.centre.write(
+            WriteRequest(
+                scope: Erasure.scope(for: carts),
+                writes: [Write(.put, erasure.key, body: erasure.encoded)]))
+        try await fleet.sync(fleet.shop, fleet.other)
+        for store in fleet.stores {
+            for (scope, set) in try Eraser(store).pending() {
+                try Eraser(store).removeRows(of: scope, set) {}
+            }
+            #expect(try store.get(RecordKey("ann"), in: carts) == nil)
+            #expect(try store.text(carts, "anna") == "another key")
+        }
+        // The shop's clock is a day behind the operator's.
+        _ = try await fleet.shop.put(carts, "ann", "new")
+        try await fleet.sync(fleet.shop)
+        #expect(try fleet.centre.text(carts, "ann") == "new")
+    }
+
+    @Test func listsSplitAtTheirSpanAndRefuseToOverflow() throws {
+        let node = NodeID(TestMesh.bytes(1, 2) as Bytes32)
+        let lists = ScopeLists(of: carts, [])
+        let long = [Author(node: node, life: Life(1)): SequenceSet([2...(PurgeList.span + 5)])]
+        let bodies = try lists.requests(adding: long, knownCount: 7).flatMap(\.first.writes)
+        #expect(
+            try bodies.map { try PurgeList(decoding: $0.body).logs[Life(1)]?.ranges }
+                == [[2...PurgeList.span], [(PurgeList.span + 1)...(PurgeList.span + 5)]])
+        let scattered = SequenceSet(stride(from: 1, to: PurgeList.span, by: 2).map { $0...$0 })
+        let many = (1...5).map { (Author(node: node, life: Life(16 * $0)), scattered) }
+        #expect(throws: ScopeLists.Overflow.self) {
+            try lists.requests(adding: Dictionary(uniqueKeysWithValues: many), knownCount: 0)
+        }
+    }
+
+    /// The example of the article `Purging`.
+    @Test func aListHasOneEncoding() throws {
+        let bytes = Hex.decode("01ac020107000000000000000200020502")!
+        var list = PurgeList()
+        list.add(SequenceSet([10...12, 1...2, 3...3]), of: Life(7))
+        list.knownCount = 300
+        #expect(list.encoded == bytes)
+        #expect(try PurgeList(decoding: bytes) == list)
+        for count in bytes.indices {
+            #expect(throws: WireError.self) { try PurgeList(decoding: Array(bytes[..<count])) }
+        }
+        let beyond = Hex.decode("0100010700000000000000" + "01ffffffffffffffffff0100")!
+        #expect(throws: WireError.self) { try PurgeList(decoding: beyond) }
+    }
+}

@@ -1,0 +1,209 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Retention, tombstone collection and dropped namespaces, on real servers with periods of seconds."""
+
+import json
+import os
+import sqlite3
+import unittest
+from contextlib import closing
+from pathlib import Path
+
+from harness import Mesh, Sandbox, eventually
+from test_feed import Consumer, lines, put_all
+
+FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
+
+
+def keys(server, namespace, site="s1"):
+    response = server.http("GET", f"/v1/records/{namespace}?limit=1000" + (f"&site={site}" if site else ""))
+    return [record["key"] for record in response.json()["records"]] if response.status == 200 else None
+
+
+def rows(server, namespace):
+    """Stored rows, tombstones and superseded versions included."""
+    with closing(sqlite3.connect(f"file:{server.data}/mesh.sqlite?mode=ro", uri=True)) as db:
+        query = "SELECT key FROM record JOIN scope ON scope.id = scope WHERE name LIKE ? ORDER BY key"
+        return [key for (key,) in db.execute(query, (f"{namespace}@%",))]
+
+
+def policy(server, name):
+    return next(one for one in server.admin("GET", "/v1/namespaces").json()["namespaces"] if one["name"] == name)
+
+
+class Site(unittest.TestCase):
+    def setUp(self):
+        self.sandbox = self.enterContext(Sandbox())
+        self.mesh = Mesh(self.sandbox)
+        self.centre, self.shop = self.mesh.join("centre"), self.mesh.join("shop", "s1")
+        self.centre.start()
+
+    def start(self, server):
+        server.start("--mesh-seeds", self.centre.address)
+
+    def create(self, name, merge, *flags, audience="site", check=True):
+        writers = "site" if audience == "site" else "any"
+        rule = [f"--audience={audience}", f"--writers={writers}", f"--merge={merge}", f"--keys={self.mesh.keys}"]
+        return self.centre.ctl("namespace", "create", name, *rule, *flags, check=check)
+
+    def wait_for_keys(self, namespace, expected, *servers, site="s1"):
+        for server in servers:
+            eventually(lambda s=server: keys(s, namespace, site) == expected, f"{expected} on {server.name}")
+
+    def wait_for_rows(self, namespace, expected, *servers):
+        for server in servers:
+            eventually(lambda s=server: rows(s, namespace) == expected, f"the rows {expected} on {server.name}")
+
+    def wait_for_equal_digests(self, *servers):
+        def roots():
+            servers[0].ctl("sync")
+            lists = [server.ctl("digest", "-o", "name").stdout.splitlines() for server in servers]
+            return {frozenset(line for line in one if "@site/hq" not in line) for one in lists}
+
+        eventually(lambda: len(roots()) == 1, "equal digests")
+
+
+class Expiry(Site):
+    def test_orders_expire_everywhere_once_the_centre_has_held_them(self):
+        self.create("orders", "log")
+        self.start(self.shop)
+        self.wait_for_keys("orders", [], self.shop)
+        put_all(self.shop, "orders", ["a", "b"])
+        self.wait_for_keys("orders", ["a", "b"], self.centre)
+        archive = Consumer(namespaces=["orders"])
+        self.assertEqual([event["type"] for event in archive.read(self.centre)], ["change", "change"])
+        cursor = self.centre.http("GET", "/v1/records/orders?site=s1").json()["cursor"]
+
+        self.assertIn("--change", self.create("orders", "log", "--retain=3s", check=False).stderr)
+        self.create("orders", "log", "--retain=3s", "--change")
+        self.wait_for_rows("orders", [], self.centre, self.shop)
+        self.assertEqual([(e["type"], e["key"]) for e in archive.read(self.centre)], [("expiry", "a"), ("expiry", "b")])
+        removed = [line for line in lines(self.centre, f"namespace=orders&site=s1&since={cursor}") if "key" in line]
+        self.assertEqual([(line["key"], line["removal"]) for line in removed], [("a", "expired"), ("b", "expired")])
+
+        # Without the centre, an order outlives any period. An expired key is free again.
+        self.centre.stop()
+        self.assertEqual(self.shop.http("PUT", "/v1/records/orders/a", b"again").status, 201)
+
+        def age():
+            return self.shop.admin("GET", "/v1/status").json().get("unsent_seconds", 0)
+
+        eventually(lambda: age() > 6, "two periods to pass")
+        self.assertEqual(keys(self.shop, "orders"), ["a"])
+        self.centre.start()
+        self.wait_for_keys("orders", ["a"], self.centre)
+        self.wait_for_rows("orders", [], self.centre, self.shop)
+        self.wait_for_equal_digests(self.shop, self.centre)
+
+    def test_a_policy_change_keeps_the_retention_and_bad_periods_are_refused(self):
+        self.create("orders", "log", "--retain=400d")
+        self.create("orders", "log", "--ack=site:1", "--change")
+        self.assertEqual(policy(self.centre, "orders")["retain"], "400d")
+        self.assertRegex(self.centre.ctl("namespace", "list").stdout, r"orders .* 400d")
+        self.create("orders", "log", "--retain=forever", "--change")
+        self.assertNotIn("retain", policy(self.centre, "orders"))
+        for period in ("400", "0d", "1y", "-3d", "+3d", "1.5d", "50000d", "d", ""):
+            self.assertIn("--retain must be", self.create("x", "log", f"--retain={period}", check=False).stderr, period)
+        self.assertIn("counters", self.create("x", "counter", "--retain=9d", check=False).stderr)
+
+    @unittest.skipUnless(FAKETIME, "needs libfaketime")
+    def test_a_centre_whose_clock_is_years_ahead_expires_nothing(self):
+        self.create("orders", "log", "--retain=400d")
+        self.start(self.shop)
+        self.wait_for_keys("orders", [], self.shop)
+        put_all(self.shop, "orders", ["a"])
+        self.wait_for_keys("orders", ["a"], self.centre)
+        self.centre.stop()
+        fake = [f"LD_PRELOAD={FAKETIME}", "FAKETIME=+5y", "DONT_FAKE_MONOTONIC=1"]
+        meshd = [self.centre.programs / "meshd", *self.centre.flags]
+        self.centre.process = self.sandbox.spawn(Path("/usr/bin/env"), *fake, *meshd, log=self.centre.log)
+        self.centre.wait_for_log("meshd: ready")
+        eventually(lambda: self.centre.admin("GET", "/v1/status").json()["linked"] == 1, "the shop to link")
+        eventually(lambda: "clock" in policy(self.centre, "orders").get("obstacle", ""), "the centre to doubt its clock")
+        self.assertIn("clock", self.centre.ctl("namespace", "list").stderr)
+        self.wait_for_equal_digests(self.shop, self.centre)
+        self.assertEqual((keys(self.centre, "orders"), keys(self.shop, "orders")), (["a"], ["a"]))
+
+    @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of release 2662e05")
+    def test_an_old_server_replicates_and_holds_up_its_own_site_only(self):
+        self.create("orders", "log", "--retain=3s")
+        old = self.mesh.join("old", "s2")
+        current, old.programs = old.programs, Path(os.environ["HOLDFAST_OLD_BIN"])
+        for server, site in ((old, "s2"), (self.shop, "s1")):
+            self.start(server)
+            self.wait_for_keys("orders", [], server, site=site)
+            self.assertEqual(server.http("PUT", f"/v1/records/orders/{site}", b"1").status, 201)
+            self.wait_for_keys("orders", [site], self.centre, site=site)
+        self.wait_for_rows("orders", ["s2"], self.centre)
+        self.assertIn("s2/old is upgraded", self.centre.ctl("namespace", "list").stderr)
+        old.stop()
+        old.programs = current
+        self.start(old)
+        self.wait_for_rows("orders", [], self.centre, old)
+
+
+class Tombstones(Site):
+    def test_a_server_that_missed_a_collected_tombstone_revives_nothing(self):
+        self.create("prices", "register", "--retain=3s", audience="all")
+        absent = self.mesh.join("absent", "s2")
+        for server in (self.shop, absent):
+            self.start(server)
+        put_all(self.centre, "prices", ["changed", "deleted", "kept"])
+        self.wait_for_keys("prices", ["changed", "deleted", "kept"], self.shop, absent, site=None)
+        mirror = Consumer(namespaces=["prices"])
+        mirror.read(self.centre)
+        cursor = self.centre.http("GET", "/v1/records/prices").json()["cursor"]
+        absent.stop()
+
+        put_all(self.shop, "prices", ["changed"], value=2)
+        self.assertEqual(self.shop.http("DELETE", "/v1/records/prices/deleted").status, 204)
+        self.wait_for_rows("prices", ["changed", "kept"], self.centre, self.shop)
+
+        absent.start()
+        self.assertEqual(absent.http("PUT", "/v1/records/prices/offline", b"1").status, 201)
+        absent.stop()
+        self.start(absent)
+        self.wait_for_keys("prices", ["changed", "kept", "offline"], self.centre, self.shop, absent, site=None)
+        self.assertEqual(json.loads(absent.http("GET", "/v1/records/prices/changed").body), 2)
+
+        # Consumers that have missed the tombstone have to start again.
+        events = mirror.read(self.centre)
+        self.assertEqual([event["type"] for event in events], ["reset", "change", "change", "change", "complete"])
+        self.assertEqual(self.centre.http("GET", f"/v1/changes?follow=false&since={cursor}").status, 410)
+
+        put_all(absent, "prices", ["deleted"])
+        self.wait_for_keys("prices", ["changed", "deleted", "kept", "offline"], self.centre, site=None)
+
+
+class Drop(Site):
+    def test_a_drop_removes_every_kind_and_reports_late_writes(self):
+        kinds = ("register", "log", "counter", "fields")
+        for kind in kinds:
+            self.create(kind, kind)
+        offline = self.mesh.join("offline", "s2")
+        for server, site in ((self.shop, "s1"), (offline, "s2")):
+            self.start(server)
+            self.wait_for_keys("fields", [], server, site=site)
+        offline.stop()
+        for kind in ("register", "log", "fields"):
+            put_all(self.shop, kind, ["k"], value={"n": 1})
+        put_all(self.shop, "register", ["k"], value=2)
+        self.shop.ctl("incr", "counter", "k", "1")
+        drop = ["namespace", "drop", f"--keys={self.mesh.keys}"]
+        self.assertNotEqual(self.centre.ctl(*drop, "log", "--confirm=wrong", check=False).returncode, 0)
+        for kind in kinds:
+            self.wait_for_keys(kind, ["k"], self.centre)
+            self.centre.ctl(*drop, kind, f"--confirm={kind}")
+        for kind in kinds:
+            self.wait_for_rows(kind, [], self.centre, self.shop)
+        self.assertEqual(self.shop.http("PUT", "/v1/records/log/new", b"1").status, 403)
+        self.assertIn("was dropped", self.create("log", "log", "--change", check=False).stderr)
+
+        self.centre.stop()
+        offline.start()
+        put_all(offline, "log", ["late"])
+        offline.stop()
+        self.centre.start()
+        self.start(offline)
+        self.wait_for_keys("log", ["late"], self.centre, site="s2")
+        eventually(lambda: "since the drop" in self.centre.ctl("namespace", "list").stderr, "the report")
+        self.assertEqual(keys(self.centre, "log", "s2"), ["late"])
