@@ -256,7 +256,7 @@ package protocol RecordSnapshot: RecordIndex {
     /// The value that `Change.mark` stored under a name.
     func mark(_ name: String) throws -> [UInt8]?
 
-    /// The position of the last of the oldest `limit` notices up to a position; nil if there is none.
+    /// The position of the last of the oldest `limit` notices up to a position, if any.
     func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition?
 
     /// Bytes that the store takes.

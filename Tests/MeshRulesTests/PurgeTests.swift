@@ -117,7 +117,8 @@ private struct Fleet {
         let revocation = Revocation(
             of: fleet.centre.author.node, created: fleet.clocks[0].now, reason: "stolen",
             cuts: honest, serials: [], key: fleet.mesh.revoke, mesh: fleet.mesh.root.meshID)
-        await withCheckedContinuation { done in fleet.shop.revoke(revocation) { _ in done.resume() } }
+        await withCheckedContinuation { done in fleet.shop.revoke(revocation) { _ in done.resume() }
+        }
         try fleet.purge(fleet.shop)
         #expect(try fleet.shop.text(carts, "k") == "x")
     }

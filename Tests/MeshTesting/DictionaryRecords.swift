@@ -219,14 +219,7 @@ extension DictionaryRecords.State {
             var content = logs[log, default: .init()]
             content.holes = content.holes.filter { !range.contains($0) }
             logs[log] = content
-        case .evidence(let log, let headers):
-            let known = evidence[log] ?? []
-            let all =
-                known
-                + headers.filter { one in !known.contains { $0.header == one.header } }
-                .map { ($0.header, $0.signature) }
-            let kept = RecordTransaction.evidence(all.map(\.header), in: mesh)
-            evidence[log] = all.filter { kept.contains($0.header) }
+        case .evidence(let log, let headers): keepEvidence(headers, of: log, in: mesh)
         case .forgetEvidence(let log): evidence[log] = nil
         case .loser(let name, let node, let message): keepLoser(name, of: node, message)
         case .revocation(let revocation):
@@ -244,6 +237,17 @@ extension DictionaryRecords.State {
                 node: old.node, life: old.life, incarnation: old.incarnation, epoch: name,
                 position: end, written: old.written)
         }
+    }
+
+    private mutating func keepEvidence(_ headers: [SignedHeader], of log: LogName, in mesh: MeshID)
+    {
+        let known = evidence[log] ?? []
+        let all =
+            known
+            + headers.filter { one in !known.contains { $0.header == one.header } }
+            .map { ($0.header, $0.signature) }
+        let kept = RecordTransaction.evidence(all.map(\.header), in: mesh)
+        evidence[log] = all.filter { kept.contains($0.header) }
     }
 
     private mutating func remove(_ log: LogName, _ sequence: UInt64) {

@@ -6,7 +6,7 @@ package import MeshTrust
 
 /// An operator's order to remove all versions of some keys of a scope, up to a time.
 ///
-/// It holds hashes, because a key may itself be personal data. The article `Purging` has the format.
+/// It holds hashes, because a key may itself be personal data. See the article `Purging`.
 package struct Erasure: Hashable, Sendable {
     /// The built-in namespace of erasures.
     package static let namespace = "_erasures"

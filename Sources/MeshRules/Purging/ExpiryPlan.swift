@@ -41,7 +41,7 @@ package struct ExpiryPlan: PurgePlan {
     package func finish(_ author: Author, frontier: UInt64) {}
 }
 
-/// Lists everything in a dropped namespace, except writes that have arrived recently since the drop.
+/// Lists everything in a dropped namespace, except recent writes that arrived after the drop.
 package struct DropPlan: PurgePlan {
     private let rule: PurgeRule
     private let droppedAt: FeedPosition

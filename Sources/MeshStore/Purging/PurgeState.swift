@@ -50,7 +50,7 @@ package final class PurgeState: Sendable {
     /// The feed has forgotten deletions up to this position, so an earlier cursor is unusable.
     package var horizon: FeedPosition { horizonPosition.withLock { $0 } }
 
-    /// Whether a cursor lies before the horizon. Whoever starts at the beginning has missed nothing.
+    /// Whether a cursor lies before the horizon. One at the beginning has missed nothing.
     package func hasOutrun(_ position: FeedPosition) -> Bool {
         position > .beginning && position < horizon
     }
