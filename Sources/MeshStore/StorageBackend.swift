@@ -71,6 +71,9 @@ package protocol NodeStorage: Sendable {
     /// What recent rebuilds saved and lost.
     var journal: any RecoveryStatus { get }
 
+    /// Nil if the database's files belong to a database server.
+    var residueRemoval: (any ResidueRemoval)? { get }
+
     /// Periodic upkeep, called about once a second.
     ///
     /// - Parameter isIdle: Whether nothing was written since the previous call.

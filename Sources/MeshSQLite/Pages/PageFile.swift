@@ -49,7 +49,12 @@ final class PageFile {
         guard code == SQLITE_OK, target.count == PageSum.pageByteCount else { return code }
         let page = UnsafeRawBufferPointer(target)
         switch kind {
-        case .pages(let watch) where !Self.isIntact(page, at: offset): watch.noteFailure()
+        case .pages(let watch) where !Self.isIntact(page, at: offset):
+            let wasTorn = watch.retryingBetweenRewrites {
+                rawRead(target, offset) == SQLITE_OK && Self.isIntact(page, at: offset)
+            }
+            if wasTorn { return SQLITE_OK }
+            watch.noteFailure()
         case .log(let frames) where !frames.isIntact(page, at: offset, in: self):
             frames.watch.noteFailure()
         default: return code
@@ -103,5 +108,6 @@ final class PageFile {
         // A page that SQLite has passed over while the file grew was never written.
         PageSum.carried(by: page) == PageSum.of(page, number: number(offset))
             || page.allSatisfy { $0 == 0 }
+            || PageGap.hasInterimSum(Array(page), number: Int(number(offset)))
     }
 }

@@ -68,6 +68,13 @@ package enum PageLayer {
         return count == Int32(PageSum.byteCount)
     }
 
+    /// A connection's main file, which is valid while the connection is open.
+    static func databaseFile(of connection: OpaquePointer?) -> PageFile? {
+        var file: UnsafeMutablePointer<sqlite3_file>?
+        sqlite3_file_control(connection, "main", SQLITE_FCNTL_FILE_POINTER, &file)
+        return UInt(bitPattern: file?.pointee.pMethods) == methods ? handle(file) : nil
+    }
+
     private static let isRegistered: Bool = {
         let layer = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
         layer.initialize(to: sqlite3_vfs())

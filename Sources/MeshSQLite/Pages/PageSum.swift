@@ -48,6 +48,7 @@ enum PageSum {
     /// Whether a page carries the checksum of its content.
     static func matches(_ page: [UInt8], number: Int) -> Bool {
         page.withUnsafeBytes { carried(by: $0) == of($0, number: Int64(number)) }
+            || PageGap.hasInterimSum(page, number: number)
     }
 
     /// Corrects a single flipped bit; nil if the page has other damage.

@@ -18,6 +18,8 @@ final class PageWatch: Sendable {
 
     private let path: String
     private let state = Mutex(State())
+    /// Whether a page was ever rewritten in place. Locked during each such write.
+    private let hasRewritten = Mutex(false)
 
     private init(_ path: String) { self.path = path }
 
@@ -52,6 +54,19 @@ final class PageWatch: Sendable {
 
     /// Forgets what an earlier store found at this path.
     func reset() { state.withLock { $0 = State() } }
+
+    /// Performs a write that SQLite's locks do not hide from readers.
+    func rewriting(_ write: () -> Int32) -> Int32 {
+        hasRewritten.withLock { hasRewritten in
+            hasRewritten = true
+            return write()
+        }
+    }
+
+    /// Repeats a read that such a write may have torn. Returns whether it succeeded now.
+    func retryingBetweenRewrites(_ read: () -> Bool) -> Bool {
+        hasRewritten.withLock { $0 && read() }
+    }
 
     func noteFailure() {
         state.withLock { state in

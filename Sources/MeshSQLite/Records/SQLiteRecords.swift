@@ -229,12 +229,28 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
     }
 
-    func checkpoint() throws {
+    func checkpoint(timeoutMilliseconds: Int32 = 0) throws {
         try writer.withLock { _ in
             corruptionGuard.load()?.unmarkLog()
             defer { corruptionGuard.load()?.markLog() }
-            try guarded { try pool.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) } }
+            try guarded {
+                try pool.writeWithoutTransaction {
+                    try $0.checkpoint(.truncate, timeoutMilliseconds: timeoutMilliseconds)
+                }
+            }
         }
+    }
+
+    /// Lends the writing connection, outside any transaction, while all other writes wait.
+    func withWriter<T: Sendable>(_ body: (Database, PageWatch) throws -> T) throws -> T {
+        try writer.withLock { _ in
+            try guarded { try pool.writeWithoutTransaction { try body($0, watch) } }
+        }
+    }
+
+    /// Lends a reading connection without opening a snapshot.
+    func withReader(_ body: (Database) throws -> Void) throws {
+        try guarded { try pool.unsafeRead(body) }
     }
 
     package func close() {

@@ -77,6 +77,8 @@ enum Schema {
             let kibibytes = db.configuration.readonly ? 2048 : 12_288
             try db.execute(sql: "PRAGMA cache_size = -\(kibibytes)")
             try db.execute(sql: "PRAGMA mmap_size = 0")
+            // Erasure relies on freed cells and pages being zeroed, whenever they were freed.
+            try db.execute(sql: "PRAGMA secure_delete = ON")
             if !db.configuration.readonly {
                 // To set it again would be a write, which a full disk refuses.
                 if try Int.fetchOne(db, sql: "PRAGMA auto_vacuum") != 2 {

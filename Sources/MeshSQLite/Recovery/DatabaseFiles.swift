@@ -65,6 +65,14 @@ struct DatabaseFiles {
         try disk.move(complete, to: database)
     }
 
+    /// Removes the corrupt copies that rebuilds have set aside.
+    func removeQuarantine() throws(StoreError) {
+        for path in ["", "-wal", ".1", ".1-wal"].map({ quarantine + $0 }) {
+            disk.remove(path)
+            if disk.exists(path) { throw .unusable("cannot remove \(path)") }
+        }
+    }
+
     func restoreIfRemoved(_ file: any RawFile) throws {
         if !file.isAtPath, !holdsData(file.path) { try disk.restore(file) }
     }

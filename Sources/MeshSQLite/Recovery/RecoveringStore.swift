@@ -102,6 +102,11 @@ package struct RecoveringStore: NodeStorage {
     /// The corruption found since the store was opened.
     package var corruption: Corruption? { corruptionGuard.corruption }
 
+    /// Removes erased bytes from the files.
+    package var residueRemoval: (any ResidueRemoval)? {
+        SQLiteResidue(records: records, files: files)
+    }
+
     /// Whether closing and reopening the store would rebuild it.
     package var needsRestart: Bool { corruption != nil && files.hasSpaceForRebuild }
 

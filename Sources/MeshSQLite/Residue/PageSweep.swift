@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import GRDBSQLite
+internal import MeshStore
+
+/// Zeroes the gaps of B-tree pages in place, below SQLite, which has no statement for it.
+///
+/// `VACUUM` would do the same, but it blocks writes throughout and needs twice the disk space.
+struct PageSweep {
+    private static let pageSize = PageSum.pageByteCount
+
+    /// The connection's own handle: closing a second descriptor would drop the process's locks.
+    private let file: PageFile
+
+    init(_ db: Database) throws(StoreError) {
+        guard let file = PageLayer.databaseFile(of: db.sqliteConnection) else { throw .closed }
+        self.file = file
+    }
+
+    func pageCount() throws(StoreError) -> Int {
+        var size: Int64 = 0
+        try Self.check(file.below { $0.xFileSize?($1, &size) })
+        return Int(size) / Self.pageSize
+    }
+
+    /// Whether `clear` should look at a page. Needs no lock: a torn read counts as suspect.
+    func isSuspect(_ number: Int) throws(StoreError) -> Bool {
+        var page = [UInt8](repeating: 0, count: Self.pageSize)
+        let code = page.withUnsafeMutableBytes { file.rawRead($0, Self.offset(of: number)) }
+        // A vacuum has shortened the file.
+        if code == SQLITE_IOERR | 2 << 8 { return false }
+        try Self.check(code)
+        return (PageGap.cleared(page) ?? page) != page || !Self.hasFinalSum(page, number)
+    }
+
+    /// Call with writers excluded and the log checkpointed, so that the file is current.
+    func clear(_ numbers: [Int], watch: PageWatch) throws(StoreError) {
+        let count = try pageCount()
+        var pages: [(number: Int, cleared: [UInt8])] = []
+        for number in try treePages(among: numbers.filter { $0 <= count }) {
+            let page = try read(number)
+            guard let cleared = PageGap.cleared(page) else {
+                throw .database(code: SQLITE_CORRUPT, message: "page \(number) is malformed")
+            }
+            if cleared != page || !Self.hasFinalSum(page, number) {
+                pages.append((number, cleared))
+            }
+        }
+        // Each pass is durable before the next begins, so every mixture of sectors is valid.
+        try write(pages, at: PageSum.offset, watch: watch) {
+            Self.bytes(PageGap.interimSum(ofCleared: $1, number: $0))
+        }
+        try write(pages, at: 0, watch: watch) { Array($1[..<PageSum.offset]) }
+        try write(pages, at: PageSum.offset, watch: watch) { number, page in
+            Self.bytes(page.withUnsafeBytes { PageSum.of($0, number: Int64(number)) })
+        }
+    }
+
+    /// An overflow page can look like a B-tree page, so only the pointer map is trusted.
+    private func treePages(among numbers: [Int]) throws(StoreError) -> [Int] {
+        guard try read(1).bigEndian(at: 52) > 0 else {
+            throw .unusable("the database has no pointer map, because auto_vacuum is off")
+        }
+        var map: (number: Int, bytes: [UInt8]) = (0, [])
+        var found: [Int] = []
+        for number in numbers {
+            guard let entry = PointerMapEntry(ofPage: number) else { continue }
+            if map.number != entry.mapPage { map = (entry.mapPage, try read(entry.mapPage)) }
+            if [.treeRoot, .treeNode].contains(entry.kind(in: map.bytes)) { found.append(number) }
+        }
+        return found
+    }
+
+    /// Verifies the page, so that corruption never receives a valid checksum.
+    private func read(_ number: Int) throws(StoreError) -> [UInt8] {
+        var page = [UInt8](repeating: 0, count: Self.pageSize)
+        try Self.check(page.withUnsafeMutableBytes { file.read($0, Self.offset(of: number)) })
+        return page
+    }
+
+    private func write(
+        _ pages: [(number: Int, cleared: [UInt8])], at position: Int, watch: PageWatch,
+        content: (Int, [UInt8]) -> [UInt8]
+    ) throws(StoreError) {
+        if pages.isEmpty { return }
+        for (number, page) in pages {
+            let (bytes, offset) = (content(number, page), Self.offset(of: number) + Int64(position))
+            try Self.check(watch.rewriting { bytes.withUnsafeBytes { file.write($0, offset) } })
+        }
+        try Self.check(file.below { $0.xSync?($1, SQLITE_SYNC_FULL) })
+    }
+
+    private static func hasFinalSum(_ page: [UInt8], _ number: Int) -> Bool {
+        page.withUnsafeBytes { PageSum.carried(by: $0) == PageSum.of($0, number: Int64(number)) }
+    }
+
+    private static func offset(of number: Int) -> Int64 { Int64(number - 1) * Int64(pageSize) }
+
+    private static func bytes(_ sum: UInt64) -> [UInt8] {
+        withUnsafeBytes(of: sum.littleEndian) { Array($0) }
+    }
+
+    private static func check(_ code: Int32?) throws(StoreError) {
+        switch code ?? SQLITE_IOERR {
+        case SQLITE_OK: return
+        case SQLITE_FULL: throw .diskFull
+        case let code: throw .database(code: code, message: String(cString: sqlite3_errstr(code)))
+        }
+    }
+}

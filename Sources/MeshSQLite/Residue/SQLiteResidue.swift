@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import GRDBSQLite
+internal import MeshStore
+
+/// Removes the bytes of deleted rows from the database, its log and its quarantined copies.
+///
+/// `secure_delete` has zeroed the cells and the free pages. That leaves the gaps of B-tree pages
+/// and the old page images in the log.
+struct SQLiteResidue: ResidueRemoval {
+    /// One step reads at most 8 MiB without a lock, and rewrites at most 512 KiB with writes paused.
+    private static let (pagesScanned, pagesRewritten) = (2048, 128)
+    /// How long a step pauses writes to let readers of older snapshots finish.
+    private static let readerTimeoutMilliseconds: Int32 = 100
+
+    let records: SQLiteRecords
+    let files: DatabaseFiles
+
+    func removeResidue(_ step: ResidueStep) throws -> ResidueStep? {
+        do {
+            switch step {
+            case .start:
+                return try whileCheckpointed { sweep, _ in .pages(through: try sweep.pageCount()) }
+            case .pages(let last): return try sweep(through: last)
+            case .log, .finished:
+                try files.removeQuarantine()
+                try records.checkpoint(timeoutMilliseconds: Self.readerTimeoutMilliseconds)
+                return .finished
+            }
+        } catch StoreError.database(let code, _) where code & 0xff == SQLITE_BUSY {
+            return nil
+        }
+    }
+
+    /// Goes downwards, because a vacuum moves pages towards the start of the file, gaps included.
+    /// A page that is clean in the file has no residue in the log either: its newer images descend
+    /// from it.
+    private func sweep(through last: Int) throws -> ResidueStep {
+        var (suspects, number) = ([Int](), last)
+        try records.withReader { db in
+            let sweep = try PageSweep(db)
+            while number > max(1, last - Self.pagesScanned), suspects.count < Self.pagesRewritten {
+                if try sweep.isSuspect(number) { suspects.append(number) }
+                number -= 1
+            }
+        }
+        let next: ResidueStep = number > 1 ? .pages(through: number) : .log
+        if suspects.isEmpty { return next }
+        return try whileCheckpointed { sweep, watch in
+            try sweep.clear(suspects.reversed(), watch: watch)
+            return next
+        }
+    }
+
+    private func whileCheckpointed(
+        _ body: (PageSweep, PageWatch) throws -> ResidueStep
+    ) throws -> ResidueStep {
+        try records.withWriter { db, watch in
+            try db.checkpoint(.full, timeoutMilliseconds: Self.readerTimeoutMilliseconds)
+            // The writer's cached pages would carry their old gaps back into the log.
+            defer { sqlite3_db_release_memory(db.sqliteConnection) }
+            return try body(PageSweep(db), watch)
+        }
+    }
+}
+
+extension Database {
+    /// A checkpoint that waits for readers before it fails with `SQLITE_BUSY`.
+    func checkpoint(_ mode: CheckpointMode, timeoutMilliseconds: Int32) throws {
+        sqlite3_busy_timeout(sqliteConnection, timeoutMilliseconds)
+        defer { sqlite3_busy_timeout(sqliteConnection, 0) }
+        _ = try checkpoint(mode)
+    }
+}

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Removes what deleted rows leave behind in a node's files.
+///
+/// Only a `NodeStorage` that owns its files can do this. Each call does a bounded amount of work,
+/// and writes proceed between calls.
+package protocol ResidueRemoval: Sendable {
+    /// Performs one step. At `.finished`, no row that was deleted before `.start` is in any file.
+    ///
+    /// - Returns: The next step; nil if a long read, such as a backup, blocks this one.
+    func removeResidue(_ step: ResidueStep) throws -> ResidueStep?
+}
+
+/// The progress of removing residue.
+package enum ResidueStep: Hashable, Sendable {
+    case start
+    /// The database pages up to this one remain.
+    case pages(through: Int)
+    /// The write-ahead log remains.
+    case log
+    case finished
+}
+
+extension NodeStorage {
+    /// Most kinds of storage cannot do this.
+    package var residueRemoval: (any ResidueRemoval)? { nil }
+}
