@@ -223,6 +223,31 @@ package final class FieldIndex: Sendable {
         }
     }
 
+    // MARK: Rebuilding
+
+    /// Runs `body` while nothing else changes the index; nil if there is no index database.
+    @discardableResult
+    func pausingUpdates<T>(_ body: (any DatabaseWriter) throws -> T) throws -> T? {
+        try work.sync {
+            let isOpen = state.withLock { $0.database != nil }
+            guard isOpen || path.map(FileManager.default.fileExists) == true else { return nil }
+            return try body(try open())
+        }
+    }
+
+    func tables(serving namespace: String) -> IndexTables? {
+        state.withLock { $0.indexes[namespace]?.tables }
+    }
+
+    /// Switches to complete and current tables. Call within `pausingUpdates`.
+    func serve(_ namespace: String, from tables: IndexTables) {
+        state.withLock { state in
+            state.indexes[namespace] = NamespaceIndex(tables: tables, isWhole: true)
+            state.versions[namespace, default: 0] += 1
+        }
+        tellProgress()
+    }
+
     // MARK: The database
 
     /// The layout of the tables and the version of ICU. A file with another value is rebuilt.
@@ -259,6 +284,7 @@ package final class FieldIndex: Sendable {
         configuration.prepareDatabase { db in
             // What a crash takes is followed once more.
             try db.execute(sql: "PRAGMA cache_size = -8192; PRAGMA temp_store = MEMORY")
+            try db.execute(sql: "PRAGMA secure_delete = ON")
             db.add(function: PatternFunction.function)
             db.add(function: TextFolding.caseFunction)
             Collation.install(in: db.sqliteConnection)

@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import GRDB
+internal import GRDBSQLite
+internal import MeshCore
+internal import MeshQuery
+internal import MeshRules
+internal import MeshStore
+
+/// Replaces the tables of one namespace with new ones, while the old ones keep serving queries.
+///
+/// Deleting rows is not enough to erase them: FTS5 keeps their tokens until it merges segments, and
+/// B-tree pages keep stale cells. Dropping a table zeroes all of its pages.
+package struct IndexRebuild {
+    private static let batchSize = 500
+    /// A query that has chosen the old tables opens its snapshot within this time, or is retried.
+    private static let grace = Duration.seconds(1)
+
+    /// The definition changed or the index was discarded, which dropped the old tables.
+    private struct Superseded: Error {}
+
+    private let index: FieldIndex
+    private let namespace: String
+    private var store: Store { index.store }
+
+    /// Prepares a rebuild.
+    package init(of namespace: String, in index: FieldIndex) {
+        self.index = index
+        self.namespace = namespace
+    }
+
+    /// Afterwards, the index files hold nothing of records that were removed before the call.
+    package func run() async throws(CancellationError) {
+        do {
+            try await replaceTables()
+            while try !truncateLog() { try await Task.sleep(for: .milliseconds(500)) }
+        } catch {
+            if let cancellation = error as? CancellationError { throw cancellation }
+            // Removing the files needs neither free space nor intact pages.
+            index.discard()
+        }
+    }
+
+    private func replaceTables() async throws {
+        let started = try index.pausingUpdates { database in
+            try index.tables(serving: namespace).map {
+                (database, $0, try create(like: $0, database))
+            }
+        }
+        guard let (database, old, new) = started ?? nil else { return }
+        var unused = old
+        do {
+            try await fill(new, replacing: old, in: database)
+            try await Task.sleep(for: Self.grace)
+        } catch is Superseded {
+            unused = new
+        }
+        try index.pausingUpdates { current in
+            guard current === database else { return }
+            try current.write { db in
+                try unused.drop(db)
+                try db.execute(
+                    sql: "DELETE FROM namespace WHERE number = ?", arguments: [unused.number])
+            }
+        }
+    }
+
+    /// The tables are listed as incomplete, so the next start drops them after a crash.
+    private func create(like old: IndexTables, _ database: any DatabaseWriter) throws -> IndexTables
+    {
+        try database.write { db in
+            try db.execute(
+                sql: "INSERT INTO namespace VALUES(NULL, ?, ?, ?, 0)",
+                arguments: [spareName, Data(old.definition.encoded), old.audience])
+            let new = IndexTables(
+                number: db.lastInsertedRowID, old.definition, audience: old.audience)
+            try new.create(db)
+            return new
+        }
+    }
+
+    private func fill(
+        _ new: IndexTables, replacing old: IndexTables, in database: any DatabaseWriter
+    ) async throws {
+        func step(_ body: (Database) throws -> Void, then finish: () -> Void = {}) throws {
+            try Task.checkCancellation()
+            let isDone = try index.pausingUpdates { current in
+                guard current === database, index.tables(serving: namespace)?.number == old.number
+                else { return false }
+                try current.write(body)
+                finish()
+                return true
+            }
+            guard isDone == true else { throw Superseded() }
+        }
+        var position = store.lastPosition
+        for scope in try store.scopes() where scope.namespace == namespace {
+            var page: [KeyState] = []
+            repeat {
+                page = try store.list(
+                    scope, prefix: [], after: page.last?.key, limit: Self.batchSize)
+                try step { db in
+                    var writer = IndexWriter(new, db)
+                    for state in page { try writer.put(state, of: state.key, in: scope) }
+                    try writer.finish()
+                }
+                await Task.yield()
+            } while page.count == Self.batchSize
+        }
+        let end = store.lastPosition
+        while position < end { try step { position = try replay(after: position, into: new, $0) } }
+        try step { db in
+            let end = store.lastPosition
+            while position < end { position = try replay(after: position, into: new, db) }
+            try swap(old, for: new, db)
+        } then: {
+            index.serve(namespace, from: new)
+        }
+    }
+
+    /// Applies a batch of the changes that were made during the rebuild.
+    private func replay(
+        after position: FeedPosition, into tables: IndexTables, _ db: Database
+    ) throws -> FeedPosition {
+        let end = store.lastPosition
+        let page = try store.changes(after: position, limit: Self.batchSize) {
+            $0.namespace == namespace
+        }
+        var writer = IndexWriter(tables, db)
+        for change in page.changes where change.scope.namespace == namespace {
+            try writer.put(change.state, of: change.key, in: change.scope)
+        }
+        try writer.finish()
+        return page.changes.isEmpty ? end : page.position
+    }
+
+    private func swap(_ old: IndexTables, for new: IndexTables, _ db: Database) throws {
+        let sql = "UPDATE namespace SET name = ?, whole = ? WHERE number = ?"
+        try db.execute(sql: sql, arguments: [spareName + " old", false, old.number])
+        try db.execute(sql: sql, arguments: [namespace, true, new.number])
+        try db.execute(sql: "PRAGMA analysis_limit = 1000; ANALYZE")
+    }
+
+    /// No namespace has a space in its name.
+    private var spareName: String { namespace + " rebuild" }
+
+    /// - Returns: false if a running query still reads the log.
+    private func truncateLog() throws -> Bool {
+        do {
+            try index.pausingUpdates { database in
+                try database.writeWithoutTransaction { db in
+                    sqlite3_busy_timeout(db.sqliteConnection, 100)
+                    defer { sqlite3_busy_timeout(db.sqliteConnection, 0) }
+                    _ = try db.checkpoint(.truncate)
+                }
+            }
+            return true
+        } catch DatabaseError.SQLITE_BUSY {
+            return false
+        }
+    }
+}
