@@ -331,7 +331,8 @@ let package = Package(
             ],
             swiftSettings: settings),
         .testTarget(
-            name: "MeshSimulatorTests", dependencies: ["MeshCore", "MeshCrypto", "MeshSimulator"],
+            name: "MeshSimulatorTests",
+            dependencies: ["MeshCore", "MeshCrypto", "MeshOracle", "MeshSimulator"],
             swiftSettings: settings),
         .testTarget(
             name: "MeshTransportTests",

@@ -317,9 +317,9 @@ extension Simulation {
     ///
     /// - Parameter isNew: whether it has just connected.
     func follow(_ node: SimulatedNode, isNew: Bool = false) {
-        guard let store = node.store, failure == nil, isNew || !node.follower.isCutOff else {
-            return
-        }
+        guard followsFeeds, let store = node.store, failure == nil,
+            isNew || !node.follower.isCutOff
+        else { return }
         do {
             let wasCutOff = node.follower.isCutOff
             let seen = try apps.follow(node, store)

@@ -21,6 +21,7 @@ final class SimulatedNode {
     let disk = SimulatedDisk()
     let clock: Clock
     let outbox = Outbox()
+    var lineageLives: Int
 
     var engine: Engine?
     var store: Store? { didSet { if store == nil { storage = nil } } }
@@ -119,6 +120,8 @@ final class SimulatedNode {
         self.name = name
         self.identity = identity
         clock = Clock(at: wall)
+        // Runs are short: with lineages of two or three lives most of them have seals.
+        lineageLives = 2 + index % 2
     }
 
     var id: NodeID { identity.certificate.node }
@@ -170,9 +173,7 @@ final class SimulatedNode {
                 try Store(
                     records: records, notes: notes, identity: identity, lock: nil,
                     random: host.random, wallMilliseconds: { clock.wall }, machine: machine,
-                    memory: memory?.start,
-                    // Runs are short: with lineages of two or three lives most of them have seals.
-                    lineageLives: 2 + index % 2)
+                    memory: memory?.start, lineageLives: lineageLives)
             }
         } catch { throw StoreError(error) }
         let store = storage.store
@@ -227,8 +228,8 @@ struct SimulatedTrust {
 
     /// What the operator's keys say of a node whose logs are to end so: in several documents, as
     /// of a server that has very many.
-    func revocations(of card: Certificate, cuts: [Revocation.Cut]) -> [Revocation] {
-        Revocation.shares(of: cuts, reason: "simulated", most: 3).map { share in
+    func revocations(of card: Certificate, cuts: [Revocation.Cut], most: Int = 3) -> [Revocation] {
+        Revocation.shares(of: cuts, reason: "simulated", most: most).map { share in
             Revocation(
                 of: card.node, created: 1_700_000_000_000, reason: "simulated", span: share.span,
                 cuts: share.cuts, serials: [card.ticket.serial], key: revoke, mesh: root.meshID)
@@ -245,10 +246,21 @@ struct SimulatedTrust {
 
     /// A policy as an operator signs it.
     func policy(
-        _ policy: NamespacePolicy, of namespace: String, created: UInt64
+        _ policy: NamespacePolicy, of namespace: String, retention: Retention = .forever,
+        created: UInt64
     ) -> PolicyDocument {
         PolicyDocument(
-            of: namespace, policy, created: created, key: enrol, mesh: root.meshID)
+            of: namespace, policy, retention: retention, created: created, key: enrol,
+            mesh: root.meshID)
+    }
+
+    /// An operator's order to erase one key.
+    func erasure(of key: RecordKey, in scope: Scope, before: UInt64, places: Context) throws
+        -> Erasure
+    {
+        try Erasure(
+            of: [Erasure.Target(key: key, in: scope, mesh: root.meshID)], in: scope, before: before,
+            places: places, key: enrol, mesh: root.meshID)
     }
 
     /// The same box, enrolled again under another name.

@@ -69,6 +69,8 @@ package final class Simulation {
     var failure: String?
     /// Prints what happens, for a person who looks for a mistake.
     package var narrates = false
+    /// Whether `apps` follow every server's feed. A run with clients of its own turns this off.
+    var followsFeeds = true
 
     /// Steps after which servers are taken to answer each other for ever; a run has a few thousand.
     private static let stepsMax = 100_000
@@ -98,12 +100,19 @@ package final class Simulation {
             failure = failure ?? "\(error)"
         }
         report.diskHash = hashDisks()
+        for node in nodes where failure != nil {
+            for (name, bytes) in node.disk.contents { report.disks["\(node.name)-\(name)"] = bytes }
+        }
+        tearDown()
+        report.failure = failure
+        report.nodes = nodes.count
+        report.acknowledged = apps.oracle.acknowledgedCount
+        return report
+    }
+
+    /// Closes every store and releases the disks.
+    func tearDown() {
         for node in nodes {
-            if failure != nil {
-                for (name, bytes) in node.disk.contents {
-                    report.disks["\(node.name)-\(name)"] = bytes
-                }
-            }
             node.disk.freeze()
             node.store?.close()
             node.disk.unmount()
@@ -118,10 +127,6 @@ package final class Simulation {
             node.ends = [:]
             node.disk.wipe()
         }
-        report.failure = failure
-        report.nodes = nodes.count
-        report.acknowledged = apps.oracle.acknowledgedCount
-        return report
     }
 
     /// Of a WAL only the length counts: SQLite salts it from a generator that all threads share.

@@ -39,6 +39,7 @@ struct MeshSim: ParsableCommand {
     var trace = false
     @Option(help: "A folder for the servers' disks after a run that fails, to look into.")
     var keep: String?
+    @OptionGroup var years: YearsRuns
 
     private struct Job: Sendable {
         let scenario: Scenario
@@ -58,6 +59,11 @@ struct MeshSim: ParsableCommand {
         try DeterministicHashing.enable()
         try Sodium.start()
         if content { return try RolloutRuns.run(firstSeed: seed, count: seeds, verbose: verbose) }
+        if years.isRequested {
+            return try years.run(
+                firstSeed: seed, count: seeds, verbose: verbose,
+                keep: keep.map { folder in { Self.keep($0, in: folder) } })
+        }
         if let site { return try showSites(site) }
         let jobs = try jobs()
         let begin = ContinuousClock.now
@@ -135,10 +141,10 @@ struct MeshSim: ParsableCommand {
         return jobs
     }
 
-    private static func keep(_ report: Simulation.Report, in folder: String) {
+    private static func keep(_ disks: [String: [UInt8]], in folder: String) {
         let files = FileManager.default
         try? files.createDirectory(atPath: folder, withIntermediateDirectories: true)
-        for (name, bytes) in report.disks {
+        for (name, bytes) in disks {
             _ = files.createFile(atPath: "\(folder)/\(name)", contents: Data(bytes))
         }
     }
@@ -164,7 +170,7 @@ struct MeshSim: ParsableCommand {
         }
         let failures = reports.filter { $0.1.failure != nil }.sorted { $0.0.seed < $1.0.seed }
         for (job, report) in failures {
-            if let keep { Self.keep(report, in: keep) }
+            if let keep { Self.keep(report.disks, in: keep) }
             print("FAILED \(job.scenario.name): \(report.failure ?? "")")
             print(
                 "  tools/meshsim \(folder)/\(job.scenario.name).scenario"

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshOracle
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// A consumer of the paged feed that archives log entries and mirrors registers.
+///
+/// Between connections it keeps its progress only as text.
+struct ArchiveConsumer {
+    private(set) var archive: RetentionOracle.View = [:]
+    private(set) var mirror: RetentionOracle.View = [:]
+    /// How often it had to receive a whole scope again.
+    private(set) var resets = 0
+
+    private var connection: (node: Int, process: Int, feed: PagedFeed)?
+    private var cursor: String?
+    private var progress: [Scope: [String: String]] = [:]
+    /// The mirrored keys that have not been sent since their scope's reset.
+    private var stale: Set<Oracle.Cell> = []
+
+    /// Reads a server's feed to its end.
+    ///
+    /// - Parameter now: The time on the consumer's monotonic clock.
+    mutating func catchUp(with node: SimulatedNode, _ store: Store, at now: Duration) throws {
+        let open = connection.take().flatMap {
+            ($0.node, $0.process) == (node.index, node.life) ? $0.feed : nil
+        }
+        var feed = try open ?? connect(to: store)
+        var interruptions = 0
+        while true {
+            let page: PagedFeed.Page
+            do { page = try feed.nextPage(at: now) } catch let error as PagedFeed.Interruption {
+                interruptions += 1
+                guard interruptions < 3 else { throw error }
+                feed = try connect(to: store)
+                continue
+            }
+            for item in page.items { apply(item) }
+            let (position, changes) = feed.takeProgress()
+            cursor = position.text
+            for (scope, entries) in changes {
+                for (name, value) in entries { progress[scope, default: [:]][name] = value }
+            }
+            if page.isCaughtUp { break }
+        }
+        connection = (node.index, node.life, feed)
+    }
+
+    private func connect(to store: Store) throws -> PagedFeed {
+        var subscription = FeedSubscription()
+        subscription.cursor = cursor.flatMap(PagedCursor.init)
+        for (scope, entries) in progress {
+            var restored = ScopeProgress(filter: 0)
+            guard entries.allSatisfy({ restored.restore($0, $1) }) else {
+                throw Simulation.Failed(reason: "the feed refuses its own progress of \(scope)")
+            }
+            subscription.scopes[scope] = restored
+        }
+        return try PagedFeed(
+            store, subscription, filter: FeedSubscription.Filter(scopes: { !$0.isOfMesh }))
+    }
+
+    private mutating func apply(_ item: FeedItem) {
+        let scope = item.scope.description
+        switch item.kind {
+        case .change(let key, let entry?, _, _) where entry.merge == .log:
+            archive[Apps.cell(item.scope, key), default: []].append(Apps.number(entry.record.body))
+        case .change(let key, _, let state, _):
+            let (cell, values) = (Apps.cell(item.scope, key), ShopClients.values(of: state))
+            mirror[cell] = values.isEmpty ? nil : values
+            stale.remove(cell)
+        case .removal(let key, .erased):
+            archive[Apps.cell(item.scope, key)] = nil
+            mirror[Apps.cell(item.scope, key)] = nil
+        case .reset:
+            resets += 1
+            stale.formUnion(mirror.keys.filter { $0.scope == scope })
+        case .complete:
+            for cell in stale where cell.scope == scope { mirror[cell] = nil }
+            stale = stale.filter { $0.scope != scope }
+        case .removal(_, .expired), .retraction: break
+        }
+    }
+}

@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// The servers of a long run, with their calendar.
+///
+/// There are a central server and its later successor, a shop with two servers and a shop with
+/// one. A night is a jump of all wall clocks; the monotonic clock advances only while they work.
+final class ShopChain {
+    static let shops = ["s1", "s2"]
+    private static let firstMorning: UInt64 = 1_700_000_000_000
+    private static let day: UInt64 = 86_400_000
+
+    let mesh: Simulation
+    let firstCentre: SimulatedNode
+    let secondCentre: SimulatedNode
+    /// The server that is away for a long time.
+    let absentee: SimulatedNode
+    /// The one server whose clock is wrong, and by how many milliseconds it is ahead.
+    var wrongClock: (node: SimulatedNode, offset: Int64)?
+    /// The true time at which the present day began.
+    private(set) var morning = firstMorning
+    private var morningInstant = Instant(nanoseconds: 0)
+
+    init(seed: UInt64, lineageLives: Int) throws {
+        let mesh = Simulation(try Scenario(name: "years", text: ""), seed: seed)
+        mesh.followsFeeds = false
+        func add(_ name: String, site: String) -> SimulatedNode {
+            let identity = mesh.trust.identity(
+                name, site: site, isCentral: site == "centre",
+                seeds: site == "centre" ? [] : ["h0:7374", "h1:7374"])
+            let node = mesh.add(name, identity, wall: Int64(Self.firstMorning))
+            node.lineageLives = lineageLives
+            return node
+        }
+        firstCentre = add("centre-1", site: "centre")
+        secondCentre = add("centre-2", site: "centre")
+        _ = add("s1-1", site: "s1")
+        absentee = add("s1-2", site: "s1")
+        _ = add("s2-1", site: "s2")
+        self.mesh = mesh
+    }
+
+    /// The servers that run and are not revoked.
+    var running: [SimulatedNode] { mesh.members.filter(\.isUp) }
+    var centres: [SimulatedNode] { running.filter { $0.site == "centre" } }
+    /// The central server that operators and the feed's consumer use.
+    var centre: SimulatedNode { mesh.isRevoked(firstCentre.id) ? secondCentre : firstCentre }
+    /// The running servers that the network connects with the centre.
+    var connected: [SimulatedNode] { running.filter { mesh.network.connects($0, centre) } }
+    /// The true time in milliseconds since 1970.
+    var trueTime: UInt64 {
+        morning + UInt64(mesh.now.since(morningInstant).nanoseconds / 1_000_000)
+    }
+
+    func readers(of scope: Scope) -> [Int] {
+        mesh.nodes.filter { $0.identity.certificate.allows(.read, scope) }.map(\.index)
+    }
+
+    func store(of node: SimulatedNode) throws -> Store {
+        guard let store = node.store else {
+            throw Simulation.Failed(reason: "\(node.name) is down")
+        }
+        return store
+    }
+
+    /// Writes, and fails the run unless the server acknowledges.
+    func write(_ request: WriteRequest, at node: SimulatedNode) throws {
+        let store = try store(of: node)
+        if case .failure(let error)? = Simulation.wait({ store.write(request, done: $0) }) {
+            throw Simulation.Failed(
+                reason: "\(node.name) refuses a write to \(request.scope): \(error)")
+        }
+        mesh.collect(node, store)
+    }
+
+    /// Switches a machine off and on again.
+    func reboot(_ node: SimulatedNode, whileOff: () -> Void = {}) {
+        mesh.stop(node)
+        node.machine.lose()
+        whileOff()
+        mesh.start(node)
+    }
+
+    // MARK: Time
+
+    func beginDay(_ number: Int) {
+        (morning, morningInstant) = (Self.firstMorning + UInt64(number) * Self.day, mesh.now)
+        mesh.report.steps = 0
+        setClocks()
+    }
+
+    /// Sets every clock to the true time, except the wrong one.
+    func setClocks() {
+        for node in mesh.nodes {
+            let offset = wrongClock.flatMap { $0.node === node ? $0.offset : nil } ?? 0
+            node.clock.set(to: UInt64(Int64(trueTime) + offset))
+        }
+        for node in mesh.nodes {
+            node.store?.beat(at: node.clock.wall)
+            mesh.post(node, .tick(wall: node.clock.wall))
+        }
+    }
+
+    func run(for duration: Duration) throws {
+        mesh.runUntil(mesh.now.advanced(by: duration))
+        if let failure = mesh.failure { throw Simulation.Failed(reason: failure) }
+    }
+
+    /// Runs until every connected server has a path of links to the centre.
+    func runUntilLinked() throws {
+        let end = mesh.now.advanced(by: .seconds(900))
+        repeat {
+            guard mesh.now < end else { throw Simulation.Failed(reason: "the links stay down") }
+            try run(for: .milliseconds(400))
+        } while !isLinked
+    }
+
+    private var isLinked: Bool {
+        var (reached, next) = (Set([centre.index]), [centre])
+        while let node = next.popLast() {
+            for end in node.ends.values where end.isEstablished {
+                guard let other = end.other, other.isEstablished, !other.isClosed,
+                    reached.insert(other.node.index).inserted
+                else { continue }
+                next.append(other.node)
+            }
+        }
+        return connected.allSatisfy { reached.contains($0.index) }
+    }
+
+    /// Whether the connected servers have equal digests of every scope that they may hold.
+    func digestsAgree() throws -> Bool {
+        let nodes = connected
+        let roots = try nodes.map { node in
+            try store(of: node).consult { index in
+                Dictionary(
+                    uniqueKeysWithValues: try index.scopes().map {
+                        ($0, try index.trie(of: $0).root)
+                    })
+            }
+        }
+        return Set(roots.flatMap(\.keys)).allSatisfy { scope in
+            let held = zip(nodes, roots).filter { $0.0.identity.certificate.allows(.read, scope) }
+            return Set(held.map { $0.1[scope] }).count == 1
+        }
+    }
+}

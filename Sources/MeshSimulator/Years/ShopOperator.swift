@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshOracle
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Carries out the events of a `FaultCalendar`, and tells the oracle about them.
+struct ShopOperator {
+    private typealias Image = (disk: SimulatedDisk.Image, known: RetentionOracle.Image)
+
+    private static let year: Int64 = 365 * 86_400_000
+    private static let customerPolicy = NamespacePolicy(
+        audience: .all, writers: .any, merge: .register)
+
+    private let chain: ShopChain
+    private let clients: ShopClients
+    private let retentionDays: Int
+    private var random: SeededGenerator
+    /// By the number of the restore, and by server.
+    private var images: [Int: [Int: Image]] = [:]
+    private var mesh: Simulation { chain.mesh }
+
+    init(_ chain: ShopChain, _ clients: ShopClients, retentionDays: Int, seed: UInt64) {
+        (self.chain, self.clients, self.retentionDays) = (chain, clients, retentionDays)
+        random = SeededGenerator(seed: seed)
+    }
+
+    func createNamespaces() throws {
+        let period = RetentionPeriod(seconds: UInt32(retentionDays) * 86_400)
+        let retention = period.map(Retention.period) ?? .forever
+        let orders = NamespacePolicy(audience: .site, writers: .site, merge: .log)
+        try define(ShopClients.orders, orders, retention)
+        try define(ShopClients.customers.namespace, Self.customerPolicy, retention)
+        try define(ShopClients.offers.namespace, Self.customerPolicy, .forever)
+    }
+
+    /// The connected servers must have converged, unless the event fixes a clock.
+    mutating func perform(_ event: FaultCalendar.Event) throws {
+        switch event {
+        case .depart:
+            try tradeUnplugged(at: chain.absentee) { mesh.stop(chain.absentee) }
+            chain.absentee.machine.lose()
+        case .comeBack: mesh.start(chain.absentee)
+        case .cutWAN: mesh.network.cut = [pick(ShopChain.shops)]
+        case .healWAN:
+            mesh.network.cut = []
+            mesh.flush()
+        case .takeImages(let number):
+            for node in mesh.members {
+                images[number, default: [:]][node.index] = (
+                    node.disk.image, clients.oracle.image(of: node.index)
+                )
+            }
+        case .restoreImage(let number, let atCentre):
+            let node = pickServer(atCentre: atCentre)
+            if let image = images.removeValue(forKey: number)?[node.index] {
+                try restore(image, at: node)
+            }
+        case .breakClock(let atCentre, let isAhead):
+            let offset = pick([1, 20]) * (isAhead ? Self.year : -Self.year)
+            chain.wrongClock = (pickServer(atCentre: atCentre), offset)
+            mesh.say("the clock of \(chain.wrongClock?.node.name ?? "") is off by \(offset) ms")
+            chain.setClocks()
+        case .fixClock:
+            chain.wrongClock = nil
+            chain.setClocks()
+        case .dropNamespace: try dropOffers()
+        case .eraseOrder: try erase("order/", in: ShopClients.orders(of: pick(ShopChain.shops)))
+        case .eraseCustomer: try erase("customer/", in: ShopClients.customers)
+        case .addCentre: mesh.start(chain.secondCentre)
+        case .revokeCentre: try revokeFirstCentre()
+        case .retireCentre: mesh.stop(chain.firstCentre)
+        }
+    }
+
+    private mutating func pick<Element>(_ choices: [Element]) -> Element {
+        choices[Int(random.next() % UInt64(choices.count))]
+    }
+
+    private mutating func pickServer(atCentre: Bool) -> SimulatedNode {
+        pick(chain.running.filter { ($0.site == "centre") == atCentre })
+    }
+
+    private func define(_ namespace: String, _ policy: NamespacePolicy, _ retention: Retention)
+        throws
+    {
+        let document = mesh.trust.policy(
+            policy, of: namespace, retention: retention, created: chain.trueTime)
+        let write = Write(.put, try NamespacePolicy.key(of: namespace), body: document.encoded)
+        try chain.write(
+            WriteRequest(scope: NamespacePolicy.scope, writes: [write]), at: chain.centre)
+    }
+
+    /// Has a shop's server take writes that no other server sees for now.
+    private func tradeUnplugged(at node: SimulatedNode, then: () -> Void = {}) throws {
+        mesh.cable(node, isOut: true)
+        try clients.takeOrders(at: node)
+        for _ in 0..<3 { try clients.updateCustomers(at: node) }
+        try clients.updateOffer(at: node)
+        for end in node.ends.values.sorted(by: { $0.number < $1.number }) {
+            for side in [end.other, end].compactMap(\.self) { mesh.close(side, "unplugged") }
+        }
+        then()
+        mesh.cable(node, isOut: false)
+    }
+
+    private func restore(_ image: Image, at node: SimulatedNode) throws {
+        mesh.say("\(node.name) is restored from an image")
+        chain.reboot(node) { node.disk.restore(image.disk) }
+        clients.oracle.restore(image.known)
+        if node.site == "centre" {
+            // What it receives again starts a new period.
+            clients.oracle.postponeDeadlines(days: retentionDays)
+        } else if try chain.store(of: node).policy(of: ShopClients.orders) != nil {
+            try tradeUnplugged(at: node)
+        }
+    }
+
+    private func dropOffers() throws {
+        let closed = NamespacePolicy(audience: .all, writers: .nobody, merge: .register)
+        try define(ShopClients.offers.namespace, closed, .dropped)
+        clients.writesOffers = false
+        clients.oracle.drop(ShopClients.offers.description)
+    }
+
+    private mutating func erase(_ prefix: String, in scope: Scope) throws {
+        let centre = chain.centre
+        let states = try chain.store(of: centre)
+            .list(scope, prefix: Array(prefix.utf8), after: nil, limit: .max)
+        guard !states.isEmpty else { throw Simulation.Failed(reason: "\(scope) is empty") }
+        let state = pick(states)
+        mesh.say("\(state.key) of \(scope) is erased")
+        let erasure = try mesh.trust.erasure(
+            of: state.key, in: scope, before: chain.trueTime,
+            places: Context(state.versions.map(\.dot)))
+        let write = Write(
+            .put, erasure.key, contentType: Erasure.contentType, body: erasure.encoded)
+        try chain.write(WriteRequest(scope: Erasure.scope(for: scope), writes: [write]), at: centre)
+        clients.oracle.erase(
+            Apps.cell(scope, state.key), at: centre.index, readers: chain.readers(of: scope))
+    }
+
+    /// Half of the revocations cut off the purge lists of the last days.
+    private mutating func revokeFirstCentre() throws {
+        let (victim, witness) = (chain.firstCentre, chain.secondCentre)
+        let days = UInt64(min(retentionDays / 3, 10))
+        let since = pick([nil, chain.morning - days * 86_400_000])
+        let cuts = try chain.store(of: witness).logs(of: victim.id, before: since).map(\.cut)
+        for revocation in mesh.trust.revocations(
+            of: victim.identity.certificate, cuts: cuts, most: 1000)
+        {
+            mesh.note(revocation)
+            mesh.revoke(revocation, at: witness)
+        }
+        // The successor counts the period from its own first day.
+        clients.oracle.postponeDeadlines(days: retentionDays)
+    }
+}

@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import MeshCore
+internal import MeshOracle
+internal import MeshRules
+internal import MeshStore
+
+/// Runs a small chain of shops for years, on the real engine and store, under `RetentionOracle`.
+///
+/// Every night one server reboots, in turn. The others start a new writer generation too, because
+/// their clocks jump. `FaultCalendar` has the faults.
+package final class YearsSimulation {
+    /// The size of a run.
+    package struct Options: Sendable {
+        /// At least 9 retention periods, and at least 120.
+        package var days = 3650
+        /// The retention period of orders and customers; at least 8.
+        package var retentionDays = 90
+        /// For each shop.
+        package var ordersPerDay = 2
+        /// Whether to print what happens.
+        package var narrates = false
+        /// Whether the report has the files of each year.
+        package var keepsFiles = false
+
+        /// Ten years.
+        package init() {}
+    }
+
+    /// What a run counts, to show that it has reached what it is meant to test.
+    package enum Count: String, CaseIterable, Sendable {
+        case orders, deletions, audits
+        case expiredKeysRewritten = "expired-keys-rewritten"
+        case deletedKeysRewritten = "deleted-keys-rewritten"
+        case consumerResets = "consumer-resets"
+        case tombstonesLeft = "tombstones-left"
+    }
+
+    /// The result of a run.
+    package struct Report: Sendable {
+        /// The first broken guarantee; nil if there was none.
+        package var failure: String?
+        /// What the run has reached.
+        package var counts: [Count: Int] = [:]
+        /// The bytes in each server's files after a checkpoint, at the end of each year.
+        package var diskUse: [String: [Int]] = [:]
+        /// The files at the end of each year and after a failure, by name.
+        package var files: [String: [UInt8]] = [:]
+    }
+
+    private static let convergenceMax = Duration.seconds(900)
+
+    private let options: Options
+    private let calendar: FaultCalendar
+    private let chain: ShopChain
+    private let clients: ShopClients
+    private var shopOperator: ShopOperator
+    private var workers = RetentionWorkers()
+    private var consumer = ArchiveConsumer()
+    /// The consumer's monotonic clock.
+    private var consumerTime = Duration.zero
+    private var random: SeededGenerator
+    private var report = Report()
+
+    /// Runs one seed.
+    package static func run(_ options: Options, seed: UInt64) -> Report {
+        do { return try YearsSimulation(options, seed: seed).run() } catch {
+            return Report(failure: describe(error))
+        }
+    }
+
+    private init(_ options: Options, seed: UInt64) throws {
+        var random = SeededGenerator(seed: seed)
+        calendar = try FaultCalendar(options, seed: random.next())
+        // A short run needs short lineages to reach seals.
+        let lineageLives = min(RuleLimits.lineageLives, options.days / 20)
+        chain = try ShopChain(seed: random.next(), lineageLives: lineageLives)
+        clients = ShopClients(chain, options, seed: random.next())
+        shopOperator = ShopOperator(
+            chain, clients, retentionDays: options.retentionDays, seed: random.next())
+        (self.options, self.random) = (options, random)
+    }
+
+    private static func describe(_ error: any Error) -> String {
+        (error as? Simulation.Failed)?.reason ?? "\(error)"
+    }
+
+    private func run() -> Report {
+        defer { chain.mesh.tearDown() }
+        do {
+            try open()
+            for day in 1...options.days { try live(day) }
+            let view = try converge()
+            let values = view.filter { $0.key.scope == ShopClients.customers.description }
+            report.counts[.tombstonesLeft] =
+                try chain.store(of: chain.centre).liveCount(in: ShopClients.customers)
+                - values.values.joined().count
+        } catch {
+            report.failure = "day \(clients.oracle.today): \(Self.describe(error))"
+            for node in chain.mesh.nodes { keepFiles(of: node, as: "failed-\(node.name)") }
+        }
+        report.counts[.consumerResets] = consumer.resets
+        report.counts.merge(clients.counts, uniquingKeysWith: +)
+        return report
+    }
+
+    private func open() throws {
+        for node in chain.mesh.nodes where node !== chain.secondCentre { chain.mesh.start(node) }
+        try shopOperator.createNamespaces()
+        try converge()
+        for node in chain.running where node.site != "centre" { try clients.open(at: node) }
+    }
+
+    private func live(_ day: Int) throws {
+        chain.mesh.narrates = Self.narratedDays.contains(day)
+        clients.oracle.today = day
+        chain.beginDay(day)
+        if let event = calendar.events[day] {
+            if options.narrates { print("day \(day): \(event)") }
+            try perform(event)
+        }
+        let running = chain.running
+        chain.reboot(running[day % running.count])
+        try chain.runUntilLinked()
+        try trade()
+        try work(for: .milliseconds(200))
+        try work(for: .milliseconds(200))
+        if chain.wrongClock != nil {
+            // Expiry may pause, and servers may disagree about what has expired.
+            clients.oracle.postponeDeadlines(days: 1)
+            try auditEach()
+        } else if day % (options.retentionDays / 4) == 0 {
+            try converge()
+        }
+        if day % 365 == 0 { measureDisks(year: day / 365) }
+    }
+
+    static let narratedDays = Set(
+        (getenv("DAYS").map { String(cString: $0) } ?? "").split(separator: ",").compactMap {
+            Int($0)
+        })
+
+    private func perform(_ event: FaultCalendar.Event) throws {
+        if chain.wrongClock == nil { try converge() }
+        try shopOperator.perform(event)
+        switch event {
+        case .breakClock: break
+        // Timeouts take seconds, which would otherwise be days.
+        case .cutWAN, .depart: try chain.run(for: .seconds(60))
+        default: try converge(isWatched: true)
+        }
+    }
+
+    private func trade() throws {
+        let servers = chain.running.filter { $0.site != "centre" }
+        for shop in ShopChain.shops {
+            try clients.takeOrders(at: pick(servers.filter { $0.site == shop }))
+        }
+        // What the first central server writes may be cut off by its revocation.
+        try clients.updateCustomers(at: pick(chain.running.filter { $0 !== chain.firstCentre }))
+    }
+
+    private func pick(_ nodes: [SimulatedNode]) -> SimulatedNode {
+        nodes[Int(random.next() % UInt64(nodes.count))]
+    }
+
+    /// Lets time pass, and then every server do its background work.
+    private func work(for duration: Duration) throws {
+        try chain.run(for: duration)
+        try clients.noteArrivals()
+        for node in chain.mesh.nodes {
+            try ShopClients.attribute(to: node.name) {
+                try workers.run(at: node, in: chain.mesh) {
+                    if node === chain.centre { try consume() }
+                }
+            }
+        }
+        try consume()
+    }
+
+    private func consume() throws {
+        let centre = chain.centre
+        let now = consumerTime + .nanoseconds(chain.mesh.now.nanoseconds)
+        try ShopClients.attribute(to: "the consumer") {
+            try consumer.catchUp(with: centre, chain.store(of: centre), at: now)
+        }
+    }
+
+    private func auditEach() throws {
+        for node in chain.running { try clients.audit(node, isConverged: false) }
+    }
+
+    /// Runs until the connected servers' digests agree, and has the oracle check everything.
+    ///
+    /// - Parameter isWatched: Whether to audit on the way too, since stale records are about.
+    /// - Returns: What the centre shows.
+    @discardableResult
+    private func converge(isWatched: Bool = false) throws -> RetentionOracle.View {
+        let start = chain.mesh.now
+        repeat {
+            let elapsed = chain.mesh.now.since(start)
+            guard elapsed < Self.convergenceMax else {
+                let difference = try Apps.difference(chain.connected) ?? ""
+                throw Simulation.Failed(reason: "digests differ: \(difference.prefix(1500))")
+            }
+            try chain.run(for: max(.milliseconds(200), elapsed / 4))
+            if isWatched { try auditEach() }
+            try work(for: .zero)
+        } while try !chain.digestsAgree()
+        let connected = chain.connected.map(\.index)
+        clients.oracle.converge(connected)
+        var centreView: RetentionOracle.View = [:]
+        for node in chain.running {
+            let view = try clients.audit(node, isConverged: connected.contains(node.index))
+            if node === chain.centre { centreView = view }
+        }
+        // A consumer that is ahead of a restored server waits for a while before it resets.
+        consumerTime += ScopeFollower.patienceWhenEmpty
+        try consume()
+        try ShopClients.attribute(to: "the consumer") {
+            try clients.oracle.check(
+                archive: consumer.archive, mirror: consumer.mirror, against: centreView)
+        }
+        clients.adoptCustomers(of: centreView)
+        report.counts[.audits, default: 0] += 1
+        return centreView
+    }
+
+    /// A clean stop checkpoints the database. Of the central servers, the one in use is measured.
+    private func measureDisks(year: Int) {
+        for node in chain.mesh.nodes where node.site != "centre" || node === chain.centre {
+            let name = node === chain.centre ? "centre" : node.name
+            func measure() {
+                let bytes = node.disk.contents.values.reduce(0) { $0 + $1.count }
+                report.diskUse[name, default: []].append(bytes)
+                keepFiles(of: node, as: "year\(year)-\(name)")
+            }
+            if node.isUp { chain.reboot(node, whileOff: measure) } else { measure() }
+        }
+    }
+
+    private func keepFiles(of node: SimulatedNode, as prefix: String) {
+        guard options.keepsFiles else { return }
+        for (name, bytes) in node.disk.contents { report.files["\(prefix)-\(name)"] = bytes }
+    }
+}

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshOracle
+import Testing
+
+@Suite("The retention oracle") struct RetentionOracleTests {
+    private let cell = Oracle.Cell(scope: "shop", key: "a")
+    private var oracle = RetentionOracle(period: 10, slack: 2)
+
+    private mutating func write(_ kind: RetentionOracle.Kind, saw: [Int] = []) -> Int {
+        oracle.write(kind, to: cell, saw: saw, at: 0, readers: [0, 1])
+    }
+
+    /// Returns the violation, if server 1 may not show these values on a day.
+    private mutating func audit(day: Int, shows ids: [Int], isConverged: Bool = true) -> String? {
+        oracle.today = day
+        if isConverged { oracle.converge([0, 1]) }
+        do { try oracle.check([cell: ids], at: 1, isConverged: isConverged) } catch {
+            return error.description
+        }
+        return nil
+    }
+
+    @Test mutating func `counts an entry's period from its arrival at the centre`() {
+        let id = write(.entry)
+        #expect(audit(day: 100, shows: [])?.hasPrefix("has lost") == true)
+        oracle.noteArrivals { _ in [id] }
+        #expect(audit(day: 109, shows: [])?.hasPrefix("has lost") == true)
+        #expect(audit(day: 110, shows: []) == nil)
+        #expect(audit(day: 111, shows: [id]) == nil)
+        #expect(audit(day: 112, shows: [id])?.hasPrefix("still shows") == true)
+        #expect(audit(day: 112, shows: []) == nil)
+        #expect(audit(day: 113, shows: [id], isConverged: false)?.hasSuffix("had purged") == true)
+    }
+
+    @Test mutating func `requires a live value however old it is`() {
+        let id = write(.value)
+        #expect(audit(day: 9000, shows: [id]) == nil)
+        #expect(audit(day: 9000, shows: [])?.hasPrefix("has lost") == true)
+    }
+
+    @Test mutating func `allows a deleted value only until a restored server has converged`() {
+        let id = write(.value)
+        #expect(audit(day: 1, shows: [id]) == nil)
+        let image = oracle.image(of: 1)
+        _ = write(.deletion, saw: [id])
+        #expect(audit(day: 2, shows: []) == nil)
+        #expect(audit(day: 3, shows: [id], isConverged: false)?.hasSuffix("was replaced") == true)
+        oracle.restore(image)
+        #expect(audit(day: 4, shows: [id], isConverged: false) == nil)
+        #expect(audit(day: 4, shows: [id])?.hasSuffix("was replaced") == true)
+    }
+
+    @Test mutating func `requires an archive to keep expired entries and drop erased ones`() throws
+    {
+        let id = write(.entry)
+        oracle.noteArrivals { _ in [id] }
+        let (expired, archive) = (oracle, [cell: [id]])
+        try expired.check(archive: archive, mirror: [:], against: [:])
+        #expect(throws: RetentionOracle.Violation.self) {
+            try expired.check(archive: [:], mirror: [:], against: [:])
+        }
+        oracle.erase(cell, at: 0, readers: [0, 1])
+        let erased = oracle
+        try erased.check(archive: [:], mirror: [:], against: [:])
+        #expect(throws: RetentionOracle.Violation.self) {
+            try erased.check(archive: archive, mirror: [:], against: [:])
+        }
+    }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Foundation
+import MeshSimulator
+
+/// `meshsim --years` and `--days`: runs the long simulation for a range of seeds, on one thread.
+struct YearsRuns: ParsableArguments {
+    @Option(help: "Run a chain of shops with retention for so many years.")
+    var years: Int?
+    @Option(help: "The same, for so many days.")
+    var days: Int?
+    @Option(help: "With --years or --days: the retention period in days.")
+    var retain = YearsSimulation.Options().retentionDays
+    @Option(help: "With --years or --days: the orders of each shop in a day.")
+    var orders = YearsSimulation.Options().ordersPerDay
+
+    var isRequested: Bool { years != nil || days != nil }
+
+    /// - Parameter keep: Takes the files of each seed; nil if they are not wanted.
+    func run(
+        firstSeed: UInt64, count: Int, verbose: Bool, keep: (([String: [UInt8]]) -> Void)?
+    ) throws {
+        guard count > 0 else { throw ValidationError("--seeds must be at least 1") }
+        var options = try options()
+        (options.narrates, options.keepsFiles) = (verbose, keep != nil)
+        var totals: [YearsSimulation.Count: Int] = [:]
+        var failures = 0
+        for offset in 0..<UInt64(count) {
+            let seed = "0x" + String(firstSeed &+ offset, radix: 16)
+            let report = YearsSimulation.run(options, seed: firstSeed &+ offset)
+            totals.merge(report.counts, uniquingKeysWith: +)
+            keep?(Dictionary(uniqueKeysWithValues: report.files.map { ("\(seed)-\($0)", $1) }))
+            for (server, sizes) in report.diskUse.sorted(by: { $0.key < $1.key }) {
+                print("seed \(seed) \(server): \(Self.describe(sizes))")
+            }
+            if let failure = report.failure {
+                failures += 1
+                print("FAILED years: \(failure)")
+                print(
+                    "  tools/meshsim --days \(options.days) --retain \(retain) --orders \(orders)"
+                        + " --seed \(seed) --verbose")
+            }
+            fflush(nil)
+        }
+        for count in YearsSimulation.Count.allCases {
+            print("\(count.rawValue) \(totals[count] ?? 0)")
+        }
+        print("\(count) runs, \(failures) failed")
+        if failures > 0 { throw ExitCode.failure }
+    }
+
+    private func options() throws -> YearsSimulation.Options {
+        guard years == nil || days == nil else {
+            throw ValidationError("give either --years or --days")
+        }
+        guard 1...100 ~= years ?? 1, 120...36_500 ~= days ?? 120 else {
+            throw ValidationError("a run takes from 120 days to 100 years")
+        }
+        var options = YearsSimulation.Options()
+        options.days = days ?? (years ?? 0) * 365
+        guard 8...options.days / 9 ~= retain else {
+            throw ValidationError("--retain must be from 8 to \(options.days / 9) for this run")
+        }
+        guard 1...500 ~= orders else { throw ValidationError("--orders must be from 1 to 500") }
+        (options.retentionDays, options.ordersPerDay) = (retain, orders)
+        return options
+    }
+
+    private static func describe(_ sizes: [Int]) -> String {
+        let list = "kB by year " + sizes.map { String($0 / 1000) }.joined(separator: " ")
+        guard sizes.count > 3, let last = sizes.last else { return list }
+        return list + String(format: "; last / third %.2f", Double(last) / Double(sizes[2]))
+    }
+}
