@@ -56,6 +56,7 @@ let package = Package(
         target("MeshTable", ["MeshCore"]),
         target("MeshCrypto", ["CSodium", "MeshCore"]),
         target("MeshTrust", ["MeshCore", "MeshCrypto"]),
+        target("MeshBackup", ["MeshCore", "MeshCrypto"]),
         target("MeshReplication", ["MeshCore", "MeshCrypto", "MeshTrust"]),
         target(
             "MeshRules", ["MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshContent"]),
@@ -102,6 +103,7 @@ let package = Package(
         target(
             "Mesh",
             [
+                "MeshBackup",
                 "MeshAPI", "MeshQuery", "MeshIndex",
                 "MeshIdentity", "MeshProcess", "MeshSQLite", "MeshContentStore",
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication", "MeshLink",
@@ -198,6 +200,7 @@ let package = Package(
         .executableTarget(
             name: "meshctl",
             dependencies: [
+                "MeshBackup", "MeshSQLite", "MeshRules",
                 "MeshTable", "MeshTableIO",
                 "MeshIdentity", "MeshProcess",
                 "MeshClient", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
@@ -269,6 +272,7 @@ let package = Package(
         .testTarget(
             name: "MeshQueryTests", dependencies: ["MeshCore", "MeshQuery"],
             swiftSettings: settings),
+        .testTarget(name: "MeshBackupTests", dependencies: ["MeshBackup"], swiftSettings: settings),
         .testTarget(name: "MeshTableTests", dependencies: ["MeshTable"], swiftSettings: settings),
         .testTarget(
             name: "MeshTrustTests",

@@ -16,6 +16,7 @@ PURE = {
     "MeshCore": set(),
     "MeshCrypto": {"CSodium", "MeshCore"},
     "MeshTrust": {"MeshCore", "MeshCrypto"},
+    "MeshBackup": {"MeshCore", "MeshCrypto"},
     "MeshReplication": {"MeshCore", "MeshCrypto", "MeshTrust"},
     "MeshRules": {"MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshContent"},
     "MeshQuery": {"CRE2", "MeshCore"},
@@ -36,7 +37,7 @@ DATABASE = {"GRDB", "GRDBSQLite"}
 # Only meshbridge may link these, so that the server builds and runs without them.
 BROKER_LIBRARIES = {"CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka"}
 # Only these files may name the SQLite backend.
-CHOOSES_BACKEND = re.compile(r"Sources/(Mesh/DefaultStorage|meshd/|MeshSimulator/|MeshSchema4/)")
+CHOOSES_BACKEND = re.compile(r"Sources/(Mesh/DefaultStorage|meshd/|MeshSimulator/|MeshSchema4/|meshctl/Backup/)")
 # Above the line a target may import the system; these are what it may not.
 FORBIDDEN = {
     "MeshProcess": ABOVE_STORAGE | DATABASE | {"MeshStore"},

@@ -42,6 +42,8 @@ package enum LogCode: String, CaseIterable, Sendable {
     case retryUnverified = "retry_unverified"
     case writtenTwice = "written_twice"
     case folderUnused = "folder_unused"
+    case backupSent = "backup_sent"
+    case backupFailed = "backup_failed"
 
     // Content.
     case contentUnreadable = "content_unreadable"
@@ -79,6 +81,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified: .records
+        case .backupSent, .backupFailed: .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
             .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
             .content
@@ -103,6 +106,8 @@ package enum LogCode: String, CaseIterable, Sendable {
             .contentUnreadable, .contentChanged, .contentRefused, .probeNotRun, .certificateUnread,
             .settingsWrong:
             .error
+        case .backupSent: .notice
+        case .backupFailed: .error
         case .databaseRebuilt, .retryUnverified: .warning
         case .operatorAction: .notice
         case .databaseCorrupt, .probeFailed: .error

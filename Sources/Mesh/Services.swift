@@ -23,6 +23,9 @@ extension MeshNode {
     /// Tokens, enrolment, revocation and the root document.
     package var trust: TrustService { TrustService(node: self) }
 
+    /// Backups of this node.
+    package var backups: BackupService { BackupService(node: self) }
+
     /// Published files: serving, rollouts and publishing.
     package var content: ContentService { ContentService(lane: contentLane) }
 

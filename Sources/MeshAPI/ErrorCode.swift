@@ -333,7 +333,9 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         .rateLimited: Entry(
             429, "Too many requests", meaning: "The client exceeded `http.rate`.", again: .same),
         .notImplemented: Entry(
-            501, "Not implemented", meaning: "The only supported transfer coding is `chunked`."),
+            501, "Not implemented",
+            meaning:
+                "The transfer coding is not `chunked`, or the storage backend cannot make backups."),
         .headTooLarge: Entry(
             431, "Headers too large", meaning: "The request headers are too large."),
         .internalError: Entry(

@@ -73,6 +73,23 @@ struct HTTPConnection: Sendable {
         }
     }
 
+    /// Passes the body of a 200 response to `receive` and returns its head. Throws any other.
+    func download(_ call: Call, receive: ([UInt8]) throws -> Void) async throws -> Answer {
+        var (head, problem) = (Answer(status: 0, headers: [], body: []), [UInt8]())
+        for try await part in try await parts(call) {
+            switch part {
+            case .head(let code, let headers):
+                head = Answer(status: code, headers: headers, body: [])
+            case .bytes(let bytes) where head.status == 200: try receive(bytes)
+            case .bytes(let bytes): if problem.count < 1 << 20 { problem += bytes }
+            }
+        }
+        guard head.status == 200 else {
+            throw Answer(status: head.status, headers: [], body: problem).problem
+        }
+        return head
+    }
+
     /// Waits for as long as a 429 response asks, within the timeout. The server has not processed
     /// such a request, so any request may be repeated.
     ///

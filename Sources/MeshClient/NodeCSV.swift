@@ -30,19 +30,7 @@ extension NodeClient {
             case .statement(let name, let values): Call(path: Self.path(ofStatement: name, values))
             }
         call.headers.append(("Accept", escapingFormulas ? "text/csv" : "text/csv; escape=none"))
-        var (status, problem, warnings) = (0, [UInt8](), String?.none)
-        for try await part in try await connection.parts(call) {
-            switch part {
-            case .head(let code, let headers):
-                status = code
-                warnings = Answer(status: code, headers: headers, body: []).header("Mesh-Warnings")
-            case .bytes(let bytes) where status == 200: try receive(bytes)
-            case .bytes(let bytes): if problem.count < 1 << 20 { problem += bytes }
-            }
-        }
-        guard status == 200 else {
-            throw Answer(status: status, headers: [], body: problem).problem
-        }
+        let warnings = try await connection.download(call, receive: receive).header("Mesh-Warnings")
         return try warnings.map { try MeshJSON.decode([QueryWarning].self, from: Data($0.utf8)) }
             ?? []
     }

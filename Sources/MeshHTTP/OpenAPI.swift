@@ -238,6 +238,10 @@ enum OpenAPI {
                 "Whether to keep the stream open for new changes.",
                 ["type": "string", "enum": ["true", "false"]]
             ),
+            "content": (
+                "Whether to include published content.",
+                ["type": "string", "enum": ["true", "false"]]
+            ),
             "force": (
                 "Whether to leave even if data could be lost.",
                 ["type": "string", "enum": ["true", "false"]]

@@ -280,6 +280,13 @@ extension OpenAPI {
             "POST /v1/leave": Description(
                 summary: "Leave the mesh once another server has all of this server's data.",
                 answers: [json(200, "The server has left.", schema: reference("Left"))]),
+            "GET /v1/backup": Description(
+                summary: "Download a backup of this server, including its keys.",
+                answers: [
+                    Success(
+                        status: 200, text: "A tar archive.",
+                        content: ["application/x-tar": ["type": "string", "format": "binary"]])
+                ]),
             "POST /v1/sync": Description(
                 summary: "Start an anti-entropy round with every peer now.",
                 answers: [Success(status: 202, text: "The rounds have started.")]),

@@ -18,6 +18,7 @@ struct Resources: Sendable {
 
     var fleet: FleetResource { FleetResource(node: node) }
     var namespaces: NamespaceResource { NamespaceResource(service: node.namespaces) }
+    var backups: BackupResource { BackupResource(backups: node.backups) }
     var metrics: MetricsResource { MetricsResource(fleet: node.fleet, meter: meter) }
     var records: RecordResource { RecordResource(records: node.records, changes: node.changes) }
     var writes: WriteResource {

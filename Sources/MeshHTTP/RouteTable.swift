@@ -152,6 +152,9 @@ enum RouteTable {
         .later(.POST, "/v1/leave", query: ["force"], for: .operators) {
             try await $0.fleet.leave($1)
         },
+        .later(.GET, "/v1/backup", query: ["content"], for: .operators) {
+            try await $0.backups.get($1)
+        },
         Route(.POST, "/v1/sync", for: acting) { api, _ in .now(api.fleet.sync()) },
         .later(.POST, "/v1/unlock/{server*}", query: ["from"], for: .operators) { api, call in
             try await api.enrolments.unlock(try await api.fleet.server(call), call)

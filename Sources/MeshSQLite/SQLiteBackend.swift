@@ -17,7 +17,9 @@ package struct SQLiteBackend: StorageBackend {
     package func open(
         _ request: StorageRequest, notify: (StorageEvent) -> Void
     ) throws -> any NodeStorage {
-        try RecoveringStore.open(
+        try StockCopy.adoptIfPresent(
+            in: DatabaseFiles(database: request.directory.database, disk: LocalDisk()))
+        return try RecoveringStore.open(
             path: request.directory.database, identity: request.identity, seal: request.seal,
             host: SQLiteHost(wallMilliseconds: request.wallMilliseconds), notify: notify
         ) { records, notes in

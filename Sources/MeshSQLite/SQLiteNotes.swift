@@ -149,6 +149,21 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
+    /// The bytes of the file.
+    func serialized() throws -> [UInt8] {
+        try opened { queue in
+            try queue.inDatabase { db in
+                var size: sqlite3_int64 = 0
+                guard let bytes = sqlite3_serialize(db.sqliteConnection, "main", &size, 0) else {
+                    if size == 0 { return [] }
+                    throw StoreError.unusable("cannot copy the server's notes")
+                }
+                defer { sqlite3_free(bytes) }
+                return Array(UnsafeBufferPointer(start: bytes, count: Int(size)))
+            }
+        }
+    }
+
     private func opened<T>(_ body: (DatabaseQueue) throws -> T) throws -> T {
         do {
             return try queue.withLock { queue in

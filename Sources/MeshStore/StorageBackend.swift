@@ -75,6 +75,14 @@ package protocol NodeStorage: Sendable {
     ///
     /// - Parameter isIdle: Whether nothing was written since the previous call.
     func maintain(isIdle: Bool)
+
+    /// Nil if the backend cannot make backups.
+    var backups: (any BackupSource)? { get }
+}
+
+extension NodeStorage {
+    /// A backend makes no backups unless it says so.
+    package var backups: (any BackupSource)? { nil }
 }
 
 /// What is still missing after a database was rebuilt.

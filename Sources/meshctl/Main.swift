@@ -47,6 +47,7 @@ struct Main: AsyncParsableCommand {
             CommandGroup(
                 name: "Maintenance",
                 subcommands: [Sync.self, Replace.self, Leave.self, SiteCommand.self, Migrate.self]),
+            CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),
             CommandGroup(
                 name: "Security",
                 subcommands: [

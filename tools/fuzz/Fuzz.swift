@@ -65,6 +65,7 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         }
     },
     "table": { TableFuzz.run($0) },
+    "backup": { BackupFuzz.run($0) },
     "record": { bytes in
         if let record = try? Record(decoding: bytes) { check(record.encoded, bytes) }
     },

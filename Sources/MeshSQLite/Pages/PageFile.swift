@@ -67,6 +67,7 @@ final class PageFile {
     }
 
     func write(_ source: UnsafeRawBufferPointer, _ offset: Int64) -> Int32 {
+        willChange(Int(offset)..<Int(offset) + source.count)
         switch kind {
         case .pages(let watch) where watch.isFenced: return SQLITE_IOERR
         case .log(let frames) where frames.watch.isFenced: return SQLITE_IOERR
@@ -85,6 +86,15 @@ final class PageFile {
             return code
         case .pages, .other: return rawWrite(source, offset)
         }
+    }
+
+    func truncate(to size: Int64) -> Int32 {
+        willChange(Int(size)..<Int.max)
+        return below { $0.xTruncate?($1, size) } ?? SQLITE_IOERR
+    }
+
+    private func willChange(_ bytes: Range<Int>) {
+        if case .pages(let watch) = kind { watch.snapshots.preserve(bytes) }
     }
 
     func rawRead(_ target: UnsafeMutableRawBufferPointer, _ offset: Int64) -> Int32 {

@@ -181,7 +181,7 @@ private func setFileMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
         return handle.write(UnsafeRawBufferPointer(start: buffer, count: Int(count)), offset)
     }
     methods.pointee.xTruncate = { file, size in
-        handle(file)?.below { $0.xTruncate?($1, size) } ?? SQLITE_IOERR
+        handle(file)?.truncate(to: size) ?? SQLITE_IOERR
     }
     methods.pointee.xSync = { file, flags in
         handle(file)?.below { $0.xSync?($1, flags) } ?? SQLITE_IOERR

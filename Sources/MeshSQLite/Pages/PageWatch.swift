@@ -16,6 +16,8 @@ final class PageWatch: Sendable {
 
     private static let all = Mutex<[String: Entry]>([:])
 
+    /// Must hear of every change to the main file before it is made.
+    let snapshots = PageSnapshots()
     private let path: String
     private let state = Mutex(State())
 

@@ -2,6 +2,7 @@
 
 internal import Dispatch
 internal import GRDB
+internal import Glibc
 internal import MeshCore
 package import MeshCrypto
 package import MeshReplication
@@ -234,6 +235,27 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             corruptionGuard.load()?.unmarkLog()
             defer { corruptionGuard.load()?.markLog() }
             try guarded { try pool.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) } }
+        }
+    }
+
+    /// Runs `body` between transactions, while the main file holds every commit.
+    ///
+    /// - Returns: nil if a long read keeps the checkpoint from completing.
+    func afterFullCheckpoint<T>(_ body: () throws -> T) throws -> T? {
+        try writer.withLock { _ in
+            // Reads that start now see the latest commit, so only those under way can block it.
+            for _ in 0..<10 {
+                let isComplete = try guarded {
+                    try pool.writeWithoutTransaction { db in
+                        try db.first("PRAGMA wal_checkpoint(PASSIVE)") {
+                            $0.int(0) == 0 && $0.int(1) == $0.int(2)
+                        }
+                    }
+                }
+                if isComplete == true { return try body() }
+                usleep(2000)
+            }
+            return nil
         }
     }
 

@@ -35,6 +35,12 @@ final class CorruptionGuard: Sendable {
         markLog()
     }
 
+    /// Starts a snapshot of the main file, through the descriptor that is already open.
+    func beginSnapshot() throws -> PageSnapshot {
+        guard let file = openFiles.withLock({ $0.first }) else { throw StoreError.closed }
+        return try watch.snapshots.begin(of: file)
+    }
+
     /// Notes on disk that the log is not empty. Cheap enough to call after every commit.
     func markLog() {
         isLogMarked.withLock {
@@ -71,6 +77,7 @@ final class CorruptionGuard: Sendable {
 
     /// Call once SQLite has closed the database.
     func detach() {
+        watch.snapshots.invalidate()
         let opened = openFiles.withLock { exchange(&$0, with: []) }
         defer { markLog() }
         guard var corruption else { return }

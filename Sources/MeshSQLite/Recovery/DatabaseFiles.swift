@@ -7,6 +7,7 @@ internal import MeshStore
 struct DatabaseFiles {
     /// Space for the new database's log and the report.
     private static let rebuildMargin = 4 << 20
+    static let journalSuffix = "-recovery.json"
 
     let database: String
     let disk: any DatabaseDisk
@@ -17,6 +18,8 @@ struct DatabaseFiles {
     private var request: String { database + "-rebuild-request" }
     /// Exists while the log holds commits, so that a removed or emptied log is noticed.
     var logMarker: String { database + "-uncheckpointed" }
+    /// The reports of recent rebuilds.
+    var journal: String { database + Self.journalSuffix }
     private var quarantine: String { DataDirectory.folder(of: database) + "/corrupt.sqlite" }
 
     /// Whether a database was ever created here. The notes file is created right after it.
@@ -58,11 +61,16 @@ struct DatabaseFiles {
     /// Sets the corrupt files aside and installs a committed draft, if there is one. Idempotent.
     func installCommittedDraft() throws {
         guard disk.exists(complete) else { return }
+        forgetLog()
+        for suffix in ["-wal", ""] { try disk.move(database + suffix, to: quarantine + suffix) }
+        try disk.move(complete, to: database)
+    }
+
+    /// Removes the files that describe the log and the health of a database that is being replaced.
+    func forgetLog() {
         for path in [database + "-shm", database + "-journal", logMarker, request] {
             disk.remove(path)
         }
-        for suffix in ["-wal", ""] { try disk.move(database + suffix, to: quarantine + suffix) }
-        try disk.move(complete, to: database)
     }
 
     func restoreIfRemoved(_ file: any RawFile) throws {

@@ -14,8 +14,6 @@ struct DatabaseImage {
     /// A start verifies every page of a database up to 64 MiB. Reads verify the rest.
     private static let pagesVerifiedAtStart = 16_384
     private static let pageSize = PageSum.pageByteCount
-    /// SQLite never uses the page that holds its lock bytes.
-    private static let lockPage = (1 << 30) / pageSize + 1
 
     let audit: LogAudit
     private let file: (any RawFile)?
@@ -77,14 +75,10 @@ struct DatabaseImage {
 
     /// Whether the pointer map lists a page as free, in which case it may hold deleted rows.
     func isUnused(_ number: Int) throws -> Bool {
-        if number == Self.lockPage { return true }
-        let (entrySize, freePage): (Int, UInt8) = (5, 2)
-        let span = PageSum.offset / entrySize + 1
-        var mapNumber = max(0, number - 2) / span * span + 2
-        if mapNumber == Self.lockPage { mapNumber += 1 }
-        guard number > mapNumber else { return false }
-        let map = try page(mapNumber)
-        return map.isIntact && map.bytes[(number - mapNumber - 1) * entrySize] == freePage
+        try PointerMap.isUnused(number) {
+            let map = try page($0)
+            return map.isIntact ? map.bytes : nil
+        }
     }
 
     private func page(_ number: Int) throws -> Page {

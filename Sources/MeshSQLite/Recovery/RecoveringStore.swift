@@ -29,6 +29,8 @@ package struct RecoveringStore: NodeStorage {
     package let store: Store
     /// What recent rebuilds saved and lost.
     package let journal: any RecoveryStatus
+    /// Takes snapshots of the open files.
+    package let backups: (any BackupSource)?
     private let files: DatabaseFiles
     private let records: SQLiteRecords
     private let corruptionGuard: CorruptionGuard
@@ -54,8 +56,10 @@ package struct RecoveringStore: NodeStorage {
             try records.attach(corruptionGuard)
             let notes = try SQLiteNotes(path: path + "-notes", on: host.disk)
             return RecoveringStore(
-                store: try makeStore(records, notes), journal: journal, files: files,
-                records: records, corruptionGuard: corruptionGuard)
+                store: try makeStore(records, notes), journal: journal,
+                backups: DatabaseSnapshot(
+                    files: files, records: records, notes: notes, corruptionGuard: corruptionGuard),
+                files: files, records: records, corruptionGuard: corruptionGuard)
         }
 
         func rebuildAndOpen(after corruption: Corruption) throws -> RecoveringStore {

@@ -17,7 +17,7 @@ final class RecoveryJournal: RecoveryStatus {
 
     init(of files: DatabaseFiles) {
         disk = files.disk
-        path = files.database + "-recovery.json"
+        path = files.journal
         let data = disk.contents(of: path)
         let stored = data.flatMap { try? JSONDecoder().decode([RecoveryReport].self, from: $0) }
         isUnreadable = data != nil && stored == nil

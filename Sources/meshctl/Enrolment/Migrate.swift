@@ -33,12 +33,14 @@ struct Migrate: AsyncParsableCommand {
         try Sodium.start()
         umask(0o077)
         do {
-            let migration = try await asOwner { try Schema4Migration(directory: directory) }
+            let migration = try await asOwner(of: directory) {
+                try Schema4Migration(directory: directory)
+            }
             do { try await convert(migration) } catch {
-                try? await asOwner { try migration.cleanUp() }
+                try? await asOwner(of: directory) { try migration.cleanUp() }
                 throw error
             }
-            try await asOwner { try migration.cleanUp() }
+            try await asOwner(of: directory) { try migration.cleanUp() }
         } catch  where error is StoreError || error is DirectoryError {
             throw Failure("\(error)")
         }
@@ -52,7 +54,7 @@ struct Migrate: AsyncParsableCommand {
         let root = try folder.root()
         let signers = Schema4Migration.Keys(
             root: root, enrol: try folder.enrolKey(of: root), revoke: try folder.revokeKey().key)
-        let report = try await asOwner { try await migration.prepare(keys: signers) }
+        let report = try await asOwner(of: directory) { try await migration.prepare(keys: signers) }
         for problem in report.invalid { Console.complain(problem) }
         guard report.invalid.isEmpty || skipInvalid else {
             throw Failure("nothing was converted; use --skip-invalid to convert the rest")
@@ -60,24 +62,10 @@ struct Migrate: AsyncParsableCommand {
         // Key rotation discards servers, with their records, unless the folder lists their tickets.
         let listed = Set(try folder.issuedTickets().map(\.serial))
         try folder.note(report.tickets.filter { !listed.contains($0.serial) })
-        try await asOwner { try migration.commit() }
+        try await asOwner(of: directory) { try migration.commit() }
         Console.line(
             "converted \(directory) (records: \(report.records), tokens: \(report.tokens), revocations: \(report.revocations))"
         )
         Console.line("the old database is kept as \(migration.backup)")
-    }
-
-    /// Lets root act as the directory's owner, so the service user can open the new files.
-    private func asOwner<T>(_ body: () async throws -> T) async throws -> T {
-        var owner = stat()
-        guard geteuid() == 0, stat(directory, &owner) == 0, owner.st_uid != 0 else {
-            return try await body()
-        }
-        let group = getegid()
-        defer { _ = (seteuid(0), setegid(group)) }
-        guard setegid(owner.st_gid) == 0, seteuid(owner.st_uid) == 0 else {
-            throw Failure("cannot switch to user \(owner.st_uid), who owns \(directory)")
-        }
-        return try await body()
     }
 }

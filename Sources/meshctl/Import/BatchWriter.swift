@@ -53,8 +53,6 @@ struct BatchOutcome: Sendable {
 struct BatchWriter: Sendable {
     private typealias Rows = ArraySlice<ImportRecord>
 
-    private static let attemptsMax = 10
-
     let client: NodeClient
     let namespace: String
     let name: InputName
@@ -163,27 +161,17 @@ struct BatchWriter: Sendable {
         body += ",\"writes\":[".utf8
         body += writes
         body += "]}".utf8
-        try await retrying { try await client.batch(json: body, optionalKey: idempotencyKey) }
+        try await retryingWhileBusy {
+            try await client.batch(json: body, optionalKey: idempotencyKey)
+        }
     }
 
     private func value(of row: ImportRecord, at site: String?) async throws -> NodeClient.Value? {
         do {
-            return try await retrying {
+            return try await retryingWhileBusy {
                 try await client.value(namespace, row.key[...].string, site: site)
             }
         } catch let problem as Problem where problem.code == "not_found" { return nil }
-    }
-
-    /// Waits for a server that is busy.
-    private func retrying<Value>(_ request: () async throws -> Value) async throws -> Value {
-        for attempt in 1..<Self.attemptsMax {
-            do { return try await request() } catch let problem as Problem
-                where [429, 503].contains(problem.status)
-            {
-                try await Task.sleep(for: .milliseconds(200 * attempt))
-            }
-        }
-        return try await request()
     }
 
     private func failure(_ error: any Error, rows: Rows) -> Failure {
@@ -198,8 +186,20 @@ struct BatchWriter: Sendable {
     }
 }
 
+/// Makes up to ten attempts at a request while the server is busy.
+func retryingWhileBusy<Value>(_ request: () async throws -> Value) async throws -> Value {
+    for attempt in 1..<10 {
+        do { return try await request() } catch let problem as Problem
+            where [429, 503].contains(problem.status)
+        {
+            try await Task.sleep(for: .milliseconds(200 * attempt))
+        }
+    }
+    return try await request()
+}
+
 extension Problem {
-    fileprivate var mayBeAboutOneRow: Bool { [400, 403, 409, 413, 415, 422].contains(status) }
+    var mayBeAboutOneRow: Bool { [400, 403, 409, 413, 415, 422].contains(status) }
 }
 
 extension ImportRecord.Value {

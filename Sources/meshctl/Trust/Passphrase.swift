@@ -25,7 +25,14 @@ enum Passphrase {
             return true
         }
         guard isatty(STDIN_FILENO) == 1 else { return false }
-        let first = try ask("passphrase for the keys: ")
+        let first = try askTwice(for: "the keys")
+        known.withLock { $0 = first }
+        return true
+    }
+
+    /// Prompts for a new passphrase.
+    static func askTwice(for subject: String) throws -> [UInt8] {
+        let first = try ask("passphrase for \(subject): ")
         guard first.count >= SealedBytes.passphraseBytesMin else {
             throw Failure(
                 "the passphrase must have at least \(SealedBytes.passphraseBytesMin) bytes; five random words make a good one"
@@ -34,8 +41,7 @@ enum Passphrase {
         guard try ask("repeat the passphrase: ") == first else {
             throw Failure("the passphrases do not match; nothing was created")
         }
-        known.withLock { $0 = first }
-        return true
+        return first
     }
 
     /// A secret as it lies in the folder.
@@ -69,7 +75,11 @@ enum Passphrase {
     }
 
     private static func fromFile() throws -> [UInt8]? {
-        guard let path = ProcessInfo.processInfo.environment[variable] else { return nil }
+        try ProcessInfo.processInfo.environment[variable].map(read)
+    }
+
+    /// Reads the first line of a file that only its owner may read.
+    static func read(from path: String) throws -> [UInt8] {
         let bytes: [UInt8]
         do { bytes = try DataDirectory.readSecret(path, isBrought: true) } catch {
             throw Failure("\(error)")
@@ -83,7 +93,8 @@ enum Passphrase {
         return line
     }
 
-    private static func atTerminal(_ path: String) throws -> [UInt8]? {
+    /// Prompts for a passphrase; nil if standard input is not a terminal.
+    static func atTerminal(_ path: String) throws -> [UInt8]? {
         guard isatty(STDIN_FILENO) == 1 else { return nil }
         return try ask("passphrase for \(path): ")
     }

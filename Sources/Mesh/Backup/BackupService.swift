@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import MeshAPI
+internal import MeshBackup
+internal import MeshCore
+internal import MeshStore
+internal import MeshTrust
+
+/// Makes backups of a running node.
+package struct BackupService: Sendable {
+    /// How long a snapshot waits for a read that blocks it, and how often it tries.
+    private static let (timeout, retryInterval) = (Duration.seconds(30), Duration.milliseconds(200))
+    /// The files of the data directory that identify the node, besides those in `secretFiles`.
+    private static let identityFiles: Set = [
+        "certificate", "root", "secrets", "seeds", "sealed", "keepers",
+    ]
+    /// A service manager may supply these as credentials instead.
+    private static let secretFiles = ["node.key", "link.key", "mesh.secret"]
+
+    let node: MeshNode
+
+    /// Takes a snapshot with every write acknowledged so far. Blocks on the disk.
+    package func begin(includingContent: Bool) async throws -> PendingBackup {
+        guard let source = node.storage.backups else {
+            throw MeshError(
+                .notImplemented,
+                "this server's storage backend cannot make backups; back up its database with the database's own tools, and the data directory for the keys"
+            )
+        }
+        let database = try await snapshot(of: source)
+        let (root, ticket) = (node.store.identity.root, node.certificate.ticket)
+        let manifest = BackupManifest(
+            mesh: root.name, meshId: "\(root.meshID)", server: "\(ticket.site)/\(ticket.node)",
+            version: meshVersion, createdMs: UInt64(max(0, Date().timeIntervalSince1970 * 1000)),
+            directory: URL(filePath: node.dataDirectory).path, content: includingContent,
+            sealed: node.store.seal != nil)
+        let json = Array(try MeshJSON.encode(manifest)) + [0x0a]
+        // The identity is read after the snapshot, so its root document covers every record.
+        return PendingBackup(
+            node: node, time: Int(manifest.createdMs / 1000),
+            files: try [SnapshotFile(name: BackupManifest.path, bytes: json)] + identity()
+                + database,
+            contentDirectory: includingContent ? node.configuration.content.directory : nil)
+    }
+
+    private func snapshot(of source: any BackupSource) async throws -> [SnapshotFile] {
+        let deadline = ContinuousClock.now + Self.timeout
+        while .now < deadline {
+            if let files = try source.snapshot() { return files }
+            try await Task.sleep(for: Self.retryInterval)
+        }
+        throw MeshError(.busy, "a long read of the database blocks the snapshot; try again")
+    }
+
+    private func identity() throws -> [SnapshotFile] {
+        let (manager, directory) = (FileManager.default, node.dataDirectory)
+        let names = try manager.contentsOfDirectory(atPath: directory).filter {
+            Self.identityFiles.contains($0) || $0.hasPrefix("honours-") && !$0.hasSuffix(".new")
+        }
+        let folders = [node.configuration.credentials, directory].compactMap(\.self)
+        return try (Self.secretFiles + names.sorted()).map { name in
+            let places = Self.secretFiles.contains(name) ? folders : [directory]
+            guard let data = places.compactMap({ manager.contents(atPath: "\($0)/\(name)") }).first
+            else { throw MeshError(.storage, "cannot read \(directory)/\(name)") }
+            return SnapshotFile(name: name, bytes: Array(data))
+        }
+    }
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshBackup
+internal import MeshStore
+
+/// A snapshot that has yet to be sent.
+package struct PendingBackup: Sendable {
+    let node: MeshNode
+    /// Seconds since 1970.
+    let time: Int
+    let files: [SnapshotFile]
+    /// Nil if content is left out.
+    let contentDirectory: String?
+
+    /// Passes the archive to `write`, piece by piece. Call it once. Blocks on the disk.
+    package func send(to write: @escaping ([UInt8]) async throws -> Void) async throws {
+        let archive = PacedArchive(time: time, store: node.store, write: write)
+        do {
+            for file in files {
+                let entry = ArchiveEntry(file.name, .file(size: file.size))
+                try await archive.add(entry, read: file.read)
+            }
+            if let contentDirectory {
+                var content = ContentArchiver(archive: archive)
+                try await content.add(contentDirectory, as: ArchiveEntry.contentDirectory)
+            }
+            try await archive.finish()
+        } catch {
+            node.logger.log(.backupFailed, "A backup failed", metadata: ["error": "\(error)"])
+            throw error
+        }
+        node.logger.log(.backupSent, "Sent a backup", metadata: ["bytes": "\(archive.sentCount)"])
+    }
+}
+
+/// Encodes an archive in chunks, and pauses between them while the store is writing.
+final class PacedArchive {
+    /// The pause as a multiple of the time that a chunk took to read and encode. It also covers
+    /// the work of the receiver, which often shares the host.
+    private static let pauseFactor = 15
+
+    private var encoder: ArchiveEncoder
+    private let store: Store
+    private let write: ([UInt8]) async throws -> Void
+    private var chunkStart = ContinuousClock.now
+    private var transactions: Int
+    /// Until then the store counts as busy. A chunk takes less time than one durable write.
+    private var busyUntil = ContinuousClock.now
+    private(set) var sentCount = 0
+
+    init(time: Int, store: Store, write: @escaping ([UInt8]) async throws -> Void) {
+        encoder = ArchiveEncoder(time: time)
+        self.store = store
+        self.write = write
+        transactions = store.writtenCount
+    }
+
+    func add(_ entry: ArchiveEntry, read: (Range<Int>) throws -> [UInt8] = { _ in [] }) async throws
+    {
+        encoder.begin(entry)
+        let chunk = SnapshotFile.chunkByteCount
+        if case .file(let size) = entry.kind {
+            for start in stride(from: 0, to: size, by: chunk) {
+                encoder.append(try read(start..<min(size, start + chunk)))
+                if encoder.pendingCount >= chunk { try await flush() }
+            }
+        }
+        if encoder.pendingCount >= chunk { try await flush() }
+    }
+
+    func finish() async throws {
+        encoder.finish()
+        try await flush()
+    }
+
+    private func flush() async throws {
+        let work = ContinuousClock.now - chunkStart
+        sentCount += encoder.pendingCount
+        try await write(encoder.take())
+        if transactions != store.writtenCount {
+            (transactions, busyUntil) = (store.writtenCount, .now + .milliseconds(50))
+        }
+        // The limit keeps one stalled read from running into the receiver's timeout.
+        if .now < busyUntil { try await Task.sleep(for: min(work * Self.pauseFactor, .seconds(1))) }
+        chunkStart = .now
+    }
+}

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Why the bytes of a backup were refused.
+package enum BackupError: Error, Hashable, CustomStringConvertible {
+    /// The input does not start like a backup.
+    case notABackup
+    /// The input ends early.
+    case truncated
+    /// The input was changed, and where that shows.
+    case corrupt(String)
+    /// The backup has a format that this program does not know.
+    case newerFormat
+    /// The key of an encrypted backup cannot be recovered, and why.
+    case locked(String)
+
+    /// A predicate for the file's name.
+    package var description: String {
+        switch self {
+        case .notABackup: "is not a Holdfast backup"
+        case .truncated: "is truncated"
+        case .corrupt(let detail): "is corrupt: \(detail)"
+        case .newerFormat: "has a newer format; use the meshctl of the release that made it"
+        case .locked(let reason): "cannot be decrypted: \(reason)"
+        }
+    }
+}

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+
+extension NodeClient {
+    /// Passes a backup of the server to `receive` as a tar archive, piece by piece. It contains the
+    /// server's keys, and is served only on the admin socket.
+    ///
+    /// - Throws: if the server refuses or the response is incomplete.
+    public func backup(
+        includingContent: Bool = false, receive: ([UInt8]) throws -> Void
+    ) async throws {
+        _ = try await connection.download(
+            Call(path: "/v1/backup?content=\(includingContent)"), receive: receive)
+    }
+}

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import NIOCore
+internal import NIOHTTP1
+
+/// A backup of this server.
+struct BackupResource: Sendable {
+    let backups: BackupService
+
+    func get(_ call: Call) async throws -> Response {
+        let content = call.request.parameter("content") ?? "false"
+        guard let includesContent = Bool(content) else {
+            throw Problem(.badQuery, "content must be true or false, not '\(content)'")
+        }
+        let backup = try await backups.begin(includingContent: includesContent)
+        return Response(
+            status: .ok, headers: [.contentType: "application/x-tar", .cacheControl: "no-store"],
+            body: .stream { writer in
+                try await backup.send { try await writer.write(ByteBuffer(bytes: $0)) }
+            })
+    }
+}

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import MeshStore
+internal import Synchronization
+
+/// Takes the snapshot of an open database that a backup contains.
+struct DatabaseSnapshot: BackupSource {
+    let files: DatabaseFiles
+    let records: SQLiteRecords
+    let notes: SQLiteNotes
+    let corruptionGuard: CorruptionGuard
+
+    func snapshot() throws -> [SnapshotFile]? {
+        if let corruption = corruptionGuard.corruption { throw corruption.error }
+        // The notes come first, so that they never claim more than the database holds.
+        let notes = try notes.serialized()
+        guard let pages = try records.afterFullCheckpoint({ try corruptionGuard.beginSnapshot() })
+        else {
+            return nil
+        }
+        let name = String(files.database.split(separator: "/").last ?? "")
+        let verifier = Mutex(PageVerifier())
+        let database = SnapshotFile(name: name, size: pages.size) { range in
+            let bytes = try pages.read(range)
+            let page = verifier.withLock { $0.firstCorruptPage(in: bytes, at: range.lowerBound) }
+            guard let page else { return bytes }
+            let error = Corruption(cause: "page \(page) fails its checksum").error
+            corruptionGuard.note(error)
+            throw error
+        }
+        // Tells a restored server that it still lacks records after a rebuild.
+        let journal = files.disk.contents(of: files.journal).map {
+            SnapshotFile(name: name + DatabaseFiles.journalSuffix, bytes: Array($0))
+        }
+        return [database, SnapshotFile(name: name + "-notes", bytes: notes), journal]
+            .compactMap(\.self)
+    }
+}

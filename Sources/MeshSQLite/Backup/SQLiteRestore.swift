@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshRules
+package import MeshStore
+internal import MeshTrust
+
+/// Prepares copies of a database, which no server has open, for use.
+package enum SQLiteRestore {
+    /// Throws unless a copy made by `sqlite3` is intact, and gives its pages their checksums.
+    ///
+    /// - Parameter verifiesRecords: false if the records are sealed. The server verifies each
+    ///   record as it reads it in any case.
+    package static func adopt(
+        _ path: String, as identity: DataDirectory.Identity, verifiesRecords: Bool
+    ) throws {
+        try StockCopy.check(path)
+        try StockCopy.writeChecksums(path)
+        guard try open(path, { try Meta.get($0, "node") }) == identity.certificate.node.array else {
+            throw StoreError.otherNode
+        }
+        guard verifiesRecords else { return }
+        let records = try SQLiteRecords(
+            path: path, trust: TrustDirectory(root: identity.root, own: identity.certificate))
+        defer { records.close() }
+        var next: FeedPosition? = .beginning
+        while let position = next {
+            next = try records.read { snapshot in
+                let entries = try snapshot.feed(after: position, limit: 256)
+                guard snapshot.damage.isEmpty else {
+                    throw StoreError.unusable("a record fails its checksum")
+                }
+                return entries.last?.position
+            }
+        }
+    }
+
+    /// Makes the next start begin a new writer generation, whatever its host remembers.
+    ///
+    /// The original may have written more since the copy, and no sequence number may be reused.
+    ///
+    /// - Throws: also if this program does not support the schema.
+    package static func endWriterGeneration(_ path: String) throws {
+        try SchemaProbe.check(path)
+        try open(path) { try Meta.remove($0, "epoch") }
+    }
+
+    /// Removes what an earlier database of the same name has left, except its notes.
+    package static func removeRemains(of path: String) {
+        let files = DatabaseFiles(database: path, disk: LocalDisk())
+        files.discardDraft()
+        files.forgetLog()
+    }
+
+    private static func open<T>(_ path: String, _ body: (Database) throws -> T) throws -> T {
+        do {
+            return try PageLayer.withChecksums(path) {
+                let queue = try DatabaseQueue(path: path, configuration: Schema.configuration())
+                let result = try queue.write(body)
+                try queue.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) }
+                try queue.close()
+                return result
+            }
+        } catch { throw StoreError(translating: error) }
+    }
+}

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import Glibc
+internal import MeshStore
+
+/// A copy of the database made by SQLite's `.backup` or `VACUUM INTO`.
+///
+/// Both keep the space for page checksums but do not fill it, so the copy looks corrupt.
+enum StockCopy {
+    private static let pageSize = PageSum.pageByteCount
+    private static let magic = Array("SQLite format 3\0".utf8)
+    // Offsets in the file header ("Database File Format", 1.3).
+    private static let (pageSizeOffset, journalOffsets, reserveOffset) = (16, 18..<20, 20)
+    private static let (pageCountOffset, cookieOffset, versionOffset) = (28, 40, 60)
+    private static let (rollbackJournal, writeAheadLog): (UInt8, UInt8) = (1, 2)
+    /// The schema cookie counts schema changes. Creating our tables takes more than this many.
+    private static let ownCookieMin = 16
+
+    /// Adopts a copy that was put in the database's place. Anything else is left to recovery.
+    ///
+    /// Corruption must not receive valid checksums, so this needs a trace that only copying leaves:
+    /// `VACUUM INTO` turns WAL mode off, and `.backup` restarts the schema cookie.
+    static func adoptIfPresent(in files: DatabaseFiles) throws {
+        guard !PageLayer.isWatching(files.database), files.logSize == 0,
+            let header = try LocalFile(files.database)?.read(pageSize, at: 0),
+            header.starts(with: magic), !PageSum.matches(header, number: 1),
+            PageSum.corrected(header, number: 1) == nil,
+            header[journalOffsets].allSatisfy({ $0 == rollbackJournal })
+                || header.bigEndian(at: cookieOffset) < ownCookieMin,
+            (try? check(files.database)) != nil
+        else { return }
+        files.forgetLog()
+        try writeChecksums(files.database)
+    }
+
+    /// Throws unless the file is a complete and consistent database of a supported schema.
+    static func check(_ path: String) throws {
+        try checkHeader(path)
+        let result: String?
+        do {
+            // Immutable, so that SQLite creates no files beside it.
+            var configuration = Configuration()
+            configuration.readonly = true
+            let escaped = path.utf8.map { "%" + ($0 < 16 ? "0" : "") + String($0, radix: 16) }
+            let queue = try DatabaseQueue(
+                path: "file:\(escaped.joined())?immutable=1", configuration: configuration)
+            defer { try? queue.close() }
+            result = try queue.inDatabase { db in
+                try db.first("PRAGMA integrity_check(1)") { $0.text(0) }
+            }
+        } catch { throw StoreError(translating: error) }
+        guard result == "ok" else {
+            throw StoreError.unusable("it fails SQLite's integrity check: \(result ?? "")")
+        }
+    }
+
+    private static func checkHeader(_ path: String) throws {
+        guard let file = try LocalFile(path) else { throw StoreError.system("read", path) }
+        let header = try file.read(pageSize, at: 0)
+        guard file.size >= header.bigEndian(at: pageCountOffset) * pageSize,
+            file.size > 0, file.size.isMultiple(of: pageSize)
+        else { throw StoreError.unusable("it is truncated") }
+        let version = header.bigEndian(at: versionOffset)
+        try SchemaHistory.released.check(version)
+        guard version != 0, header.bigEndian(at: pageSizeOffset, width: 2) == pageSize,
+            header[reserveOffset] == PageSum.byteCount
+        else {
+            throw StoreError.unusable(
+                "it is another program's database, or was rebuilt from '.dump', which loses the schema version and the space for page checksums; copy with '.backup' or 'VACUUM INTO'"
+            )
+        }
+    }
+
+    /// Writes every page's checksum. Page 1 comes last, so an interrupted pass is repeated.
+    static func writeChecksums(_ path: String) throws {
+        let descriptor = open(path, O_WRONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw StoreError.system("write", path) }
+        defer { close(descriptor) }
+        guard let file = try LocalFile(path) else { throw StoreError.system("read", path) }
+        func write(_ pages: [UInt8], at offset: Int) throws {
+            guard pwrite(descriptor, summed(pages, at: offset), pages.count, offset) == pages.count
+            else { throw StoreError.system("write", path) }
+        }
+        func sync() throws {
+            guard fsync(descriptor) == 0 else { throw StoreError.system("sync", path) }
+        }
+        let (size, chunk) = (file.size, 256 * pageSize)
+        for offset in stride(from: pageSize, to: size, by: chunk) {
+            try write(file.read(min(chunk, size - offset), at: offset), at: offset)
+        }
+        try sync()
+        var header = try file.read(pageSize, at: 0)
+        // Removes the traces of copying, so that later damage to this page leads to a rebuild.
+        for offset in journalOffsets { header[offset] = writeAheadLog }
+        header[cookieOffset + 2] |= 1
+        try write(header, at: 0)
+        try sync()
+    }
+
+    private static func summed(_ pages: [UInt8], at offset: Int) -> [UInt8] {
+        var pages = pages
+        pages.withUnsafeMutableBytes { pages in
+            for start in stride(from: 0, to: pages.count, by: pageSize) {
+                let page = UnsafeRawBufferPointer(rebasing: pages[start..<start + pageSize])
+                let sum = PageSum.of(page, number: Int64((offset + start) / pageSize + 1))
+                pages.storeBytes(
+                    of: sum.littleEndian, toByteOffset: start + PageSum.offset, as: UInt64.self)
+            }
+        }
+        return pages
+    }
+}

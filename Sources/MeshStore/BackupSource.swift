@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A file of a backup, with the content that it had when the snapshot was taken.
+package struct SnapshotFile: Sendable {
+    /// The file's name in the data directory.
+    package let name: String
+    package let size: Int
+    /// Returns exactly the bytes of a range. Ranges must be read once each, in order, and start at
+    /// multiples of `chunkByteCount`.
+    package let read: @Sendable (Range<Int>) throws -> [UInt8]
+
+    /// The most that one read asks for.
+    package static let chunkByteCount = 1 << 18
+
+    /// A file that is read on demand.
+    package init(name: String, size: Int, read: @escaping @Sendable (Range<Int>) throws -> [UInt8])
+    {
+        self.name = name
+        self.size = size
+        self.read = read
+    }
+
+    /// A small file that is held in memory.
+    package init(name: String, bytes: [UInt8]) {
+        self.init(name: name, size: bytes.count) { Array(bytes[$0]) }
+    }
+}
+
+/// An optional capability of a backend: copying its files while it accepts writes.
+package protocol BackupSource: Sendable {
+    /// The files from which the storage can be opened as it is now, with every acknowledged write.
+    /// The snapshot's resources are held until the files are released.
+    ///
+    /// - Returns: nil if a snapshot cannot start at this moment; try again shortly.
+    func snapshot() throws -> [SnapshotFile]?
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshBackup
+import MeshClient
+
+/// What an intact backup holds.
+struct BackupSummary: CustomStringConvertible {
+    let manifest: BackupManifest
+    let byteCount: Int
+
+    var description: String {
+        "\(manifest.server) of mesh '\(manifest.mesh)' as of \(Console.date(manifest.createdMs)) UTC, "
+            + Console.size(byteCount) + (manifest.content ? " with content" : "")
+    }
+}
+
+/// Checks an archive as it passes, and reads its manifest.
+struct BackupVerifier {
+    private let name: String
+    private var decoder = ArchiveDecoder()
+    private var entryCount = 0
+    private var byteCount = 0
+    private var manifest: [UInt8] = []
+    private var missing: Set = ["certificate", "root", "node.key", "mesh.sqlite"]
+
+    /// - Parameter name: the subject of error messages.
+    init(name: String) { self.name = name }
+
+    /// Returns the events of all entries after the manifest.
+    @discardableResult
+    mutating func consume(_ bytes: [UInt8]) throws -> [ArchiveDecoder.Event] {
+        byteCount += bytes.count
+        let events: [ArchiveDecoder.Event]
+        do { events = try decoder.decode(bytes) } catch { throw failure(error) }
+        var rest: [ArchiveDecoder.Event] = []
+        for event in events {
+            switch event {
+            case .entry(let entry):
+                entryCount += 1
+                missing.remove(entry.path)
+            case .content(let bytes) where entryCount == 1:
+                manifest += bytes
+                guard manifest.count <= BackupManifest.byteCountMax else {
+                    throw failure(.corrupt("its manifest is too large"))
+                }
+            case .content: break
+            }
+            if entryCount > 1 { rest.append(event) }
+        }
+        return rest
+    }
+
+    func finish() throws -> BackupSummary {
+        struct Version: Decodable { let format: Int }
+        do { try decoder.finish() } catch { throw failure(error) }
+        let json = Data(manifest)
+        if let version = try? MeshJSON.decode(Version.self, from: json),
+            version.format > BackupManifest.currentFormat
+        {
+            throw failure(.newerFormat)
+        }
+        guard let manifest = try? MeshJSON.decode(BackupManifest.self, from: json) else {
+            throw failure(.corrupt("its manifest is malformed"))
+        }
+        if let path = missing.min() { throw failure(.corrupt("it lacks the file \(path)")) }
+        return BackupSummary(manifest: manifest, byteCount: byteCount)
+    }
+
+    func failure(_ error: BackupError) -> Failure { Failure("\(name) \(error)") }
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Glibc
+import MeshBackup
+import MeshIdentity
+import MeshSetup
+
+/// A new version of a file, which takes its place atomically or leaves no trace.
+final class DraftFile {
+    /// `O_TMPFILE`, which Glibc hides behind `_GNU_SOURCE`.
+    private static let unnamed: CInt = 0o20_000_000 | O_DIRECTORY
+    /// Flushing in steps keeps a server's syncs from waiting behind the whole file.
+    private static let syncInterval = 8 << 20
+
+    private let path: String
+    private let temporary: String
+    private let file: OpenFile
+    private var isNamed = false
+    private var unsynced = 0
+
+    /// Whether a path is a regular file or absent. Renaming over a device or pipe would remove it.
+    static func canReplace(_ path: String) -> Bool {
+        var status = stat()
+        let isDescriptor = path == "/dev/stdout" || path.hasPrefix("/dev/fd/")
+        return !isDescriptor && (stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG)
+    }
+
+    init(replacing target: String) throws {
+        path = URL(filePath: target).resolvingSymlinksInPath().path
+        try Self.protectServerFile(at: path)
+        temporary = "\(path).\(getpid()).partial"
+        // Where the file system allows it the draft has no name, so not even SIGKILL leaves it.
+        var descriptor: CInt = -1
+        if access("/proc/self/fd", F_OK) == 0 {
+            descriptor = open(DataDirectory.folder(of: path), Self.unnamed | O_RDWR, 0o600)
+        }
+        if descriptor < 0 {
+            descriptor = open(temporary, O_RDWR | O_CREAT | O_EXCL, 0o600)
+            isNamed = descriptor >= 0
+        }
+        file = try OpenFile(descriptor, name: target, verb: "write")
+    }
+
+    /// In a running server's directory, only an earlier backup may be replaced.
+    private static func protectServerFile(at path: String) throws {
+        guard ServerClaim.exists(on: DataDirectory.folder(of: path)), access(path, F_OK) == 0
+        else { return }
+        let start = try OpenFile(open(path, O_RDONLY), name: path).read(BackupCipher.magic.count)
+        guard start == BackupCipher.magic || start.starts(with: BackupManifest.path.utf8) else {
+            throw Failure("\(path) belongs to a running server; give the backup another name")
+        }
+    }
+
+    deinit { if isNamed { unlink(temporary) } }
+
+    func write(_ bytes: [UInt8]) throws {
+        try file.write(bytes[...])
+        unsynced += bytes.count
+        if unsynced >= Self.syncInterval { try flush() }
+    }
+
+    /// The draft from its start, as the disk returns it.
+    func reopen() throws -> OpenFile {
+        try flush()
+        try file.rewind()
+        return file
+    }
+
+    func commit() throws {
+        if !isNamed {
+            let source = "/proc/self/fd/\(file.descriptor)"
+            guard linkat(AT_FDCWD, source, AT_FDCWD, temporary, AT_SYMLINK_FOLLOW) == 0 else {
+                throw Failure.system("create", temporary)
+            }
+            isNamed = true
+        }
+        guard rename(temporary, path) == 0 else { throw Failure.system("replace", path) }
+        isNamed = false
+        try OpenFile.sync(directory: DataDirectory.folder(of: path))
+    }
+
+    /// Also drops the pages from the cache, where they would displace the server's.
+    private func flush() throws {
+        try file.sync()
+        posix_fadvise(file.descriptor, 0, 0, POSIX_FADV_DONTNEED)
+        unsynced = 0
+    }
+}

@@ -1,0 +1,183 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Glibc
+import MeshBackup
+import MeshClient
+import MeshCore
+import MeshIdentity
+import MeshProcess
+import MeshReplication
+import MeshSQLite
+import MeshStore
+import MeshTrust
+
+/// Previews how a namespace differs from a backup, then writes the old values back.
+struct NamespaceRestore {
+    private typealias Counts = [KeyDifference.Kind: Int]
+
+    private static let previewWritesMax = 20
+
+    let namespace: String
+    let options: ValueOptions
+    let client: NodeClient
+
+    /// - Parameter localKeys: identifies the server of a database that `sqlite3` copied.
+    func run(from input: BackupInput, localKeys: DataDirectory) async throws {
+        let server = try await client.status()
+        let (plan, counts) = try await StagingArea.withTemporary { staging in
+            let backup = try open(input, in: staging, localKeys: localKeys)
+            defer { backup.close() }
+            guard "\(backup.identity.root.meshID)" == server.meshId else {
+                throw Failure(
+                    "\(input.name) is from another mesh ('\(backup.identity.root.name)') than the server ('\(server.mesh)')"
+                )
+            }
+            let plan = try RestorePlan(namespace: namespace, in: staging.path)
+            return (plan, try await compare(backup, ownSite: server.site, into: plan))
+        }
+        try await preview(plan, counts)
+        guard plan.writeCount > 0 else { return Console.line("nothing to restore") }
+        if options.dryRun { return }
+        try confirm(plan)
+        try await apply(plan)
+    }
+
+    /// Opening the copy migrates it, if it has an older schema.
+    private func open(_ input: BackupInput, in staging: StagingArea, localKeys: DataDirectory)
+        throws -> Store
+    {
+        let keys = input.isDatabase ? localKeys : DataDirectory(staging.path)
+        if input.isDatabase {
+            _ = try staging.adopt(input, keysIn: keys)
+        } else {
+            Console.line("backup of \(try staging.extract(input, isComplete: false))")
+        }
+        guard try keys.sealing() == .none else {
+            throw Failure(
+                "the records in \(input.name) are encrypted at rest, and it lacks their key; use the backup of a server that is not sealed, such as the centre"
+            )
+        }
+        return try Store(
+            path: staging.database, identity: keys.identity(), lock: nil,
+            wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
+    }
+
+    private func compare(_ backup: Store, ownSite: String, into plan: RestorePlan) async throws
+        -> [(Scope, Counts)]
+    {
+        let policy = try await sharedPolicy(backup)
+        let held = try backup.scopes().filter { $0.namespace == namespace }.sorted()
+        let wanted = policy.scope(of: namespace, site: options.site ?? ownSite)
+        let scopes = held.filter {
+            $0 == wanted || options.site == "*" && wanted.siteName != nil && $0.siteName != nil
+        }
+        let others = held.filter { !scopes.contains($0) }
+        if !others.isEmpty {
+            let more = others.count > 1 ? " and \(others.count - 1) more" : ""
+            let advice = wanted.siteName == nil ? "" : "; select sites with --site"
+            Console.complain("leaving out \(others[0])\(more)\(advice)")
+        }
+        guard !scopes.isEmpty else {
+            throw Failure("the backup has no records of \(wanted)", code: 4)
+        }
+        var all: [(Scope, Counts)] = []
+        for scope in scopes {
+            var counts = Counts()
+            try await ScopeComparison(
+                backup: backup, client: client, scope: scope, prefix: options.prefix ?? "",
+                merge: policy.merge
+            ).run { difference in
+                counts[difference.kind, default: 0] += 1
+                guard undoes(difference.kind) else { return }
+                for write in difference.writes { try plan.add(write, site: scope.siteName) }
+            }
+            all.append((scope, counts))
+        }
+        if options.deleteAdded, [.log, .counter].contains(policy.merge) {
+            Console.complain("added keys stay, because a \(policy.merge.name) has no deletion")
+        }
+        return all
+    }
+
+    /// The namespace's policy in the backup, if the server stores it in the same way.
+    private func sharedPolicy(_ backup: Store) async throws -> NamespacePolicy {
+        guard let policy = try backup.policy(of: namespace) else {
+            throw Failure("the backup has no namespace '\(namespace)'", code: 4)
+        }
+        let views = try await client.namespaces().namespaces.filter { $0.name == namespace }
+        guard let live = views.first(where: { $0.current == true }) ?? views.first else {
+            throw Failure("the server has no namespace '\(namespace)'; create it first", code: 4)
+        }
+        guard live.merge == policy.merge.name else {
+            throw Failure(
+                "'\(namespace)' has the merge kind \(policy.merge.name) in the backup and \(live.merge) on the server"
+            )
+        }
+        return policy
+    }
+
+    private func undoes(_ kind: KeyDifference.Kind) -> Bool {
+        switch kind {
+        case .deleted: true
+        case .changed: !options.onlyDeleted
+        case .added: options.deleteAdded
+        case .unchanged, .irreversible: false
+        }
+    }
+
+    private func preview(_ plan: RestorePlan, _ scopes: [(Scope, Counts)]) async throws {
+        Console.table(
+            ["SCOPE", "UNCHANGED", "DELETED", "CHANGED", "ADDED", "IRREVERSIBLE"],
+            scopes.map { scope, counts in
+                ["\(scope)"] + KeyDifference.Kind.allCases.map { "\(counts[$0] ?? 0)" }
+            }, noHeaders: false)
+        var remaining = options.dryRun ? plan.writeCount : Self.previewWritesMax
+        let hidden = plan.writeCount - remaining
+        try await plan.forEachBatch { batch in
+            for write in batch.writes.prefix(remaining) {
+                let verb =
+                    write.op != "put" ? write.op : write.ifAbsent == true ? "recreate" : "revert"
+                let details = [write.by.map { " by \($0)" }, batch.site.map { " at \($0)" }]
+                Console.line("\(verb) \(write.key)\(details.compactMap(\.self).joined())")
+            }
+            remaining -= batch.writes.count
+            return remaining > 0
+        }
+        if hidden > 0 { Console.line("and \(hidden) more; --dry-run lists them all") }
+    }
+
+    private func confirm(_ plan: RestorePlan) throws {
+        if options.yes { return }
+        guard isatty(STDIN_FILENO) == 1 else {
+            throw Failure("nothing was written; add --yes to make \(Self.writes(plan.writeCount))")
+        }
+        StandardStream.errors.write("make \(Self.writes(plan.writeCount))? [y/N] ".utf8)
+        let answer = readLine()?.trimmingCharacters(in: .whitespaces).lowercased()
+        guard answer == "y" || answer == "yes" else {
+            throw Failure("not confirmed; nothing was written")
+        }
+    }
+
+    private func apply(_ plan: RestorePlan) async throws {
+        var writer = PlanWriter(client: client)
+        var outcome: String { "made \(writer.writtenCount) of \(Self.writes(plan.writeCount))" }
+        do {
+            try await plan.forEachBatch {
+                try await writer.send($0)
+                return true
+            }
+        } catch {
+            Console.complain("\(outcome); run the command again to continue")
+            throw error
+        }
+        guard writer.refusedCount == 0 else {
+            throw Failure("\(outcome); the server refused \(writer.refusedCount)")
+        }
+        Console.line("restored '\(namespace)' with \(Self.writes(writer.writtenCount))")
+    }
+
+    private static func writes(_ count: Int) -> String {
+        count == 1 ? "1 write" : "\(count) writes"
+    }
+}

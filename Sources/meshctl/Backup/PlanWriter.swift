@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshClient
+
+/// Sends the batches of a restore. A key that the server refuses is reported, and the rest go on.
+struct PlanWriter {
+    private static let reportsMax = 20
+
+    private let client: NodeClient
+    private(set) var writtenCount = 0
+    private(set) var refusedCount = 0
+    private var reportCount = 0
+
+    init(client: NodeClient) { self.client = client }
+
+    mutating func send(_ batch: BatchRequest) async throws {
+        do {
+            let key = "restore-\(UUID())"
+            _ = try await retryingWhileBusy { try await client.batch(batch, idempotencyKey: key) }
+            writtenCount += batch.writes.count
+        } catch let problem as Problem where problem.code == "not_granted" {
+            refuse(batch, "\(problem.detail); run this against a server that may")
+        } catch let problem as Problem where problem.mayBeAboutOneRow || problem.status == 412 {
+            guard batch.writes.count == 1, let write = batch.writes.first else {
+                return try await sendHalves(of: batch)
+            }
+            let reason =
+                problem.status == 412
+                ? "it has changed since the preview" : problem.detail.trimmingPrefix("write 0: ")
+            refuse(batch, "'\(write.key)' was not restored: \(reason)")
+        }
+    }
+
+    private mutating func sendHalves(of batch: BatchRequest) async throws {
+        let middle = batch.writes.count / 2
+        for half in [batch.writes[..<middle], batch.writes[middle...]] {
+            try await send(
+                BatchRequest(namespace: batch.namespace, site: batch.site, writes: Array(half)))
+        }
+    }
+
+    private mutating func refuse(_ batch: BatchRequest, _ message: String) {
+        refusedCount += batch.writes.count
+        reportCount += 1
+        if reportCount <= Self.reportsMax { Console.complain(message) }
+    }
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Glibc
+import MeshClient
+
+/// The writes that a preview has shown, in batches. They wait in an unlinked file, so a namespace
+/// of any size needs little memory.
+final class RestorePlan {
+    private static let (writesMax, byteCountMax) = (500, 512 << 10)
+
+    private let namespace: String
+    private let file: OpenFile
+    private var batch: BatchRequest
+    private var batchByteCount = 0
+    private var batchByteCounts: [Int] = []
+    private(set) var writeCount = 0
+
+    init(namespace: String, in directory: String) throws {
+        self.namespace = namespace
+        batch = BatchRequest(writes: [])
+        file = try OpenFile(creating: directory + "/plan")
+        unlink(file.name)
+    }
+
+    func add(_ write: BatchWrite, site: String?) throws {
+        if batch.site != site || batch.writes.count == Self.writesMax
+            || batchByteCount >= Self.byteCountMax
+        {
+            try flush()
+        }
+        batch.site = site
+        batch.writes.append(write)
+        batchByteCount += write.key.utf8.count + (write.base64?.utf8.count ?? 0)
+        writeCount += 1
+    }
+
+    /// Visits the batches until `visit` returns false. Nothing may be added afterwards.
+    func forEachBatch(_ visit: (BatchRequest) async throws -> Bool) async throws {
+        try flush()
+        try file.rewind()
+        for count in batchByteCounts {
+            let batch = try JSONDecoder().decode(BatchRequest.self, from: Data(file.read(count)))
+            guard try await visit(batch) else { return }
+        }
+    }
+
+    private func flush() throws {
+        guard !batch.writes.isEmpty else { return }
+        batch.namespace = namespace
+        let bytes = Array(try JSONEncoder().encode(batch))
+        try file.write(bytes[...])
+        batchByteCounts.append(bytes.count)
+        (batch.writes, batchByteCount) = ([], 0)
+    }
+}

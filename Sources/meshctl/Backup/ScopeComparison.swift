@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshClient
+import MeshCore
+import MeshReplication
+import MeshRules
+import MeshStore
+
+/// Walks one scope of a backup and of a server in key order, a page of each at a time.
+struct ScopeComparison {
+    private struct Cursor {
+        private var page: ArraySlice<KeyValues> = []
+        private var after: String?
+        private var isAtEnd = false
+        private let load: (String?) async throws -> (page: [KeyValues], next: String?)
+
+        init(load: @escaping (String?) async throws -> (page: [KeyValues], next: String?)) {
+            self.load = load
+        }
+
+        mutating func peek() async throws -> [UInt8]? {
+            while page.isEmpty, !isAtEnd {
+                let (keys, next) = try await load(after)
+                (page, after, isAtEnd) = (keys[...], next, next == nil)
+            }
+            return page.first?.key
+        }
+
+        mutating func take(_ key: [UInt8]) -> KeyValues? {
+            page.first?.key == key ? page.popFirst() : nil
+        }
+    }
+
+    private static let pageSize = 250
+
+    let backup: Store
+    let client: NodeClient
+    let scope: Scope
+    let prefix: String
+    let merge: MergeKind
+
+    func run(visit: (KeyDifference) throws -> Void) async throws {
+        var (old, live) = (
+            Cursor { try oldPage(after: $0) }, Cursor { try await livePage(after: $0) }
+        )
+        while true {
+            let heads = [try await old.peek(), try await live.peek()].compactMap(\.self)
+            guard let key = heads.min(by: { $0.lexicographicallyPrecedes($1) }) else { break }
+            try visit(
+                KeyDifference(key: key, old: old.take(key), live: live.take(key), merge: merge))
+        }
+        // A missing record would pass for a key that was added since.
+        backup.settle()
+        guard try backup.damageCount(in: scope) == 0 else {
+            throw Failure(
+                "the backup lacks records of \(scope) that were corrupt; use another backup")
+        }
+    }
+
+    private func oldPage(after: String?) throws -> (page: [KeyValues], next: String?) {
+        let states = try backup.list(
+            scope, prefix: Array(prefix.utf8), after: after.map { try RecordKey($0) },
+            limit: Self.pageSize)
+        let page = states.map { state in
+            KeyValues(
+                key: state.key.utf8,
+                values: state.listed.map {
+                    KeyValues.Value(contentType: $0.record.contentType, body: $0.record.body)
+                })
+        }
+        return (page, states.count == Self.pageSize ? states.last?.key.description : nil)
+    }
+
+    private func livePage(after: String?) async throws -> (page: [KeyValues], next: String?) {
+        let listed = try await client.list(
+            scope.namespace, prefix: prefix, after: after, site: scope.siteName)
+        var page: [KeyValues] = []
+        for record in listed.records {
+            let key = Array(record.key.utf8)
+            if page.last?.key != key {
+                page.append(KeyValues(key: key, values: [], etag: record.etag))
+            }
+            page[page.count - 1].values.append(
+                KeyValues.Value(contentType: record.contentType, body: Array(record.body)))
+        }
+        return (page, listed.next)
+    }
+}
+
+extension Scope {
+    /// The site, in a per-site namespace.
+    var siteName: String? { if case .site(let name) = audience { name } else { nil } }
+}

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Dispatch
+import Foundation
+import Glibc
+import MeshBackup
+import MeshIdentity
+import MeshSQLite
+import MeshStore
+
+/// A private directory in which a backup is unpacked and checked. It is removed afterwards, also
+/// when the command is interrupted.
+struct StagingArea {
+    let path: String
+
+    var database: String { DataDirectory(path).database }
+
+    /// Runs `body` in a new directory under `$TMPDIR`, or `/var/tmp`, which is rarely in memory.
+    static func withTemporary<T>(_ body: (StagingArea) async throws -> T) async throws -> T {
+        let parent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/var/tmp"
+        return try await with(path: "\(parent)/holdfast-restore-\(UUID())", body)
+    }
+
+    static func with<T>(path: String, _ body: (StagingArea) async throws -> T) async throws -> T {
+        guard mkdir(path, 0o700) == 0 else { throw Failure.system("create", path) }
+        let handlers = [SIGINT, SIGTERM, SIGHUP].compactMap { number in
+            // A signal that is ignored, as under nohup, stays so.
+            signal(number, SIG_IGN) == nil ? (number, removing(path, on: number)) : nil
+        }
+        defer {
+            try? FileManager.default.removeItem(atPath: path)
+            for (number, source) in handlers {
+                signal(number, SIG_DFL)
+                source.cancel()
+            }
+        }
+        return try await body(StagingArea(path: path))
+    }
+
+    private static func removing(_ path: String, on number: CInt) -> any DispatchSourceSignal {
+        let source = DispatchSource.makeSignalSource(signal: number)
+        source.setEventHandler {
+            try? FileManager.default.removeItem(atPath: path)
+            _exit(128 + number)
+        }
+        source.activate()
+        return source
+    }
+
+    /// Unpacks and verifies an archive.
+    ///
+    /// - Parameter isComplete: whether to include content and make everything durable.
+    func extract(_ input: BackupInput, isComplete: Bool) throws -> BackupSummary {
+        var (file, directories) = (OpenFile?.none, [String]())
+        let summary = try input.read { event in
+            switch event {
+            case .content(let bytes): try file?.write(bytes)
+            case .entry(let entry):
+                if isComplete { try file?.sync() }
+                file = isComplete || !entry.isContent ? try create(entry) : nil
+                if entry.kind == .directory { directories.append(entry.path) }
+            }
+        }
+        if isComplete {
+            try file?.sync()
+            for directory in directories { try OpenFile.sync(directory: "\(path)/\(directory)") }
+        }
+        return summary
+    }
+
+    /// Copies a database made by `sqlite3`, verifies it, and gives its pages their checksums.
+    ///
+    /// - Parameter directory: holds the keys of the server whose database was copied.
+    func adopt(_ input: BackupInput, keysIn directory: DataDirectory) throws
+        -> DataDirectory.Identity
+    {
+        guard directory.isJoined else {
+            throw Failure(
+                "\(input.name) is a database without its server's keys, and \(directory.path) has none; put the other files of that server's data directory there first"
+            )
+        }
+        let identity = try directory.identity()
+        let isSealed = try directory.sealing() != .none
+        try input.copy(to: database)
+        do { try SQLiteRestore.adopt(database, as: identity, verifiesRecords: !isSealed) } catch {
+            throw Failure("\(input.name) cannot be used: \(error)")
+        }
+        return identity
+    }
+
+    private func create(_ entry: ArchiveEntry) throws -> OpenFile? {
+        let target = "\(path)/\(entry.path)"
+        let isCreated: Bool
+        switch entry.kind {
+        case .file:
+            return try OpenFile(creating: target, mode: entry.isContent ? entry.mode : 0o600)
+        case .directory: isCreated = mkdir(target, 0o700) == 0 && chmod(target, 0o755) == 0
+        case .symbolicLink(let destination): isCreated = symlink(destination, target) == 0
+        case .hardLink(let first): isCreated = link("\(path)/\(first)", target) == 0
+        }
+        guard isCreated else { throw Failure.system("create", target) }
+        return nil
+    }
+}

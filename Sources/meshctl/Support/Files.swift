@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Glibc
+
+extension Failure {
+    /// The failure of the last system call.
+    static func system(_ verb: String, _ path: String) -> Failure {
+        Failure("cannot \(verb) \(path): \(String(cString: strerror(errno)))")
+    }
+}
+
+/// An open file whose errors name it.
+final class OpenFile {
+    private static let chunkByteCount = 1 << 18
+
+    let descriptor: CInt
+    let name: String
+
+    /// Takes over a descriptor, or reports why it could not be opened.
+    init(_ descriptor: CInt, name: String, verb: String = "open") throws {
+        guard descriptor >= 0 else { throw Failure.system(verb, name) }
+        self.descriptor = descriptor
+        self.name = name
+    }
+
+    /// Creates a file that must not exist.
+    convenience init(creating path: String, mode: UInt32 = 0o600) throws {
+        try self.init(
+            open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600), name: path, verb: "create")
+        guard fchmod(descriptor, mode) == 0 else { throw Failure.system("set the mode of", path) }
+    }
+
+    deinit { close(descriptor) }
+
+    /// Returns fewer bytes than asked for only at the end of the file.
+    func read(_ count: Int = chunkByteCount) throws -> [UInt8] {
+        try [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
+            while filled < count {
+                let more = Glibc.read(
+                    descriptor, buffer.baseAddress?.advanced(by: filled), count - filled)
+                if more == 0 { break }
+                if more > 0 { filled += more } else { try retry("read", when: POLLIN) }
+            }
+        }
+    }
+
+    func write(_ bytes: ArraySlice<UInt8>) throws {
+        var rest = bytes
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+            if count >= 0 {
+                rest = rest.dropFirst(count)
+            } else {
+                try retry("write", when: POLLOUT)
+            }
+        }
+    }
+
+    func sync() throws {
+        guard fsync(descriptor) == 0 else { throw Failure.system("write", name) }
+    }
+
+    func rewind() throws {
+        guard lseek(descriptor, 0, SEEK_SET) == 0 else { throw Failure.system("read", name) }
+    }
+
+    /// Makes the entries of a directory durable.
+    static func sync(directory: String) throws {
+        try OpenFile(open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC), name: directory).sync()
+    }
+
+    /// An inherited pipe may be non-blocking.
+    private func retry(_ verb: String, when event: CInt) throws {
+        guard errno == EINTR || errno == EAGAIN else { throw Failure.system(verb, name) }
+        var waiting = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+        poll(&waiting, 1, -1)
+    }
+}
+
+/// Lets root act as a directory's owner, so that the service user can open the new files.
+func asOwner<T>(of directory: String, _ body: () async throws -> T) async throws -> T {
+    var owner = stat()
+    guard geteuid() == 0, stat(directory, &owner) == 0, owner.st_uid != 0 else {
+        return try await body()
+    }
+    let group = getegid()
+    defer { _ = (seteuid(0), setegid(group)) }
+    guard setegid(owner.st_gid) == 0, seteuid(owner.st_uid) == 0 else {
+        throw Failure("cannot switch to user \(owner.st_uid), who owns \(directory)")
+    }
+    return try await body()
+}
