@@ -45,6 +45,8 @@ package enum LogCode: String, CaseIterable, Sendable {
     case folderUnused = "folder_unused"
     case erasureDone = "erasure_done"
     case erasureDelayed = "erasure_delayed"
+    case backupSent = "backup_sent"
+    case backupFailed = "backup_failed"
 
     // Content.
     case contentUnreadable = "content_unreadable"
@@ -85,7 +87,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .retentionFailed:
             .records
         case .erasureDone, .erasureDelayed: .records
-        case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified: .records
+        case .backupSent, .backupFailed: .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
             .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
             .content
@@ -111,6 +113,8 @@ package enum LogCode: String, CaseIterable, Sendable {
             .settingsWrong:
             .error
         case .databaseRebuilt, .retryUnverified, .retentionFailed: .warning
+        case .backupSent: .notice
+        case .backupFailed: .error
         case .operatorAction: .notice
         case .erasureDone: .notice
         case .erasureDelayed: .warning

@@ -80,11 +80,10 @@ struct DatabaseImage {
 
     /// Whether the pointer map lists a page as free, in which case it may hold deleted rows.
     func isUnused(_ number: Int) throws -> Bool {
-        guard let entry = PointerMapEntry(ofPage: number) else {
-            return number == PointerMapEntry.lockPage
+        try PointerMap.isUnused(number) {
+            let map = try page($0)
+            return map.isIntact ? map.bytes : nil
         }
-        let map = try page(entry.mapPage)
-        return map.isIntact && entry.kind(in: map.bytes) == .free
     }
 
     private func page(_ number: Int) throws -> Page {

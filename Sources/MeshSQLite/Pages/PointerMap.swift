@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The pages in which SQLite records the role of every other page ("Database File Format", 1.8).
+enum PointerMap {
+    enum Kind: UInt8 {
+        case treeRoot = 1
+        case free, firstOverflow, laterOverflow, treeNode
+    }
+
+    /// SQLite never uses the page that holds its lock bytes.
+    private static let lockPage = (1 << 30) / PageSum.pageByteCount + 1
+    private static let entrySize = 5
+
+    /// The number of the map page that covers a page.
+    static func page(for number: Int) -> Int {
+        let span = PageSum.offset / entrySize + 1
+        let page = max(0, number - 2) / span * span + 2
+        return page == lockPage ? page + 1 : page
+    }
+
+    /// The role of a page; nil for page 1, the lock page and the map's own pages.
+    ///
+    /// - Parameter read: returns a map page by its number, or nil if it is corrupt.
+    static func kind(of number: Int, read: (Int) throws -> [UInt8]?) rethrows -> Kind? {
+        let page = page(for: number)
+        guard number > page, number != lockPage else { return nil }
+        return try read(page).flatMap { Kind(rawValue: $0[(number - page - 1) * entrySize]) }
+    }
+
+    /// Whether a page is free or the lock page.
+    static func isUnused(_ number: Int, read: (Int) throws -> [UInt8]?) rethrows -> Bool {
+        try number == lockPage || kind(of: number, read: read) == .free
+    }
+}
