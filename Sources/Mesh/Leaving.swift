@@ -67,7 +67,9 @@ extension MeshNode {
         // What was accepted before is in the store once this is answered: jobs are done in order.
         do { _ = try await store.ingest([]) } catch { if !isForced { throw error } }
         if !isForced { try await lookAtWards() }
-        let scopes = try store.scopes()
+        // No peer compares a former group, so its scopes can only be left once they are drained.
+        let unsent = await snapshot().unsent ?? [:]
+        let scopes = try store.scopes().filter { !store.fleet.isWithdrawn($0) || unsent[$0] != nil }
         let answer = await withCheckedContinuation { continuation in
             leaving.withLock { $0 = .asks(continuation) }
             // Where nothing is taken any more, the node ends.

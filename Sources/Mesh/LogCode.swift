@@ -13,6 +13,8 @@ package enum LogCode: String, CaseIterable, Sendable {
     case connectionFailed = "connection_failed"
     case dialFailed = "dial_failed"
     case seedWrong = "seed_wrong"
+    case fleetChanged = "fleet_changed"
+    case fleetNotSaved = "fleet_not_saved"
     case memberChanged = "member_changed"
     case clockCorrected = "clock_corrected"
     case addressTaken = "address_taken"
@@ -77,6 +79,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .approvalRefused, .approvalNotKept, .approvalWanted, .revoked, .ticketUsedTwice,
             .locked, .keyHanded:
             .trust
+        case .fleetChanged, .fleetNotSaved: .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified: .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
@@ -104,6 +107,8 @@ package enum LogCode: String, CaseIterable, Sendable {
             .settingsWrong:
             .error
         case .databaseRebuilt, .retryUnverified: .warning
+        case .fleetChanged: .notice
+        case .fleetNotSaved: .error
         case .operatorAction: .notice
         case .databaseCorrupt, .probeFailed: .error
         case .diskFailed, .revoked, .writesLost: .critical

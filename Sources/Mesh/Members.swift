@@ -70,6 +70,7 @@ extension MeshNode {
         post(.mayDial(configuration.networks + BeaconPort.attachedNetworks()))
         post(.revoked((try? store.revocations()) ?? []))
         post(.known(knownNodes()))
+        post(.fleet(store.fleet.state))
         post(.recalledDelivery((try? store.storedDelivery()) ?? []))
         if let seal = store.seal { post(.sealed(under: seal)) }
         post(.keepsLosers(of: (try? store.nodesWithLosers()) ?? []))

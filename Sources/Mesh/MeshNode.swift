@@ -45,6 +45,7 @@ public final class MeshNode: Sendable {
     let beaconBudget = Mutex(Budget(perSecond: 500))
     private let lane: StoreLane
     let files = FileLane()
+    private let fleetRecorder = FleetRecorder()
     let contentLane: ContentLane
     private let started = ContinuousClock.now
     private let failure = Mutex<(any Error)?>(nil)
@@ -102,8 +103,8 @@ public final class MeshNode: Sendable {
         if !configuration.allowVolatile { try directory.checkFileSystem() }
     }
 
-    /// This node's certificate.
-    package var certificate: Certificate { store.identity.certificate }
+    /// This node's certificate, with its current groups.
+    package var certificate: Certificate { store.fleet.certificate }
 
     /// Where the node's files are.
     package var dataDirectory: String { configuration.dataDirectory }
@@ -127,6 +128,10 @@ public final class MeshNode: Sendable {
         observers.revoked = { list in
             _ = feed.yield(.input(.revoked(list)))
             content.readAnew()
+        }
+        observers.fleetChanged = { state in
+            _ = feed.yield(.input(.fleet(state)))
+            content.regroup()
         }
         // As long as another has what has rotted here, it is one disk from being lost.
         observers.damaged = { _ = feed.yield(.input(.syncNow)) }
@@ -162,6 +167,9 @@ public final class MeshNode: Sendable {
             }
             tasks.addTask(executorPreference: store.readers) {
                 await self.fleet.inquiries.respond()
+            }
+            tasks.addTask(executorPreference: store.readers) {
+                await self.fleetRecorder.run(on: self)
             }
             if configuration.discovery { tasks.addTask { await self.refresh(beacons) } }
             if var shared = configuration.siteAddress.flatMap({ SharedAddress($0, of: self) }) {
@@ -252,23 +260,14 @@ public final class MeshNode: Sendable {
     /// Compares with every peer now.
     package func syncNow() { post(.syncNow) }
 
-    /// Where to begin: those of the settings and those of the ticket.
-    private func seeds(of identity: DataDirectory.Identity) -> [Address] {
-        let all = Set(configuration.seeds + identity.seeds).sorted()
-        for text in all where Address(text) == nil {
-            logger.log(
-                .seedWrong, "Ignoring a seed that is not HOST:PORT",
-                metadata: ["seed": "\(text)"])
-        }
-        return all.compactMap { Address($0) }
-    }
-
     private func drive(_ port: LinkPort, _ beacons: BeaconPort, listening: Int) async {
         let identity = store.identity
         var generator = SystemRandomNumberGenerator()
         var engine = Engine(
             own: identity.certificate, membership: membership(listening, seed: generator.next()),
-            seeds: seeds(of: identity), secrets: identity.secrets.changes,
+            seeds: addresses(ofSeeds: identity.seeds),
+            configuredSeeds: addresses(ofSeeds: configuration.seeds),
+            secrets: identity.secrets.changes,
             seed: generator.next(), now: now)
         for await item in inbox {
             switch item {
@@ -378,6 +377,7 @@ public final class MeshNode: Sendable {
             store.transfer(wish) { _ = self.post(.transferred(id)) }
         case .rightsSought(let number, let holder): rightsSought(number, from: holder)
         case .keeper(let address): noteKeeper(address)
+        case .fleetApplied(let receipt, let seeds): fleetRecorder.add(receipt, seeds)
         case .note(let notice, let id):
             logger.log(
                 notice.code, "\(notice)", metadata: id.map { ["link.id": "\($0.number)"] } ?? [:])

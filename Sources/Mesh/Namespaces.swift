@@ -96,7 +96,9 @@ package struct Namespaces: Sendable {
     package func export(
         _ namespace: String
     ) throws -> @Sendable (LineWriter) async throws -> Void {
-        let scopes = try store.scopes().filter { $0.namespace == namespace }
+        let scopes = try store.scopes().filter {
+            $0.namespace == namespace && !store.fleet.isWithdrawn($0)
+        }
         guard !scopes.isEmpty else {
             throw Problem(.notFound, "this server stores no records of '\(namespace)'")
         }

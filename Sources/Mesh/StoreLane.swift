@@ -46,7 +46,7 @@ package enum StoreWork: Sendable {
         case .rewriteUnproven(let sites): self = .rewriteUnproven(exceptOf: sites)
         case .keepReports(let reports, let delivered): self = .keepReports(reports, delivered)
         case .send, .close, .dial, .datagram, .beacon, .correctClock, .note, .adopt, .enrol,
-            .handedOver, .keeper, .acknowledged, .rightsSought, .transfer:
+            .handedOver, .keeper, .acknowledged, .rightsSought, .transfer, .fleetApplied:
             return nil
         }
     }

@@ -84,7 +84,9 @@ extension MeshNode {
         do {
             let approved = try Certificate(decoding: bytes, root: store.identity.root)
             try renewal.withLock { renewal in
-                guard try configuration.directory.adopt(approved, instead: certificate) else {
+                guard
+                    try configuration.directory.adopt(approved, instead: store.identity.certificate)
+                else {
                     return count(.approvalRefused)
                 }
                 renewal = .now

@@ -124,7 +124,7 @@ public final class Unlocking: Sendable {
         let port = linkPort(identity, connections, feed: feed)
         let beacons = beaconPort(identity, feed)
         let addresses =
-            configuration.directory.keepers()
+            configuration.directory.keepers() + SeedFiles(configuration.directory).candidates
             + (configuration.seeds + identity.seeds).compactMap { Address($0) }
         var machine = KeySearch(
             want, own: identity.certificate, root: identity.root, addresses: addresses, now: now)

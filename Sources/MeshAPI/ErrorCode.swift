@@ -80,6 +80,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case approvalRefused = "approval_refused"
     case revocationRefused = "revocation_refused"
     case rootRefused = "root_refused"
+    case fleetChangeRefused = "fleet_change_refused"
     case secretRefused = "secret_refused"
     case releaseRefused = "release_refused"
     case rateLimited = "rate_limited"
@@ -315,6 +316,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
             meaning: "The `Idempotency-Key` was already used for a different request."),
         .policyRefused: Entry(
             422, "Policy refused", meaning: "The server could not verify the signed policy."),
+        .fleetChangeRefused: Entry(
+            422, "Fleet change refused", meaning: "The server could not verify the signed change."),
         .approvalRefused: Entry(
             422, "Approval refused", meaning: "The server could not verify the signed approval."),
         .revocationRefused: Entry(

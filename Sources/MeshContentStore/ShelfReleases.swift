@@ -187,6 +187,9 @@ extension DiskShelf {
         try sync(folder)
     }
 
+    /// Stops serving a channel. If the link survives a crash, the next start removes it again.
+    package func deactivate(_ channel: String) { unlink("\(root)/\(channel)/active") }
+
     private func point(to target: String, at path: String) throws(StoreError) {
         let temporary = path + ".new"
         unlink(temporary)

@@ -22,6 +22,7 @@ package enum SigningContext: String, CaseIterable, Sendable {
     case policy = "MESH1 policy"
     case definition = "MESH1 define"
     case secret = "MESH1 secret"
+    case fleet = "MESH1 fleet"
     case approval = "MESH1 approve"
     case holding = "MESH1 holding"
 

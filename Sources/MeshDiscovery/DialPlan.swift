@@ -78,7 +78,7 @@ package struct DialPlan: Sendable {
         /// `host:port`.
         package let address: Address
         /// How it came to be known.
-        package let rung: Rung
+        package var rung: Rung
         /// Who was last met there.
         package var node: NodeID?
         /// Dials that failed in a row.
@@ -131,6 +131,29 @@ package struct DialPlan: Sendable {
         budgetFull = now
         for seed in seeds {
             targets[seed] = Target(address: seed, rung: .seed, nextDial: now, lastHeard: now)
+        }
+    }
+
+    /// Replaces the seeds.
+    ///
+    /// - Parameters:
+    ///   - untested: seeds to dial now, even if the server last met there is linked or unwanted.
+    ///   - isKept: whether a former seed stays known as the address of the server met there.
+    package mutating func setSeeds(
+        _ seeds: Set<Address>, testing untested: Set<Address>, now: Instant,
+        isKept: (NodeID) -> Bool
+    ) {
+        for (address, target) in targets where target.rung == .seed && !seeds.contains(address) {
+            targets[address]?.rung = .remembered
+            if target.node.map(isKept) != true { targets[address] = nil }
+        }
+        for seed in seeds {
+            if targets[seed] == nil
+                || (untested.contains(seed) && targets[seed]?.isDialling != true)
+            {
+                targets[seed] = Target(address: seed, rung: .seed, nextDial: now, lastHeard: now)
+            }
+            targets[seed]?.rung = .seed
         }
     }
 

@@ -12,7 +12,10 @@ package import MeshTrust
 /// It owns no socket, clock, disk or chance of its own, so the same seed and the same inputs give
 /// the same effects: the real node and a simulator run this very code. One owner, never re-entered.
 package struct Engine: ~Copyable {
-    let own: Certificate
+    /// With the current groups, as the certificates of `links` are.
+    var own: Certificate
+    var fleet = FleetState()
+    var seeds: SeedSelection
     let limits: EngineLimits
     let tuning: EngineTuning
     var entropy: SeededGenerator
@@ -70,13 +73,14 @@ package struct Engine: ~Copyable {
     ///
     /// - Parameter seed: decides every choice by chance.
     package init(
-        own: Certificate, membership: Membership, seeds: [Address],
+        own: Certificate, membership: Membership, seeds: [Address], configuredSeeds: [Address] = [],
         secrets: [SecretDocument] = [], limits: EngineLimits = EngineLimits(),
         tuning: EngineTuning = EngineTuning(), dialling: DialPlan.Tuning = DialPlan.Tuning(),
         seed: UInt64, now: Instant
     ) {
         self.own = own
         self.secrets = secrets
+        self.seeds = SeedSelection(configured: configuredSeeds, proven: seeds)
         self.membership = membership
         self.limits = limits
         self.tuning = tuning
@@ -91,7 +95,7 @@ package struct Engine: ~Copyable {
         _ = names.claim(own)
         _ = tickets.claim(own)
         dials = DialPlan(
-            own: own.node, seeds: seeds, tuning: dialling,
+            own: own.node, seeds: seeds + configuredSeeds, tuning: dialling,
             entropy: SeededGenerator(seed: seed ^ 0x6469_616c), now: now)
     }
 
@@ -120,6 +124,7 @@ package struct Engine: ~Copyable {
         case .chunk(let id, let messages, let rest): chunk(id, messages, rest: rest)
         case .certificate(let id, let card): certificate(id, card, now: now)
         case .revoked(let list): for revocation in list { heed(revocation, now) }
+        case .fleet(let changes): apply(changes, now: now)
         case .heeded(let id, let isGood):
             if !isGood { strike(id, .revocations, now: now) }
         case .keepsLosers(let nodes): losersOf.formUnion(nodes)
@@ -250,15 +255,14 @@ extension Engine {
             }
             return
         }
-        if let address = origin.dialled {
-            dials.linked(address, to: peer.certificate.node, now: now)
-        }
+        if let address = origin.dialled { dialReached(peer.certificate, at: address, now: now) }
         guard links.count < limits.links else {
             counters.add(.linkOverLimit)
             return turnAway(id, peer.certificate, reason: .tooMany)
         }
         let twins = links.filter { $0.value.node == peer.certificate.node }.keys.sorted()
         for other in twins where !resolve(id, origin, other: other) { return }
+        let peer = regrouped(peer)
         links[id] = LinkState(peer, origin, home: own.ticket.site, limits: limits, now: now)
         exchanges[peer.certificate.node, default: Exchange(peer)].version = peer.version
         exchanges[peer.certificate.node]?.began(at: totals)

@@ -7,7 +7,7 @@ package import MeshTrust
 /// How far another node is, from what both proved to each other.
 package struct Exchange: Sendable, Equatable {
     /// Its certificate.
-    package let certificate: Certificate
+    package internal(set) var certificate: Certificate
     /// When both were last proven to hold the same.
     package private(set) var inStep: Instant?
     /// Records that it lacked at the last comparison and that were not sent since; nil before the

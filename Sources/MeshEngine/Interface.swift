@@ -42,6 +42,8 @@ package enum Input: Sendable {
     case certificate(LinkID, Certificate?)
     /// Nodes were revoked: known before the start, or since.
     case revoked([Revocation])
+    /// The signed changes of groups and seeds: at the start, and whenever there are more.
+    case fleet(FleetState)
     /// A revocation that a peer showed was judged.
     case heeded(LinkID, isGood: Bool)
     /// Nodes that were known before the start.
@@ -236,6 +238,8 @@ package enum Effect: Sendable {
     case depart(NodeID, [UInt8]?)
     /// The counter rights of the site's former servers have another holder.
     case succession(RightsSuccession)
+    /// Save the seeds, and the receipt for the fleet changes that were applied.
+    case fleetApplied(FleetReceipt, SeedSelection)
     /// Send a beacon on every interface.
     case beacon(counter: UInt64)
     /// Give stamps by a clock that is so much behind this host's.

@@ -347,6 +347,8 @@ extension OpenAPI {
             "GET /v1/certificates/{server*}": json("Get the certificates of a server."),
             "GET /v1/enrolments": json("List servers that are waiting for approval."),
             "POST /v1/enrolments": brought("Submit a signed approval."),
+            "GET /v1/fleet-changes": json("List changes of groups and seeds, and their progress."),
+            "POST /v1/fleet-changes": brought("Submit a signed change of groups or seeds."),
             "GET /v1/root": json("Get the root document."),
             "PUT /v1/root": brought("Submit the next version of the root document.", new: 202),
             "PUT /v1/secret": brought("Submit a new mesh secret.", new: 202),

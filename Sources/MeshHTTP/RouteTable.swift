@@ -197,6 +197,9 @@ enum RouteTable {
         .later(.GET, "/v1/enrolments", for: enrolment) { api, _ in try await api.enrolments.list()
         },
         .later(.POST, "/v1/enrolments", for: enrolment) { try $0.enrolments.post($1) },
+        .later(.GET, "/v1/fleet-changes", for: mesh) { api, _ in try await api.fleetChanges.list()
+        },
+        .later(.POST, "/v1/fleet-changes", for: enrolment) { try await $0.fleetChanges.post($1) },
         .later(.GET, "/v1/root", for: mesh) { api, _ in try api.root.get() },
         .later(.PUT, "/v1/root", for: enrolment) { try $0.root.put($1) },
         .later(.PUT, "/v1/secret", for: .operators) { try $0.root.putSecret($1) },

@@ -10,6 +10,8 @@ package enum LinkSpecification {
     package static let magic: [UInt8] = Array("MSH1".utf8)
     /// The lowest and highest protocol version of this program.
     package static let versions: ClosedRange<UInt8> = 1...3
+    /// The first version whose servers apply signed changes of groups and seeds.
+    package static let fleetChangesVersion: UInt8 = 3
     /// Bytes before the handshake: magic, versions, epoch of the mesh secret, what the end offers.
     package static let preambleByteCount = 12
     /// Longest handshake message, in bytes.

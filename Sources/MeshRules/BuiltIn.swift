@@ -14,6 +14,7 @@ package enum BuiltIn {
         case ContentSpecification.namespace, Inventory.namespace: .content
         case Revocation.namespace: .revocations
         case AppToken.namespace: .tokens
+        case FleetChange.namespace: .revocations
         case ContentSpecification.statusNamespace, Inquiry.namespace: .status
         case ContentSpecification.freshNamespace: .fresh
         case NamespacePolicy.indexNamespace, NamespacePolicy.schemaNamespace,

@@ -11,24 +11,33 @@ package struct RuleContext: Sendable {
     package let root: RootDocument
     /// The node's key.
     package let key: SigningKey
-    /// The node's certificates, the newest first.
+    /// The node's certificates, the newest first, with every group that it has belonged to.
     package let certificates: [Certificate]
+    /// The signed changes of groups.
+    package let fleet: FleetState
     /// How many of its lives make one lineage, 2 to 64. Peers need not agree on it.
     package let lineageLives: Int
 
     /// Names a node.
     package init(
-        root: RootDocument, key: SigningKey, certificates: [Certificate], lineageLives: Int
+        root: RootDocument, key: SigningKey, certificates: [Certificate], lineageLives: Int,
+        fleet: FleetState = FleetState()
     ) {
         precondition(2...CommitHeader.inheritsMax ~= lineageLives, "\(lineageLives) lives")
         self.lineageLives = lineageLives
         self.root = root
         self.key = key
-        self.certificates = certificates
+        self.certificates = certificates.map(fleet.cumulative)
+        self.fleet = fleet
     }
 
     var mesh: MeshID { root.meshID }
     var node: NodeID { key.publicKey.node }
+
+    /// Whether the node's site was removed from a scope's group.
+    func isWithdrawn(_ scope: Scope) -> Bool {
+        certificates.first.map { fleet.withdraws(scope, from: $0.ticket) } ?? false
+    }
 }
 
 /// What chance and the clock say at the beginning of a transaction.

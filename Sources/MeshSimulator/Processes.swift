@@ -187,7 +187,7 @@ extension Simulation {
         case .correctClock(let duration):
             node.store?.correctClock(by: duration.nanoseconds / 1_000_000)
             mark(.clockCorrected)
-        case .adopt, .enrol, .keeper:
+        case .adopt, .enrol, .keeper, .fleetApplied:
             preconditionFailure("no scenario changes the secret, approves or seals a server")
         case .handedOver(let answer): handedOver(node, answer)
         case .acknowledged(let number, let reached): acknowledged(node, number, reached: reached)

@@ -51,6 +51,7 @@ package final class Store: Sendable {
     let certificateCache: CertificateDirectory.Cache
     let recovery = Mutex<(any RecoveryStatus)?>(nil)
     let revocationPlans = Revocations.Plans()
+    let fleetCache = FleetChanges.Cache()
     /// Counters for metrics.
     package let statistics = StoreStatistics()
 
@@ -102,6 +103,7 @@ package final class Store: Sendable {
         } catch {
             throw StoreError(error)
         }
+        do { try fleet.load() } catch { throw StoreError(error) }
         leaveMark()
         records.news.listen { [weak self, own = lease.number] notice in
             if notice.lease != own { self?.hear(notice) }
@@ -260,7 +262,7 @@ package final class Store: Sendable {
         let input = nextInput()
         let context = RuleContext(
             root: identity.root, key: identity.nodeKey,
-            certificates: directory.own, lineageLives: lineageLives)
+            certificates: directory.own, lineageLives: lineageLives, fleet: fleet.state)
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         records.perform(transaction, under: lease) { result in
             switch result {
@@ -296,11 +298,13 @@ package final class Store: Sendable {
         // Before anybody is answered: no later process may go on without what is acknowledged.
         if committed.hasChanged { leaveMark() }
         caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
+        let hasFleetChanges = fleet.refresh(after: conclusion.touched)
         var answers = conclusion.answers[...]
         // Whoever is answered may ask at once who else holds what was written.
         if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }
         for job in jobs { job.answer(&answers) }
         if !conclusion.revoked.isEmpty { observers.revoked(conclusion.revoked) }
+        if hasFleetChanges { observers.fleetChanged(fleet.state) }
         if conclusion.counts.damaged > 0 { observers.damaged() }
         if conclusion.hasLostRevocations { bringBackRevocations() }
         if committed.hasChanged { observers.changed(news) }

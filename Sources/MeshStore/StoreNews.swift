@@ -16,6 +16,8 @@ extension Store {
         package var changed: @Sendable (FeedNews) -> Void = { _ in }
         /// Nodes were revoked; of their logs only what stands is left.
         package var revoked: @Sendable ([Revocation]) -> Void = { _ in }
+        /// Groups or seeds were changed.
+        package var fleetChanged: @Sendable (FleetState) -> Void = { _ in }
         /// Records have rotted, and are missing: others may have them.
         package var damaged: @Sendable () -> Void = {}
         /// The disk failed; no further write will be acknowledged.
@@ -40,6 +42,7 @@ extension Store {
             }
         }
         if !revoked.isEmpty { observers.revoked(revoked) }
+        if fleet.refresh(after: .unknown) { observers.fleetChanged(fleet.state) }
         observers.changed(advance(to: notice.feed, touching: .unknown))
     }
 

@@ -11,6 +11,9 @@ extension Store {
     /// Verifies the stored records in the background.
     package var scrubber: Scrubber { Scrubber(store: self) }
 
+    /// The signed changes of groups and seeds.
+    package var fleet: FleetChanges { FleetChanges(store: self) }
+
     var directory: CertificateDirectory { CertificateDirectory(store: self) }
     var repairs: RepairGate? {
         recovery.withLock { $0 }.map { RepairGate(store: self, journal: $0) }

@@ -163,6 +163,8 @@ package struct Certificate: Hashable, Sendable {
     package let approval: SignedDocument?
     /// The certificate as it came.
     package let encoded: [UInt8]
+    /// Groups that fleet changes have granted (true) or withdrawn. Set by `FleetState`; not encoded.
+    package private(set) var groupOverrides: [String: Bool] = [:]
 
     /// Makes a certificate on the new node itself, and signs it with the ticket and the node's key.
     package init(
@@ -314,7 +316,22 @@ package struct Certificate: Hashable, Sendable {
 
     /// Whether a grant allows `verb` in `scope`.
     package func allows(_ verb: Verb, _ scope: Scope) -> Bool {
-        ticket.grants.contains { $0.covers(verb, scope) }
+        if case .group(let name) = scope.audience, let isMember = groupOverrides[name] {
+            return isMember && verb != .govern
+        }
+        return ticket.grants.contains { $0.covers(verb, scope) }
+    }
+
+    /// The ticket's groups after the overrides, ascending.
+    package var groups: [String] {
+        Set(ticket.groups + groupOverrides.keys).filter { groupOverrides[$0] ?? true }.sorted()
+    }
+
+    /// The same certificate with other overrides.
+    package func overriding(groups: [String: Bool]) -> Certificate {
+        var certificate = self
+        certificate.groupOverrides = groups
+        return certificate
     }
 }
 

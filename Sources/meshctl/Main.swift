@@ -47,6 +47,7 @@ struct Main: AsyncParsableCommand {
             CommandGroup(
                 name: "Maintenance",
                 subcommands: [Sync.self, Replace.self, Leave.self, SiteCommand.self, Migrate.self]),
+            CommandGroup(name: "Fleet", subcommands: [GroupCommand.self, SeedsCommand.self]),
             CommandGroup(
                 name: "Security",
                 subcommands: [

@@ -23,6 +23,7 @@ SIGNED = [
     "PUT /v1/root",
     "POST /v1/revocations",
     "POST /v1/enrolments",
+    "POST /v1/fleet-changes",
     "PUT /v1/namespaces/x",
     "POST /v1/content/begin",
 ]

@@ -29,6 +29,13 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         if let honours = try? Honours(decoding: bytes) { check(honours.encoded, bytes) }
     },
     "secret": { _ = try? SecretDocument(decoding: $0, root: Fixed.root) },
+    "fleet-change": { bytes in
+        if let change = try? FleetChange(verified: bytes) { check(change.encoded, bytes) }
+        _ = try? FleetChange(decoding: bytes, root: Fixed.root)
+    },
+    "fleet-receipt": { bytes in
+        if let receipt = try? FleetReceipt(decoding: bytes) { check(receipt.encoded, bytes) }
+    },
     "query": { fuzzQuery($0) },
     "ticket": { _ = try? TicketFile(text: String(decoding: $0, as: UTF8.self)) },
     "ticket-body": { bytes in

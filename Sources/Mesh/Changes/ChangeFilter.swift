@@ -15,6 +15,8 @@ package struct ChangeFilter: Sendable {
     private let sites: Set<String>
     private let prefix: [UInt8]
     let access: Access
+    /// Selects the scopes of groups that this node's site was removed from.
+    var isWithdrawn: @Sendable (Scope) -> Bool = { _ in false }
 
     package init(
         namespaces: [String], site: String?, prefix: String = "", access: Access
@@ -49,6 +51,7 @@ package struct ChangeFilter: Sendable {
     }
 
     func includes(_ scope: Scope) -> Bool {
+        if isWithdrawn(scope) { return false }
         if case .site(let site) = scope.audience, !sites.isEmpty, !sites.contains(site) {
             return false
         }

@@ -30,7 +30,7 @@ public struct ChangeService: Sendable {
 
     /// Reads the database.
     package func reader(_ filter: ChangeFilter, since text: String?) throws -> ChangeReader {
-        let store = node.store
+        let (store, filter) = (node.store, try excludingFormerGroups(filter))
         guard let text, text != "now" else {
             let position = text == nil ? FeedPosition.beginning : store.lastPosition
             return ChangeReader(store, filter, from: FollowerStart(at: position))
@@ -60,6 +60,13 @@ public struct ChangeService: Sendable {
     private func filter(of request: FeedRequestReader, access: Access) throws -> ChangeFilter {
         let filter = try ChangeFilter(request, access: access)
         for name in filter.namespaces { _ = try ScopeResolver(node: node).policy(of: name) }
+        return try excludingFormerGroups(filter)
+    }
+
+    private func excludingFormerGroups(_ filter: ChangeFilter) throws -> ChangeFilter {
+        for name in filter.namespaces { try ScopeResolver(node: node).refuseWithdrawn(name) }
+        var filter = filter
+        filter.isWithdrawn = { [fleet = node.store.fleet] in fleet.isWithdrawn($0) }
         return filter
     }
 

@@ -66,7 +66,7 @@ final class ContentLane: Sendable {
         }
         worker = Mutex(
             try ContentWorker(
-                server: RolloutMember(store.identity.certificate), settings: settings,
+                server: RolloutMember(store.fleet.certificate), settings: settings,
                 records: records, logger: logger, clock: around.now))
     }
 
@@ -201,7 +201,9 @@ final class ContentLane: Sendable {
 
     func linkUp(_ link: UInt64, _ certificate: Certificate) {
         let isNear = certificate.ticket.site == store.identity.certificate.ticket.site
-        perform { $0.exchange.linkUp(link, certificate, isNear: isNear) }
+        perform {
+            $0.exchange.linkUp(link, self.store.fleet.state.current(certificate), isNear: isNear)
+        }
     }
 
     func linkDown(_ link: UInt64) {
@@ -222,6 +224,14 @@ final class ContentLane: Sendable {
             self.backlog.withLock { $0.take(bytes.count, of: LinkID(link)) }
             var shelf = worker.shelf
             worker.exchange.receive(bytes, from: link, &shelf, now: self.around.now())
+        }
+    }
+
+    /// Groups have changed.
+    func regroup() {
+        perform { worker in
+            worker.exchange.regroup(by: self.store.fleet.state)
+            worker.submit(.regrouped(RolloutMember(self.store.fleet.certificate)))
         }
     }
 
@@ -254,7 +264,8 @@ final class ContentLane: Sendable {
             if worker.rollout.needsFleet(at: worker.time) {
                 // After a failed read the fleet is empty, and no stage opens on this tick.
                 let certificates: [Certificate] = (try? self.store.certificates()) ?? []
-                fleet = certificates.filter { !gone.contains($0.node) }.map { RolloutMember($0) }
+                fleet = certificates.filter { !gone.contains($0.node) }
+                    .map(self.store.fleet.state.current).map { RolloutMember($0) }
             }
             worker.tick(sitePeers: sitePeers, fleet: fleet)
             self.sendHeartbeat(at: self.around.now())
@@ -266,7 +277,7 @@ extension RolloutMember {
     init(_ certificate: Certificate) {
         self.init(
             node: certificate.node, site: certificate.ticket.site,
-            groups: certificate.ticket.groups,
+            groups: certificate.groups,
             isCoordinator: certificate.allows(.govern, NamespacePolicy.scope))
     }
 }

@@ -49,7 +49,7 @@ package struct ContentService: Sendable {
         return try await lane.run { worker in
             var servers: [NodeID: ContentOverview.Server] = [:]
             for certificate in try store.certificates() {
-                servers[certificate.node] = Self.server(certificate)
+                servers[certificate.node] = Self.server(store.fleet.state.current(certificate))
             }
             let time = worker.time
             let wall = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
@@ -60,7 +60,7 @@ package struct ContentService: Sendable {
                 age = max(time.monotonic.since(readAt), Duration.milliseconds(byClock))
             }
             return ContentOverview(
-                channels: Self.reports(worker), own: Self.server(store.identity.certificate),
+                channels: Self.reports(worker), own: Self.server(store.fleet.certificate),
                 servers: servers, localTime: time.local, wallMilliseconds: wall, heartbeatAge: age)
         }
     }
@@ -244,7 +244,7 @@ package struct ContentService: Sendable {
     private func write(_ signed: SignedRelease) async throws {
         let release = signed.release
         let scope = SignedRelease.scope(for: release.audience)
-        guard lane.store.identity.certificate.allows(.read, scope) else {
+        guard lane.store.fleet.certificate.allows(.read, scope) else {
             throw ContentError.refused(
                 "this server does not replicate \(scope); publish through a central server")
         }

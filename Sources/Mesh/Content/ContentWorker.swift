@@ -133,6 +133,9 @@ struct ContentWorker {
             shelf.dropUnfinished(manifest)
         case .mark(let channel, let marker, let number): shelf.mark(channel, marker, number: number)
         case .activate(let release): return activate(release)
+        case .deactivate(let channel):
+            shelf.deactivate(channel)
+            refreshServed()
         case .prune(let channel, let retention):
             for manifest in retention.dropped { exchange.forget(manifest) }
             shelf.collect(

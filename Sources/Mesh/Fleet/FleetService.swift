@@ -35,7 +35,7 @@ public struct FleetService: Sendable {
             uptimeSeconds: node.uptime.seconds, linked: snapshot.peers.count,
             gateway: survey.name(of: snapshot.gateway),
             clockOffsetSeconds: survey.medianClockOffset?.seconds,
-            scopes: try store.scopes().map { scope in
+            scopes: try store.scopes().filter { !store.fleet.isWithdrawn($0) }.map { scope in
                 var view = StatusView.ScopeView(
                     scope: scope.description, records: try store.liveCount(in: scope))
                 view.unsent = snapshot.unsent?[scope].flatMap { $0.count > 0 ? $0.count : nil }
@@ -149,6 +149,7 @@ public struct FleetService: Sendable {
         let digests = try node.store.consult { index in
             try index.scopes().filter {
                 (wanted == nil || $0 == wanted) && isReadable($0.namespace)
+                    && !node.store.fleet.isWithdrawn($0)
             }
             .map { scope in
                 let trie = try index.trie(of: scope)

@@ -31,7 +31,7 @@ struct FleetSurvey {
     init(_ node: MeshNode) async throws {
         self.node = node
         snapshot = await node.snapshot()
-        let certificates = try node.store.certificates()
+        let certificates = try node.store.certificates().map(node.store.fleet.state.current)
         names = Dictionary(certificates.map { ($0.node, $0.ticket.node) }) { first, _ in first }
         let links = Dictionary(snapshot.peers.map { ($0.certificate.node, $0) }) { first, _ in first
         }

@@ -18,7 +18,7 @@ extension PeerView {
         let standing = facts.standing
         self.init(
             node: ticket.node, id: facts.id.description, site: ticket.site,
-            role: ticket.isCentral ? "central" : "edge", groups: ticket.groups)
+            role: ticket.isCentral ? "central" : "edge", groups: server.certificate.groups)
         behind = standing.lack?.count
         (unsent, unsentSeconds) = (standing.unsent?.count, standing.unsent?.seconds)
         guard !isOwn else {

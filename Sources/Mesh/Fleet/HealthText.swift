@@ -122,7 +122,7 @@ struct HealthText {
         case .beaconUnreachable: "check the firewall of that host"
         case .syncPending: "run 'meshctl sync' and try again"
         case .dialFailed: dialAdvice
-        case .noGrant: "use another server, or join again with a ticket for that site or group"
+        case .noGrant: "use another server, or add the site to the group (run: meshctl group add)"
         case .noReplica: "run: meshctl discovery"
         case .policyUnknown: "at the centre, run: meshctl namespace list"
         case .databaseRebuilt, .hostRejected, .inSync, .relayed, .left: nil

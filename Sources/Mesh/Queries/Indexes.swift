@@ -28,6 +28,7 @@ package struct Indexes: Sendable {
     /// One index, with warnings about the stored values. Builds the index if necessary.
     package func inspect(_ namespace: String, as access: Access) throws -> IndexView {
         try access.requireReading(namespace)
+        try ScopeResolver(node: node).refuseWithdrawn(namespace)
         guard let index = try definition(of: namespace) else {
             throw MeshError(.notFound, "no index is defined for '\(namespace)'")
         }

@@ -65,8 +65,12 @@ package struct LiveQuery: Sendable {
     let query: Query
     let access: Access
 
-    /// False once the client's token has expired or was revoked. Reads the database.
+    /// False once the client's token has expired or was revoked, or the site has left the
+    /// query's group. Reads the database.
     package func isAuthorized() throws -> Bool {
+        if try query.namespaces.contains(where: ScopeResolver(node: node).isWithdrawn) {
+            return false
+        }
         guard case .token(let token) = access else { return true }
         return try node.store.stands(token)
     }

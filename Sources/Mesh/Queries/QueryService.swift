@@ -64,6 +64,7 @@ public struct QueryService: Sendable {
         for namespace in query.namespaces {
             try access.requireReading(namespace)
             _ = try ScopeResolver(node: node).policy(of: namespace)
+            try ScopeResolver(node: node).refuseWithdrawn(namespace)
         }
     }
 

@@ -112,6 +112,7 @@ package struct SQLStatements: Sendable {
         _ job: Job, into empty: Sink
     ) async throws -> (Sink, [FieldWarning]) {
         let namespaces = try node.queries.indexes.all(as: job.reader).map(\.namespace)
+            .filter { try !ScopeResolver(node: node).isWithdrawn($0) }
         let index = node.queryEngine.index
         do {
             return try await index.turns.take(isOperator: job.client.isAdmin) {

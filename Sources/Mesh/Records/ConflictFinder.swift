@@ -32,7 +32,7 @@ package struct ConflictFinder: Sendable {
             try store.policies().filter { $0.policy.merge != .counter }.map(\.namespace))
         let scopes = try store.scopes().filter { scope in
             guard candidates.contains(scope.namespace), access.mayRead(scope.namespace),
-                wanted.isEmpty || wanted.contains(scope.namespace)
+                wanted.isEmpty || wanted.contains(scope.namespace), !store.fleet.isWithdrawn(scope)
             else { return false }
             if let start, scope < start.scope { return false }
             return site.map { scope.audience == .site($0) } ?? true

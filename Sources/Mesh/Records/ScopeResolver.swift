@@ -31,6 +31,17 @@ struct ScopeResolver {
         throw StoreError.unknownNamespace(namespace)
     }
 
+    /// Whether a namespace belongs to a group that this node's site was removed from.
+    func isWithdrawn(_ namespace: String) throws -> Bool {
+        guard let policy = try node.store.policy(of: namespace) else { return false }
+        return node.store.fleet.isWithdrawn(policy.scope(of: namespace, site: node.store.site))
+    }
+
+    /// Refuses such a namespace, whose records are still on disk.
+    func refuseWithdrawn(_ namespace: String) throws {
+        if try isWithdrawn(namespace) { _ = try scope(of: namespace, site: nil) }
+    }
+
     /// The policy of an application's namespace. The mesh's own namespaces count as unknown.
     func applicationPolicy(of namespace: String) throws -> NamespacePolicy {
         guard !namespace.hasPrefix("_") else { throw StoreError.unknownNamespace(namespace) }

@@ -65,8 +65,17 @@ package struct RevocationRegistry: Sendable {
     /// The scopes that a server may write and this node does not hold.
     private func unreadableGrants(of server: Certificate) -> [String] {
         let held = node.certificate.ticket.grants.filter { $0.verb == .read }
-        return server.ticket.grants.filter { $0.verb != .read }.filter { grant in
-            !held.contains {
+        let added = store.fleet.state.cumulative(server).groups.filter {
+            !server.ticket.groups.contains($0)
+        }
+        let grants = server.ticket.grants + added.map { Grant(.write, audience: .group($0)) }
+        return grants.filter { $0.verb != .read }.filter { grant in
+            if case .group(let name) = grant.audience,
+                let isMember = node.certificate.groupOverrides[name]
+            {
+                return !isMember
+            }
+            return !held.contains {
                 ($0.namespace == nil || $0.namespace == grant.namespace)
                     && ($0.audience == nil || $0.audience == grant.audience)
             }

@@ -10,5 +10,6 @@ package struct TrustService: Sendable {
     package var tokens: TokenRegistry { TokenRegistry(node: node) }
     package var enrolments: EnrolmentDesk { EnrolmentDesk(node: node) }
     package var revocations: RevocationRegistry { RevocationRegistry(node: node) }
+    package var fleetChanges: FleetRegistry { FleetRegistry(node: node) }
     package var root: TrustRoot { TrustRoot(node: node) }
 }

@@ -35,7 +35,7 @@ package struct ContentExchange: Sendable {
     }
 
     struct Peer {
-        let certificate: Certificate
+        var certificate: Certificate
         let isNear: Bool
         /// What it told of each manifest; nil for all of it.
         var offers: [Digest: Places?] = [:]
@@ -134,6 +134,16 @@ package struct ContentExchange: Sendable {
         peers[link] = Peer(
             certificate: certificate, isNear: isNear, window: tuning.farWindow)
         for manifest in held.keys.sorted() { offerAll(manifest, to: link) }
+    }
+
+    /// Groups have changed. A peer that has joined one is offered its releases.
+    package mutating func regroup(by fleet: FleetState) {
+        for (link, peer) in peers.sorted(by: { $0.key < $1.key }) {
+            let certificate = fleet.current(peer.certificate)
+            guard certificate.groups != peer.certificate.groups else { continue }
+            peers[link]?.certificate = certificate
+            for manifest in held.keys.sorted() { offerAll(manifest, to: link) }
+        }
     }
 
     /// A link is gone; what was asked of it is asked of others.

@@ -31,7 +31,7 @@ package struct ChannelRollout: Sendable {
     private static let retryDelay = Duration.seconds(60)
 
     private let name: String
-    private let server: RolloutMember
+    var server: RolloutMember
     private let settings: RolloutSettings
     /// The known releases.
     package internal(set) var catalog = ReleaseCatalog()
@@ -108,6 +108,9 @@ package struct ChannelRollout: Sendable {
         let now = time.monotonic
         if let failure, failure.retryAt <= now { self.failure = nil }
         var effects = isStarting ? resume(at: time) : []
+        if let active = release(serving.active), server.isExcluded(from: active) {
+            effects += serving.deactivate()
+        }
         effects += offers()
         effects += retarget(at: time)
         if serving.servesRefused, serving.probe == nil, let fallback = release(serving.fallback),
@@ -131,12 +134,15 @@ package struct ChannelRollout: Sendable {
 
     private func canActivate(_ release: Release) -> Bool {
         stored.contains(release.manifest) && failure?.manifest != release.manifest
+            && !server.isExcluded(from: release)
     }
 
     /// A server never goes back below this number, except to its fallback.
     private var floor: ReleaseNumber {
         let numbers: [ReleaseNumber] = [serving.active, serving.refused].compactMap { $0 }
-        return numbers.filter { !catalog.isRetired($0) }.max() ?? .zero
+        return numbers.filter {
+            !catalog.isRetired($0) && release($0).map(server.isExcluded) != true
+        }.max() ?? .zero
     }
 
     /// Finishes what the previous process left undone.
@@ -172,7 +178,8 @@ package struct ChannelRollout: Sendable {
     private mutating func retarget(at time: RolloutTime) -> [RolloutEffect] {
         let floor = floor
         let open = catalog.releases.reversed().prefix { $0.number >= floor }.filter { release in
-            catalog.isOpen(release, to: server) && (release.number > floor || needsReload(release))
+            catalog.isOpen(release, to: server) && !server.isExcluded(from: release)
+                && (release.number > floor || needsReload(release))
         }
         let timeline = ReleaseTimeline(newestFirst: open, at: time.local)
         let missing: Release? = timeline.upcoming.first { !stored.contains($0.manifest) }
@@ -229,7 +236,9 @@ package struct ChannelRollout: Sendable {
 
     /// What this server reports about the channel; nil until it knows a release.
     package var progress: ChannelProgress? {
-        guard let latest = catalog.releases.last else { return nil }
+        guard let latest = catalog.releases.last(where: { !server.isExcluded(from: $0) }) else {
+            return nil
+        }
         let floor = floor
         // Nobody may rely on a release before its probe has passed.
         if let active, let probe = serving.probe {

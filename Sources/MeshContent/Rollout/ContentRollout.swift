@@ -8,7 +8,7 @@ package import MeshCore
 /// simulator performs them in virtual time. Specified in the article `ContentProtocol`.
 package struct ContentRollout: Sendable {
     /// The server that it decides for.
-    package let server: RolloutMember
+    package private(set) var server: RolloutMember
     private let settings: RolloutSettings
     /// By name.
     package private(set) var channels: [String: ChannelRollout]
@@ -72,6 +72,9 @@ package struct ContentRollout: Sendable {
             let pending = pendingStages(at: time)
             let decisions = coordinator.decide(pending, fleet: fleet, statuses: statuses, at: now)
             return decisions.map { .decide($0) }
+        case .regrouped(let member):
+            server = member
+            for name in Array(channels.keys) { self[name].server = member }
         case .uploads(let name, let manifests): self[name].uploads = manifests
         case .downloadProgress(let name, let manifest, let bytes, let stall):
             self[name].downloadProgressed(manifest, bytes: bytes, stall: stall)

@@ -16,6 +16,8 @@ package enum RolloutEffect: Equatable, Sendable {
     case mark(channel: String, RolloutMarker, ReleaseNumber?)
     /// Serve a stored release. Answer with `RolloutInput.activated` before any outside event.
     case activate(Release)
+    /// Stop serving a channel. Its files stay.
+    case deactivate(channel: String)
     /// Run the site's health check once, and answer with `RolloutInput.probed`.
     case probe(channel: String, ReleaseNumber, run: UInt64)
     /// Delete the files of a channel that are no longer needed.

@@ -11,6 +11,8 @@ package enum RolloutInput: Sendable {
     /// `sitePeers` are the other live servers of this site. `fleet` lists the current members of
     /// the mesh, and is read only while `ContentRollout.needsFleet` is true.
     case tick(sitePeers: [NodeID], fleet: [RolloutMember])
+    /// This server's groups have changed.
+    case regrouped(RolloutMember)
     /// The manifests that publishers are uploading. Their files are never removed.
     case uploads(channel: String, manifests: Set<Digest>)
     /// A download's progress, and the reason if it has stalled.
@@ -75,6 +77,12 @@ package struct RolloutMember: Sendable {
         self.site = site
         self.groups = groups
         self.isCoordinator = isCoordinator
+    }
+
+    /// Whether a release is for a group that this server does not belong to.
+    func isExcluded(from release: Release) -> Bool {
+        guard case .group(let name) = release.audience, !isCoordinator else { return false }
+        return !groups.contains(name)
     }
 
     /// The index of this server's stage; nil if the release is not addressed to it.

@@ -60,6 +60,12 @@ struct ServingState: Sendable {
         ]
     }
 
+    /// Stops serving the channel, until another release is activated.
+    mutating func deactivate() -> [RolloutEffect] {
+        (active, manifest, fallback, probe) = (nil, nil, nil, nil)
+        return [.deactivate(channel: channel), .mark(channel: channel, .unproven, nil)]
+    }
+
     /// Starts serving the fallback again.
     mutating func revert(to release: Release) -> [RolloutEffect] {
         switching = (release, true)

@@ -25,7 +25,7 @@ extension Engine {
         let (own, peer) = (own, link.peer)
         return SyncSession(
             role: role, salt: link.peer.salt, round: round,
-            held: waits.held(now: now),
+            held: waits.held(now: now), wasShared: everShared(with: peer),
             mayShare: { own.allows(.read, $0) && peer.replicates($0) })
     }
 

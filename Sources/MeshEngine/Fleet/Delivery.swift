@@ -82,6 +82,7 @@ extension Engine {
         let logs = reporting.ledger.frontiers.keys.sorted()
         for id in links.keys.sorted() where isNeighbour(id) || isCentral(id) {
             let limit = isNeighbour(id) ? LinkMessage.deliveredMax : Self.logsPerWANPoll
+            drainFormerGroups(over: id)
             sendConfirmed(reporting.polling.page(of: logs, limit: limit), to: id)
         }
         let central = links.keys.sorted().filter { isCentral($0) }
@@ -93,8 +94,11 @@ extension Engine {
 
     /// Adopts the positions that are ahead of ours, and answers those that are behind.
     mutating func receive(_ id: LinkID, delivered positions: [LogName: UInt64]) {
-        guard let peer = links[id]?.peer.certificate else { return }
-        let positions = positions.filter { peer.allows(.read, $0.key.scope) }
+        guard let peer = links[id]?.peer else { return }
+        let wasShared = everShared(with: peer)
+        let positions = positions.filter {
+            peer.certificate.allows(.read, $0.key.scope) || wasShared($0.key.scope)
+        }
         if own.ticket.isCentral {
             var newer: [LogName: UInt64] = [:]
             for (log, theirs) in positions where heardLogs.frontier(of: log) > theirs {
@@ -113,14 +117,15 @@ extension Engine {
     /// A round begins. If it or a later one ends in sync, the centre holds what is here now.
     mutating func noteSyncStart(_ id: LinkID) {
         guard isCentral(id), links[id]?.unsentAtSync == nil else { return }
-        let frontiers = reporting.ledger.frontiers
+        let frontiers = reporting.ledger.frontiers.filter { own.allows(.read, $0.key.scope) }
         links[id]?.unsentAtSync = frontiers
     }
 
     mutating func confirmBySync(_ id: LinkID) {
         guard let positions = links[id]?.unsentAtSync else { return }
         links[id]?.unsentAtSync = nil
-        confirm(positions, from: id)
+        // A round does not cover a group that this site has left.
+        confirm(positions.filter { own.allows(.read, $0.key.scope) }, from: id)
     }
 
     private mutating func confirm(_ positions: [LogName: UInt64], from source: LinkID) {
@@ -137,7 +142,8 @@ extension Engine {
 
     private mutating func sendConfirmed(_ logs: [LogName], to id: LinkID) {
         guard let peer = links[id]?.peer, peer.wireVersion >= 2 else { return }
-        var rest = logs.filter { peer.replicates($0.scope) }.sorted()[...]
+        let wasShared = everShared(with: peer)
+        var rest = logs.filter { peer.replicates($0.scope) || wasShared($0.scope) }.sorted()[...]
         while !rest.isEmpty {
             var positions: [LogName: UInt64] = [:]
             for log in rest.prefix(LinkMessage.deliveredMax) {

@@ -71,10 +71,13 @@ extension Engine {
         // Of very many scopes those of other sites go first: each site knows its own.
         let home = Audience.site(own.ticket.site)
         let named = holdings.known.keys.sorted().filter { scope in
-            if case .site = scope.audience { scope.audience == home } else { true }
+            if case .site = scope.audience { return scope.audience == home }
+            return !fleet.withdraws(scope, from: own.ticket)
         }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes)
         content.known = holdings.known.filter { named.contains($0.key) }
-        content.isWhole = content.known.count == holdings.known.count
+        content.isWhole =
+            content.known.count
+            == holdings.known.keys.count { !fleet.withdraws($0, from: own.ticket) }
         let incarnation = membership.presence.version.incarnation
         if let report = reporting.book.speak(
             content, as: membership.identity, incarnation: incarnation,

@@ -7,7 +7,7 @@ internal import MeshTrust
 
 /// What the engine keeps of one link: a machine for each matter that the link is about.
 struct LinkState {
-    let peer: LinkMachine.Peer
+    var peer: LinkMachine.Peer
     let origin: LinkOrigin
     let since: Instant
     /// Whether the transport interleaves scopes and lets control messages overtake them.
@@ -43,6 +43,9 @@ struct LinkState {
     var isProofTooOld = false
     /// The ends of the unconfirmed logs when the current rounds with a central server began.
     var unsentAtSync: [LogName: UInt64]?
+
+    /// How far the logs of groups that this site has left were sent.
+    var drained: [LogName: UInt64] = [:]
 
     var outbox: Outbox
     var pushed = PushedRuns()

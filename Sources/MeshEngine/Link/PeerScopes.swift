@@ -8,6 +8,9 @@ extension LinkMachine.Peer {
     /// Built-in namespaces that servers before wire version 3 have no policy for.
     private static let laterNamespaces: Set = ["_ended", "_fleet"]
 
+    /// Whether the peer knows of groups other than those in tickets.
+    var followsFleetChanges: Bool { wireVersion >= LinkSpecification.fleetChangesVersion }
+
     /// Whether a scope's records may be exchanged with this peer.
     func replicates(_ scope: Scope) -> Bool {
         certificate.allows(.read, scope)

@@ -244,7 +244,8 @@ extension Engine {
             else { return }
         }
         let next = links[id]?.outbox.next { request in
-            request.scope.map { !peer.allows(.read, $0) } ?? false
+            guard let scope = request.scope, !peer.allows(.read, scope) else { return false }
+            return !link.drained.keys.contains { $0.scope == scope }
         }
         if let next, next.refused > 0 { counters.add(.streamNotGranted, UInt64(next.refused)) }
         if let stream = next?.stream {

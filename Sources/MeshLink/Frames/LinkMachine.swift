@@ -29,7 +29,7 @@ package struct LinkMachine: ~Copyable {
     /// The other end.
     package struct Peer: Sendable {
         /// Its certificate, verified up to the root.
-        package let certificate: Certificate
+        package var certificate: Certificate
         /// Its program's version.
         package let version: String
         /// The salt under which both ends compare short hashes.

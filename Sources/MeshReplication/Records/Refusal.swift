@@ -20,7 +20,7 @@ package enum Refusal: String, Error, CaseIterable, Sendable {
     case badRevocation = "bad_revocation"
     /// The list in it, of a revoked server's commits, stands under another key than its hash.
     case badInventory = "bad_inventory"
-    /// The policy in it is not one, or stands under the key of no namespace.
+    /// The policy or fleet change in it is not correctly signed, or has the wrong key.
     case badPolicy = "bad_policy"
     /// The author was revoked, and its log ends before this.
     case revoked

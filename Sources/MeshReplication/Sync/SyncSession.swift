@@ -2,6 +2,7 @@
 
 package import MeshCore
 package import MeshCrypto
+internal import MeshTrust
 
 /// One comparison of digests with one peer: a function from turn and index to turn.
 ///
@@ -44,6 +45,7 @@ package struct SyncSession: Sendable {
 
     let salt: Salt
     private let mayShare: @Sendable (Scope) -> Bool
+    private let wasShared: @Sendable (Scope) -> Bool
     private let held: [Scope: Set<Author>]
     private let round: Int
     private var window = SyncWindow.all
@@ -60,17 +62,18 @@ package struct SyncSession: Sendable {
     /// - Parameters:
     ///   - round: counts the comparisons on a link; with many scopes each is about other ones.
     ///   - held: logs that this end cannot take further now, and so does not ask for.
+    ///   - wasShared: whether both ends have held a group's scope, so that the peer may expect it.
     ///   - mayShare: whether both ends are granted to read a scope; nothing else is spoken of.
     package init(
         role: Role, salt: Salt, round: Int = 0,
-        held: Set<LogName> = [],
+        held: Set<LogName> = [], wasShared: @escaping @Sendable (Scope) -> Bool = { _ in false },
         mayShare: @escaping @Sendable (Scope) -> Bool
     ) {
         self.role = role
         self.round = round
         self.salt = salt
         self.held = Dictionary(grouping: held, by: \.scope).mapValues { Set($0.map(\.author)) }
-        self.mayShare = mayShare
+        (self.mayShare, self.wasShared) = (mayShare, wasShared)
     }
 
     /// The initiator's first turn.
@@ -108,14 +111,14 @@ package struct SyncSession: Sendable {
         return Array(roots.prefix(SyncSpecification.scopesMax))
     }
 
-    /// Scopes of which nothing is known but that logs of them are held.
-    private func heldScopes(
-        beside roots: [(scope: Scope, root: Digest)]
-    ) -> [(scope: Scope, root: Digest)] {
-        let known = Set(roots.map(\.scope))
-        let others = held.keys.filter {
-            !known.contains($0) && mayShare($0) && window.holds($0)
-        }
+    /// Scopes that are listed as empty, so that the initiator does not send them whole: those of
+    /// which only held logs are known, and those of a group that one end has left.
+    private func unwantedScopes(
+        beside roots: [(scope: Scope, root: Digest)], _ index: some RecordIndex
+    ) throws -> [(scope: Scope, root: Digest)] {
+        let left = try index.scopes().filter { wasShared($0) && !mayShare($0) }
+        let others = Set(held.keys.filter(mayShare) + left).subtracting(roots.map(\.scope))
+            .filter(window.holds)
         return others.sorted().prefix(SyncSpecification.scopesMax - roots.count).map {
             ($0, AuthorTrie().root)
         }
@@ -154,6 +157,8 @@ package struct SyncSession: Sendable {
     private mutating func answer(
         _ part: SyncPart, _ index: some RecordIndex, outcome: inout Outcome
     ) throws {
+        // The two ends learn of a change of groups at different times.
+        if let number = part.scopeNumber, !mayShare(try scope(number)) { return }
         switch part {
         case .summary(let hash, let window):
             guard role == .responder else { throw SyncRefusal.unexpected }
@@ -163,7 +168,7 @@ package struct SyncSession: Sendable {
             let isEqual = salt.tag(list) == hash
             outcome.isInStep = isEqual
             // A list is in order, wherever the names of held scopes stand among the others.
-            let all = (roots + heldScopes(beside: roots)).sorted { $0.scope < $1.scope }
+            let all = try (roots + unwantedScopes(beside: roots, index)).sorted { $0.0 < $1.0 }
             shared = all.map(\.scope)
             add(isEqual ? .inStep(proof(list)) : .scopes(entries(all)), &outcome)
         case .inStep(let answer):
@@ -236,23 +241,24 @@ extension SyncSession {
         scopes theirs: [SyncPart.ScopeEntry], _ index: some RecordIndex,
         _ outcome: inout Outcome
     ) throws {
+        guard theirs.allSatisfy({ mayShare($0.scope) || $0.scope.isOfGroup }) else {
+            throw SyncRefusal.unknownScope
+        }
         if role == .responder {
             let known = Set(shared)
             for entry in theirs {
                 guard !known.contains(entry.scope) else { throw SyncRefusal.unexpected }
-                guard mayShare(entry.scope) else { throw SyncRefusal.unknownScope }
                 shared.append(entry.scope)
             }
             return
         }
-        guard theirs.allSatisfy({ mayShare($0.scope) }) else { throw SyncRefusal.unknownScope }
         let mine = try roots(index)
         let theirScopes = Set(theirs.map(\.scope))
         let onlyMine = mine.filter { !theirScopes.contains($0.scope) }
         shared = theirs.map(\.scope) + onlyMine.map(\.scope)
         if !onlyMine.isEmpty { add(.scopes(entries(onlyMine)), &outcome) }
         let myRoots = Dictionary(uniqueKeysWithValues: mine.map { ($0.scope, $0.root) })
-        for (number, entry) in theirs.enumerated() {
+        for (number, entry) in theirs.enumerated() where mayShare(entry.scope) {
             guard let root = myRoots[entry.scope] else {
                 add(describe(try trie(of: entry.scope, index), .root, at: number), &outcome)
                 continue

@@ -56,6 +56,16 @@ package enum SyncPart: Hashable, Sendable {
     /// Sequences that the sender asks for.
     case wants(scope: Int, author: UInt64, [LeafEntry])
 
+    /// The number of the scope that it is about, if it is about one.
+    var scopeNumber: Int? {
+        switch self {
+        case .summary, .inStep, .scopes: nil
+        case .authors(let number, _, _, _), .branches(let number, _, _),
+            .subtrees(let number, _, _, _), .leaves(let number, _, _), .wants(let number, _, _):
+            number
+        }
+    }
+
     /// A scope and its root.
     package struct ScopeEntry: Hashable, Sendable {
         package let scope: Scope

@@ -15,6 +15,7 @@ package enum DocumentAdmission {
     package static func appliesTo(_ scope: Scope) -> Bool {
         scope.namespace == ContentSpecification.namespace
             || scope.namespace == Revocation.namespace || scope.namespace == Inventory.namespace
+            || scope.namespace == FleetChange.namespace
     }
 
     /// Whether a key of the mesh's own namespace is one of policies: all that are signed stand
@@ -42,6 +43,10 @@ package enum DocumentAdmission {
             guard kind == .put, let revocation = try? Revocation(decoding: body, root: root),
                 revocation.key == key
             else { throw .badRevocation }
+        case FleetChange.namespace:
+            guard kind == .put, let change = try? FleetChange(decoding: body, root: root),
+                key.description == change.id.description
+            else { throw .badPolicy }
         case Inventory.namespace:
             guard kind == .put, key == Inventory.key(of: Inventory.name(of: body)) else {
                 throw .badInventory

@@ -62,9 +62,11 @@ extension RecordTransaction {
         guard context.certificates.contains(where: { $0.allows(.read, message.scope) }) else {
             throw .wrongAudience
         }
-        let certificates = work.certificates(of: message.author.node)
+        let certificates = work.certificates(of: message.author.node).map(context.fleet.cumulative)
         guard let newest = certificates.first else { throw .authorUnknown }
         outcome.authorSite = newest.ticket.site
+        // Of a former group, only the site's own writes still pass through, to the centre.
+        if context.isWithdrawn(message.scope), !isOfOwnSite(outcome) { throw .wrongAudience }
         try refuseRevoked(message)
         let head = work.head(message.log)
         if message.isRun, message.through <= head.frontier, !isOffer(message) {

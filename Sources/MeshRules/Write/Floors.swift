@@ -2,6 +2,7 @@
 
 internal import MeshCore
 internal import MeshReplication
+internal import MeshTrust
 
 /// Counters that do not fall below nothing: the article `CounterFormat`, "A floor".
 extension RecordTransaction {
@@ -48,7 +49,8 @@ extension RecordTransaction {
         let (scope, key) = (wish.message.scope, wish.message.key)
         let part = RequestPart(scope: scope, writes: [], start: 0, count: 0, naming: nil)
         guard let policy = try? admit(part), policy.policy.merge == .counter,
-            policy.policy.admits(work.certificates(of: wish.receiver), to: scope)
+            policy.policy.admits(
+                work.certificates(of: wish.receiver).map(context.fleet.current), to: scope)
         else {
             return conclusion.counts.transfersRefused += 1
         }

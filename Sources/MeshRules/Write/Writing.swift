@@ -175,7 +175,8 @@ extension RecordTransaction {
         guard let policy = work.policies(of: scope.namespace, root: context.root).first else {
             throw .unknownNamespace(scope.namespace)
         }
-        guard policy.policy.has(scope), policy.policy.admits(context.certificates, to: scope)
+        guard policy.policy.has(scope), policy.policy.admits(context.certificates, to: scope),
+            !context.isWithdrawn(scope)
         else { throw .notGranted(scope) }
         return policy
     }

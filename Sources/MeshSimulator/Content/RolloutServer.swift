@@ -114,6 +114,7 @@ final class RolloutServer {
             downloads[manifest] = nil
         case .mark(_, let marker, let number): disk.markers[marker] = number
         case .activate(let release): return activate(release)
+        case .deactivate: preconditionFailure("no scenario changes a server's groups")
         case .probe(_, let number, let run): probe(number, run: run)
         case .prune(_, let retention):
             if !disk.manifests.isSubset(of: retention.manifests) { world.note(.prune, name) }

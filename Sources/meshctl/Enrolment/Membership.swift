@@ -230,7 +230,7 @@ struct KeyFolder {
 
     /// The time for the next policy, later than that of the last: a clock that was ahead once does
     /// not hold a namespace's policy for ever.
-    private func nextPolicyTime() throws -> UInt64 {
+    func nextPolicyTime() throws -> UInt64 {
         let name = "last-policy"
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
         var time = now

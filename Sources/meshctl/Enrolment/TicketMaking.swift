@@ -35,6 +35,7 @@ extension KeyFolder {
             try order.issue(at: time, root: root, enrol: enrol, secrets: secrets)
         }
         try note(files.map(\.ticket))
+        try TicketSeeds(folder: self).record(files)
         return files
     }
 

@@ -152,17 +152,18 @@ struct Replace: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Create a ticket for a host that replaces a server.",
         discussion: """
-            The ticket has the old server's name, site and groups. Once the new host has joined, the \
-            old server is shown as left. If it comes back, its unsent records are still collected.
+            The ticket has the old server's name, site, groups and seeds. Once the new host has \
+            joined, the old server is shown as left. If it comes back, its unsent records are \
+            still collected.
 
             Example:
-              meshctl replace shop1/a --keys ./keys --seed centre.example:7374 --out a.ticket
+              meshctl replace shop1/a --keys ./keys --out a.ticket
             """)
 
     @OptionGroup var connection: Connection
     @Argument(help: "The server's name, or SITE/NAME.") var old: String
     @OptionGroup var keys: KeysOption
-    @Option(help: "The HOST:PORT of a server at another site, usually the centre. Repeatable.")
+    @Option(help: "A seed (HOST:PORT). Repeatable. Default: the fleet's and the old ticket's.")
     var seed: [String] = []
     @Option(help: "The ticket file to write.") var out: String
 
@@ -172,14 +173,23 @@ struct Replace: AsyncParsableCommand {
     func run() async throws {
         try Sodium.start()
         let folder = try keys.folder(for: connection)
-        let certificate = try await folder.certificates(of: old, from: try connection.client())
-            .newest
+        let client = try connection.client()
+        let certificate = try await folder.certificates(of: old, from: client).newest
         let known = certificate.ticket
         Console.line("The new ticket will replace:")
         Console.show(certificate)
+        let fleet = try await FleetOverview.state(at: client, root: try folder.root())
+        let seeds =
+            seed.isEmpty
+            ? try TicketSeeds(folder: folder).inherited(from: known, fleet: fleet) : seed
+        if !seeds.isEmpty { Console.line("seeds:     \(seeds.joined(separator: ", "))") }
+        if seeds.isEmpty, !known.isCentral {
+            Console.complain(
+                "! no seeds are known for this server; give --seed to reach the centre")
+        }
         let order = TicketOrder(
             site: known.site, node: known.node, isCentral: known.isCentral, groups: known.groups,
-            seeds: seed, needsApproval: known.needsApproval)
+            seeds: seeds, needsApproval: known.needsApproval)
         if let fault = order.fault { throw ValidationError(fault) }
         // The server cannot add rights to a ticket that the command line describes completely.
         let isExplicit =

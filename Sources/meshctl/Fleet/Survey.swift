@@ -66,6 +66,12 @@ struct Survey {
         case .enrol:
             try await lookAtServers(client)
             try await lookAtPolicies(client)
+            // Superseded changes too: they admit what a site wrote while it was in a group.
+            for change in try await FleetOverview.state(at: client, root: root).changes.values {
+                note(
+                    "changes of groups and seeds", change.document.body, context: .fleet,
+                    text: "\(Console.date(change.created)): \(change.setting)")
+            }
             for change in try folder.secrets(of: root).changes where change.isGood(under: root) {
                 note(
                     "changes of the secret", change.body, context: .secret,

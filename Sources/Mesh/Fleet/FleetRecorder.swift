@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshCore
+internal import MeshDiscovery
+internal import MeshIdentity
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+/// Saves the result of the fleet changes that the engine has applied: the seeds, then the receipt.
+final class FleetRecorder: Sendable {
+    private static let retryDelay = Duration.seconds(10)
+
+    /// Only the latest result matters.
+    private let results = AsyncStream.makeStream(
+        of: (FleetReceipt, SeedSelection).self, bufferingPolicy: .bufferingNewest(1))
+
+    func add(_ receipt: FleetReceipt, _ seeds: SeedSelection) {
+        results.continuation.yield((receipt, seeds))
+    }
+
+    /// Runs until it is cancelled. Blocks on the disk.
+    func run(on node: MeshNode) async {
+        let fleet = node.store.fleet
+        for await (receipt, seeds) in results.stream where !receipt.isEmpty {
+            while !Task.isCancelled {
+                do {
+                    try SeedFiles(node.configuration.directory)
+                        .save(proven: seeds.proven, candidates: seeds.candidates)
+                    guard try await fleet.record(receipt) else { break }
+                    node.logger.log(
+                        .fleetChanged, "Applied a change of groups or seeds",
+                        metadata: [
+                            "groups": "\(fleet.certificate.groups.joined(separator: ","))",
+                            "seeds":
+                                "\(seeds.active.sorted().map(\.description).joined(separator: ","))",
+                        ])
+                    break
+                } catch {
+                    node.logger.log(
+                        .fleetNotSaved, "Cannot save a change of groups or seeds; retrying",
+                        metadata: ["error": "\(error)"])
+                    try? await Task.sleep(for: Self.retryDelay)
+                }
+            }
+        }
+    }
+}
+
+extension MeshNode {
+    /// Parses seeds from the settings or the data directory, and logs those that are invalid.
+    func addresses(ofSeeds seeds: [String]) -> [Address] {
+        for text in seeds where Address(text) == nil {
+            logger.log(
+                .seedWrong, "Ignoring a seed that is not HOST:PORT", metadata: ["seed": "\(text)"])
+        }
+        return seeds.compactMap { Address($0) }
+    }
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshHealth
+internal import MeshLink
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+/// Accepts signed changes of groups and seeds, and reports which servers have applied them.
+package struct FleetRegistry: Sendable {
+    let node: MeshNode
+
+    /// Verifies and stores a change.
+    ///
+    /// - Returns: whether it is new here.
+    package func submit(_ encoded: [UInt8]) async throws -> Bool {
+        let root = node.store.identity.root
+        let change: FleetChange
+        do throws(TrustError) { change = try FleetChange(decoding: encoded, root: root) } catch {
+            throw MeshError(
+                .fleetChangeRefused,
+                "the change is not signed by an operator of this mesh: \(error)"
+            )
+        }
+        guard change.isValid(under: root) else {
+            throw MeshError(.fleetChangeRefused, "the change is signed by a retired key")
+        }
+        return try await node.store.fleet.submit(change)
+    }
+
+    /// All changes, and the progress of every member. Reads the database.
+    package func overview() async throws -> FleetChangesView {
+        let state = node.store.fleet.state
+        let members = try await FleetSurvey(node).servers.filter {
+            ![.left, .revoked].contains($0.facts.standing.state)
+        }
+        let changes = state.changes.sorted {
+            ($0.value.created, $0.key) < ($1.value.created, $1.key)
+        }
+        return FleetChangesView(
+            changes: changes.map { Hex.encode($0.value.encoded) },
+            servers: try members.map { try progress(of: $0, state) })
+    }
+
+    private func progress(
+        of server: FleetSurvey.Server, _ state: FleetState
+    ) throws -> FleetChangesView.Server {
+        let ticket = server.certificate.ticket
+        let expected = FleetReceipt(state, site: ticket.site)
+        let receipt = try node.store.fleet.receipt(of: server.certificate)
+        let isOld = isTooOld(server)
+        let isVisible = node.certificate.allows(.read, FleetChanges.receiptScope(of: ticket.site))
+        func status(_ version: KeyPath<FleetReceipt, Digest>) -> FleetChangesView.Status {
+            if expected[keyPath: version] == .zero { return .applied }
+            if isOld { return .unsupported }
+            if receipt?[keyPath: version] == expected[keyPath: version] { return .applied }
+            return isVisible ? .pending : .unknown
+        }
+        let isWaiting = status(\.seeds) == .applied && receipt?.keepsPreviousSeeds == true
+        return FleetChangesView.Server(
+            site: ticket.site, node: ticket.node, role: ticket.isCentral ? "central" : "edge",
+            supported: !isOld, groups: server.certificate.groups, ticketGroups: ticket.groups,
+            groupsStatus: status(\.groups), seedsStatus: isWaiting ? .unreached : status(\.seeds))
+    }
+
+    /// False for a server whose version is not known.
+    private func isTooOld(_ server: FleetSurvey.Server) -> Bool {
+        if server.certificate.node == node.certificate.node { return false }
+        if let link = server.link {
+            return link.wireVersion < LinkSpecification.fleetChangesVersion
+        }
+        return server.facts.standing.report.map { $0.wireVersion == nil } ?? false
+    }
+}

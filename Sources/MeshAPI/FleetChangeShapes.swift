@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The response of `GET /v1/fleet-changes`.
+package struct FleetChangesView: Codable, Sendable {
+    /// How far a server has applied the latest changes. Later releases may add values.
+    package struct Status: RawRepresentable, Codable, Hashable, Sendable {
+        package let rawValue: String
+
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        /// The server has applied them, or there are none.
+        package static let applied = Status(rawValue: "applied")
+        /// Its confirmation has not arrived.
+        package static let pending = Status(rawValue: "pending")
+        /// It has the new seeds, but none has led to the centre, so it keeps the previous ones.
+        package static let unreached = Status(rawValue: "unreached")
+        /// Its release is too old.
+        package static let unsupported = Status(rawValue: "unsupported")
+        /// The responding server does not receive the confirmations of that site.
+        package static let unknown = Status(rawValue: "unknown")
+    }
+
+    /// One member of the mesh.
+    package struct Server: Codable, Sendable {
+        package var site: String
+        package var node: String
+        /// `central` or `edge`.
+        package var role: String
+        /// False if its release is known to be too old for fleet changes.
+        package var supported: Bool
+        /// Its groups after all changes.
+        package var groups: [String]
+        package var ticketGroups: [String]
+        package var groupsStatus: Status
+        package var seedsStatus: Status
+
+        package init(
+            site: String, node: String, role: String, supported: Bool, groups: [String],
+            ticketGroups: [String], groupsStatus: Status, seedsStatus: Status
+        ) {
+            (self.site, self.node, self.role, self.supported) = (site, node, role, supported)
+            (self.groups, self.ticketGroups) = (groups, ticketGroups)
+            (self.groupsStatus, self.seedsStatus) = (groupsStatus, seedsStatus)
+        }
+    }
+
+    /// `meshAPIVersion`.
+    package var v = meshAPIVersion
+    /// Every signed change in hexadecimal, oldest first.
+    package var changes: [String]
+    /// By site and name.
+    package var servers: [Server]
+
+    package init(changes: [String], servers: [Server]) {
+        (self.changes, self.servers) = (changes, servers)
+    }
+}
+
+/// The response of `POST /v1/fleet-changes`.
+package struct FleetChangeStoredView: Codable, Sendable {
+    /// `meshAPIVersion`.
+    package var v = meshAPIVersion
+    /// Whether the server did not have the change yet.
+    package var isNew: Bool
+
+    package init(isNew: Bool) { self.isNew = isNew }
+}

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+
+/// Changes of groups and seeds.
+extension NodeClient {
+    /// All signed changes, and which servers have applied them.
+    package func fleetChanges() async throws -> FleetChangesView {
+        try await get("/v1/fleet-changes")
+    }
+
+    /// Submits a signed change.
+    package func submit(fleetChange document: [UInt8]) async throws -> FleetChangeStoredView {
+        let call = Call(
+            method: "POST", path: "/v1/fleet-changes",
+            headers: [("Content-Type", "application/octet-stream")], body: document)
+        return try Self.decode(try await connection.answer(call))
+    }
+}

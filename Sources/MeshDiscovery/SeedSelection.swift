@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Decides which seeds a server dials while the fleet's seeds change.
+///
+/// New seeds are dialled beside the previous ones, and replace them only after one has led to the
+/// centre. So a mistyped address disconnects nobody, and a move can be announced in advance.
+package struct SeedSelection: Equatable, Sendable {
+    /// From the server's own settings. No change removes them.
+    private let configured: Set<Address>
+    /// The last list that worked; at first, the ticket's.
+    package private(set) var proven: Set<Address>
+    /// The fleet's latest list, until one of its addresses works.
+    package private(set) var candidates: Set<Address> = []
+
+    /// Starts from the seeds that are on disk.
+    package init(configured: [Address], proven: [Address]) {
+        self.configured = Set(configured)
+        self.proven = Set(proven)
+    }
+
+    /// The seeds to dial.
+    package var active: Set<Address> { configured.union(proven).union(candidates) }
+
+    /// The fleet has new seeds. They replace any earlier candidates that never worked.
+    package mutating func announce(_ seeds: [Address]) {
+        candidates = Set(seeds) == proven ? [] : Set(seeds)
+    }
+
+    /// A dial reached a central server.
+    ///
+    /// - Returns: whether the candidates have now replaced the previous seeds.
+    package mutating func reachedCentre(at address: Address) -> Bool {
+        guard candidates.contains(address) else { return false }
+        (proven, candidates) = (candidates, [])
+        return true
+    }
+}

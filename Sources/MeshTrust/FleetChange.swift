@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshCrypto
+
+/// An operator's change to something that tickets first set: a site's groups or the fleet's seeds.
+///
+/// An enrol key signs it, so any server can carry it and none can forge it. The layout is in the
+/// article `FleetChangeFormat`.
+package struct FleetChange: Hashable, Sendable {
+    /// What a change sets.
+    package enum Setting: Hashable, Sendable {
+        /// Whether the edge servers of a site belong to a group, whatever their tickets say.
+        case membership(group: String, site: String, isMember: Bool)
+        /// The addresses at which servers reach the centre: 1 to `TicketFile.seedsMax`, ascending.
+        case seeds([Address])
+    }
+
+    /// The built-in namespace that replicates changes.
+    package static let namespace = "_fleet"
+    /// Every server holds every change.
+    package static let scope = Scope(namespace: namespace, audience: .all)
+    /// The media type of a change's record.
+    package static let contentType = "application/vnd.mesh.fleet-change"
+    /// The longest encoded change, in bytes.
+    package static let byteCountMax = 4608
+
+    /// What it sets.
+    package let setting: Setting
+    /// Milliseconds since 1970 by the signer's clock. Orders the changes of one setting.
+    package let created: UInt64
+    /// The signed body.
+    package let document: SignedDocument
+
+    /// Signs a change. The caller has validated the names and the number of seeds.
+    package init(_ setting: Setting, created: UInt64, key: SigningKey, mesh: MeshID) {
+        var writer = WireWriter()
+        writer.u8(1)
+        writer.u64(created)
+        switch setting {
+        case .membership(let group, let site, let isMember):
+            writer.u8(1)
+            writer.short(group.utf8)
+            writer.short(site.utf8)
+            writer.u8(isMember ? 1 : 0)
+            self.setting = setting
+        case .seeds(let addresses):
+            let seeds = Set(addresses).sorted()
+            writer.u8(2)
+            writer.count(seeds.count)
+            for seed in seeds { writer.short(seed.description.utf8) }
+            self.setting = .seeds(seeds)
+        }
+        self.created = created
+        document = SignedDocument(writer.bytes, .fleet, key: key, mesh: mesh)
+    }
+
+    /// Decodes a change and verifies its signature. The key may be a retired one; see `isValid`.
+    package init(decoding bytes: [UInt8], root: RootDocument) throws(TrustError) {
+        do throws(WireError) { try self.init(verified: bytes) } catch {
+            throw .malformed("fleet change", error)
+        }
+        _ = try document.verify(
+            "fleet change", .fleet, by: .enrol, root: root, unknown: .unknownEnrolKey)
+    }
+
+    /// Decodes a change whose signature was verified when its record was admitted.
+    package init(verified bytes: [UInt8]) throws(WireError) {
+        document = try SignedDocument(
+            decoding: bytes, name: "fleet change", limit: Self.byteCountMax)
+        var reader = WireReader(document.body)
+        guard try reader.u8() == 1 else { throw .invalid("fleet change version") }
+        created = try reader.u64()
+        switch try reader.u8() {
+        case 1:
+            let (group, site) = (try reader.name("group"), try reader.name("site"))
+            let flag = try reader.u8()
+            guard flag <= 1 else { throw .invalid("membership") }
+            setting = .membership(group: group, site: site, isMember: flag == 1)
+        case 2: setting = .seeds(try Self.seeds(from: &reader))
+        default: throw .invalid("setting")
+        }
+        try reader.finish()
+    }
+
+    private static func seeds(from reader: inout WireReader) throws(WireError) -> [Address] {
+        var seeds: [Address] = []
+        for _ in 0..<(try reader.count("seeds", limit: TicketFile.seedsMax)) {
+            let text = String(decoding: try reader.short(), as: UTF8.self)
+            guard let seed = Address(text), seed.description == text else { throw .invalid("seed") }
+            if let last = seeds.last, last >= seed { throw .unordered("seeds") }
+            seeds.append(seed)
+        }
+        guard !seeds.isEmpty else { throw .invalid("seeds") }
+        return seeds
+    }
+
+    /// The document as it is stored and sent.
+    package var encoded: [UInt8] { document.encoded }
+
+    /// The hash of the document. In hexadecimal it is the key of its record.
+    package var id: Digest { Blake2b.hash(encoded) }
+
+    /// Whether a current key signed it, or the rotation that retired its key retained it.
+    package func isValid(under root: RootDocument) -> Bool {
+        root.standing(of: document.key, as: .enrol, of: document.body, for: .fleet) == .good
+    }
+
+    /// A total order on the changes of one setting: the later wins, then a removal, then the hash.
+    func supersedes(_ other: FleetChange) -> Bool {
+        if created != other.created { return created > other.created }
+        if isAddition != other.isAddition { return other.isAddition }
+        return id < other.id
+    }
+
+    /// Whether it adds a site to a group.
+    var isAddition: Bool { if case .membership(_, _, true) = setting { true } else { false } }
+}
+
+extension FleetChange.Setting: CustomStringConvertible {
+    /// The change as an operator reads it.
+    package var description: String {
+        switch self {
+        case .membership(let group, let site, true): "add \(site) to group \(group)"
+        case .membership(let group, let site, false): "remove \(site) from group \(group)"
+        case .seeds(let seeds): "set seeds \(seeds.map(\.description).joined(separator: " "))"
+        }
+    }
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+
+/// The merge of all valid fleet changes: one last-writer-wins register for each setting.
+///
+/// It depends only on the set of changes, so order, repetition and replay make no difference.
+package struct FleetState: Equatable, Sendable {
+    private struct Membership: Equatable {
+        var latest: FleetChange
+        /// Whether any change added the site, including a superseded one.
+        var wasAdded: Bool
+    }
+
+    /// Every change, superseded ones included, by its hash.
+    package private(set) var changes: [Digest: FleetChange] = [:]
+    /// By site, then by group.
+    private var memberships: [String: [String: Membership]] = [:]
+    /// The change that set the current seeds.
+    package private(set) var seedChange: FleetChange?
+
+    /// Merges changes. The caller has checked that they are valid.
+    package init(_ changes: [FleetChange] = []) {
+        for change in changes { insert(change) }
+    }
+
+    /// Merges one valid change.
+    ///
+    /// - Returns: whether it is new.
+    @discardableResult
+    package mutating func insert(_ change: FleetChange) -> Bool {
+        guard changes.updateValue(change, forKey: change.id) == nil else { return false }
+        switch change.setting {
+        case .membership(let group, let site, let isMember):
+            var entry = memberships[site]?[group] ?? Membership(latest: change, wasAdded: false)
+            if change.supersedes(entry.latest) { entry.latest = change }
+            entry.wasAdded = entry.wasAdded || isMember
+            memberships[site, default: [:]][group] = entry
+        case .seeds:
+            if seedChange.map(change.supersedes) ?? true { seedChange = change }
+        }
+        return true
+    }
+
+    /// Merges the changes of another state.
+    package mutating func merge(_ other: FleetState) {
+        for (id, change) in other.changes where changes[id] == nil { insert(change) }
+    }
+
+    /// The fleet's seeds; empty if none were set.
+    package var seeds: [Address] {
+        if case .seeds(let seeds) = seedChange?.setting { seeds } else { [] }
+    }
+
+    /// The change that a new one of the same setting must supersede.
+    package func latest(of setting: FleetChange.Setting) -> FleetChange? {
+        guard case .membership(let group, let site, _) = setting else { return seedChange }
+        return memberships[site]?[group]?.latest
+    }
+
+    /// The groups that changes name for a site, and whether it belongs to each.
+    package func groups(of site: String) -> [String: Bool] {
+        memberships[site]?.mapValues(\.latest.isAddition) ?? [:]
+    }
+
+    /// Identifies the changes that decide a site's groups; zero if there are none.
+    package func groupsVersion(of site: String) -> Digest {
+        guard let entries = memberships[site] else { return .zero }
+        return Blake2b.hash(entries.values.map(\.latest.id).sorted().flatMap(\.array))
+    }
+
+    /// A certificate with the groups that its server belongs to now.
+    package func current(_ certificate: Certificate) -> Certificate {
+        let ticket = certificate.ticket
+        return certificate.overriding(groups: ticket.isCentral ? [:] : groups(of: ticket.site))
+    }
+
+    /// A certificate with every group that its server has ever belonged to.
+    ///
+    /// Records are admitted by this one. It only grows, so all servers admit the same records
+    /// whether they receive them before or after a removal.
+    package func cumulative(_ certificate: Certificate) -> Certificate {
+        let ticket = certificate.ticket
+        let entries = ticket.isCentral ? nil : memberships[ticket.site]
+        return certificate.overriding(
+            groups: entries?.compactMapValues { $0.wasAdded ? true : nil } ?? [:])
+    }
+
+    /// Whether a server's site was removed from a scope's group.
+    package func withdraws(_ scope: Scope, from ticket: Ticket) -> Bool {
+        guard case .group(let group) = scope.audience, !ticket.isCentral else { return false }
+        return memberships[ticket.site]?[group]?.latest.isAddition == false
+    }
+}
+
+extension Scope {
+    /// Whether a group holds it, so that fleet changes decide who does.
+    package var isOfGroup: Bool { if case .group = audience { true } else { false } }
+}

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshCore
+import MeshTrust
+
+/// The seeds of issued tickets, kept in the key directory because a certificate does not have them.
+struct TicketSeeds {
+    /// One line for each ticket: its serial in hexadecimal, then its seeds.
+    private static let file = "ticket-seeds"
+
+    let folder: KeyFolder
+
+    func record(_ tickets: [TicketFile]) throws {
+        let added = tickets.filter { !$0.seeds.isEmpty }.map {
+            ([Hex.encode($0.ticket.serial)] + $0.seeds).joined(separator: " ") + "\n"
+        }
+        guard !added.isEmpty else { return }
+        try folder.write(try contents() + added.joined().utf8, Self.file)
+    }
+
+    /// The seeds for a server's replacement: the fleet's, then those of its own ticket in case
+    /// the fleet's do not work yet.
+    func inherited(from ticket: Ticket, fleet: FleetState) throws -> [String] {
+        let serial = Hex.encode(ticket.serial)
+        let line = String(decoding: try contents(), as: UTF8.self).split(separator: "\n")
+            .first { $0.hasPrefix(serial + " ") }
+        let current = fleet.seeds.map(\.description)
+        let own = (line ?? "").split(separator: " ").dropFirst().map(String.init)
+        return Array((current + own.filter { !current.contains($0) }).prefix(TicketFile.seedsMax))
+    }
+
+    private func contents() throws -> [UInt8] {
+        FileManager.default.fileExists(atPath: "\(folder.path)/\(Self.file)")
+            ? try folder.read(Self.file) : []
+    }
+}

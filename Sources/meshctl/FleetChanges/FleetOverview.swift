@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshAPI
+import MeshClient
+import MeshCore
+import MeshCrypto
+import MeshTrust
+
+/// The fleet changes that a server reports, and the progress of each member.
+struct FleetOverview {
+    typealias Server = FleetChangesView.Server
+
+    /// The merge of the changes that verify.
+    let state: FleetState
+    /// The server's word, which no signature proves.
+    let servers: [Server]
+
+    /// - Parameter root: from the key directory. Without it, the server's own is used.
+    init(_ client: NodeClient, root trusted: RootDocument? = nil) async throws {
+        try Sodium.start()
+        let view: FleetChangesView
+        do { view = try await client.fleetChanges() } catch let problem as Problem
+            where problem.status == 404
+        {
+            throw UnsupportedServer()
+        }
+        let root: RootDocument
+        if let trusted {
+            root = trusted
+        } else {
+            root = try RootDocument(carried: Hex.decode(try await client.root().document) ?? [])
+        }
+        let changes = view.changes.compactMap { Hex.decode($0) }
+            .compactMap { try? FleetChange(decoding: $0, root: root) }
+        state = FleetState(changes.filter { $0.isValid(under: root) })
+        servers = view.servers
+    }
+
+    /// The changes that verify; none if the server's release has no fleet changes.
+    static func state(at client: NodeClient, root: RootDocument) async throws -> FleetState {
+        do { return try await FleetOverview(client, root: root).state } catch is UnsupportedServer {
+            return FleetState()
+        }
+    }
+
+    /// The connected server's release has no fleet changes.
+    struct UnsupportedServer: Error, CustomStringConvertible {
+        let description = "the connected server is too old to change groups or seeds; upgrade it"
+    }
+
+    /// The edge servers of a site.
+    func edges(of site: String) -> [Server] {
+        servers.filter { $0.site == site && !$0.isCentral }
+    }
+
+    /// Names the servers among `affected` that cannot follow a change.
+    static func warnOfOld(_ affected: [Server]) {
+        let old = affected.filter { !$0.supported }
+        guard !old.isEmpty else { return }
+        Console.complain("! too old to follow this change until upgraded: \(old.names)")
+    }
+}
+
+extension FleetChangesView.Server {
+    var isCentral: Bool { role == "central" }
+    var name: String { "\(site)/\(node)" }
+}
+
+extension [FleetChangesView.Server] {
+    var names: String { map(\.name).joined(separator: ", ") }
+}
+
+extension KeyFolder {
+    /// Signs a change that supersedes the known one of its setting, and submits it.
+    func submit(_ setting: FleetChange.Setting, after state: FleetState, to client: NodeClient)
+        async throws
+    {
+        let root = try root()
+        let (next, overflow) = (state.latest(of: setting)?.created ?? 0).addingReportingOverflow(1)
+        guard !overflow else {
+            throw Failure(
+                "the previous change has the largest possible timestamp; exclude it with 'meshctl keys rotate enrol'"
+            )
+        }
+        let change = FleetChange(
+            setting, created: max(next, try nextPolicyTime()), key: try enrolKey(of: root),
+            mesh: root.meshID)
+        _ = try await client.submit(fleetChange: change.encoded)
+    }
+}

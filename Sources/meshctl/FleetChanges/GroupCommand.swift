@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshAPI
+import MeshClient
+import MeshCore
+import MeshSetup
+import MeshTrust
+
+struct GroupCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "group", abstract: "Add sites to groups, remove them, and list groups.",
+        subcommands: [Add.self, Remove.self, ListAll.self])
+
+    /// The arguments that `add` and `remove` share.
+    struct Selection: ParsableArguments {
+        @OptionGroup var connection: Connection
+        @Argument(help: "The group.") var group: String
+        @Argument(help: "One or more sites.") var sites: [String]
+        @OptionGroup var keys: KeysOption
+
+        func validate() throws {
+            if let name = ([group] + sites).first(where: { !Name.isValid($0) }) {
+                throw ValidationError(
+                    "'\(name)' is not a valid name: use up to 63 letters, digits, '.', '_' or '-'")
+            }
+        }
+
+        /// Signs and submits one change for each site that does not have it yet.
+        func apply(
+            isMember: Bool, _ fleet: FleetOverview, _ folder: KeyFolder, _ client: NodeClient
+        )
+            async throws
+        {
+            for site in Set(sites).sorted() {
+                let isKnown = fleet.state.groups(of: site)[group] == isMember
+                if !isKnown {
+                    try await folder.submit(
+                        .membership(group: group, site: site, isMember: isMember),
+                        after: fleet.state, to: client)
+                }
+                let change = "\(isMember ? "added to" : "removed from") group \(group)"
+                Console.complain("\(site) was \(isKnown ? "already " : "")\(change)")
+            }
+            FleetOverview.warnOfOld(
+                fleet.servers.filter { $0.isCentral || sites.contains($0.site) })
+            Console.complain("to see which sites have applied it, run: meshctl group list \(group)")
+        }
+    }
+
+    struct Add: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Add sites to a group.",
+            discussion: """
+                Signs the change with the enrol key and sends it to the connected server, which \
+                replicates it. Every edge server of the site, present or future, then receives the \
+                group's records and content. Run this against a central server.
+
+                Example:
+                  meshctl group add north shop1 shop2
+                """)
+
+        @OptionGroup var selection: Selection
+        @Flag(help: "Accept an unknown group or site, and old servers that would fall behind.")
+        var force = false
+
+        func run() async throws {
+            let client = try selection.connection.client()
+            let folder = try selection.keys.folder(for: selection.connection)
+            let fleet = try await FleetOverview(client, root: try folder.root())
+            let namespaces = try await client.namespaces().namespaces
+                .filter { $0.audience == "group:\(selection.group)" }
+            if !force, let doubt = try doubt(fleet, namespaces, try folder.issuedTickets()) {
+                throw Failure("\(doubt); nothing was signed. To go ahead, add --force")
+            }
+            try await selection.apply(isMember: true, fleet, folder, client)
+        }
+
+        /// Why the change looks like a mistake; nil if it does not.
+        private func doubt(
+            _ fleet: FleetOverview, _ namespaces: [NamespaceView], _ tickets: [IssuedTicket]
+        ) throws -> String? {
+            let group = selection.group
+            for site in selection.sites where fleet.edges(of: site).isEmpty {
+                if fleet.servers.contains(where: { $0.site == site }) {
+                    return "site '\(site)' has only central servers, which hold every group"
+                }
+                if !tickets.contains(where: { $0.site == site }) {
+                    return "no server or ticket has the site '\(site)' (run: meshctl sites)"
+                }
+            }
+            guard !namespaces.isEmpty || GroupRow.all(fleet).contains(where: { $0.group == group })
+            else {
+                return "no site or namespace has the group '\(group)' (run: meshctl group list)"
+            }
+            let old = fleet.servers.filter {
+                !$0.supported && ($0.isCentral || $0.ticketGroups.contains(group))
+            }
+            guard !old.isEmpty, let shared = namespaces.first(where: { $0.writers == "site" })
+            else { return nil }
+            return
+                "until they are upgraded, \(old.names) would reject the new sites' writes to '\(shared.name)' and all that depend on them"
+        }
+    }
+
+    struct Remove: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Remove sites from a group.",
+            discussion: """
+                The site's servers stop receiving and serving the group's records and content, even \
+                if their tickets name the group. What they already hold stays on their disks. \
+                Writes that they accepted before they learned of the change still reach the \
+                centre. To shut out a stolen server, use 'meshctl revoke'.
+
+                Example:
+                  meshctl group remove north shop2
+                """)
+
+        @OptionGroup var selection: Selection
+        @Flag(help: "Accept a site that is not known to be in the group.") var force = false
+
+        func run() async throws {
+            let client = try selection.connection.client()
+            let folder = try selection.keys.folder(for: selection.connection)
+            let fleet = try await FleetOverview(client, root: try folder.root())
+            let known = GroupRow.all(fleet).filter { $0.group == selection.group }.map(\.site)
+            if !force, let site = selection.sites.first(where: { !known.contains($0) }) {
+                throw Failure(
+                    "site '\(site)' is not in group '\(selection.group)' (run: meshctl group list); nothing was signed. To go ahead, add --force"
+                )
+            }
+            try await selection.apply(isMember: false, fleet, folder, client)
+        }
+    }
+
+    struct ListAll: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list",
+            abstract: "List the sites of each group, and which have applied a change.",
+            discussion: """
+                Run this against a central server. Exits with 2 if a site has not applied a change, \
+                or if the tickets of its servers disagree about a group.
+                """)
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var output: Output
+        @Argument(help: "Show only this group.") var group: String?
+
+        func run() async throws {
+            let client = try connection.client()
+            try await output.show {
+                let rows = GroupRow.all(try await FleetOverview(client))
+                    .filter { group == nil || $0.group == group }
+                if let group, rows.isEmpty {
+                    throw Failure("no site is in group '\(group)'", code: 4)
+                }
+                try show(rows)
+                return rows.allSatisfy(\.servers.isEmpty) ? .success : ExitCode(2)
+            }
+        }
+
+        private func show(_ rows: [GroupRow]) throws {
+            switch output.output {
+            case .json: try Console.json(["groups": rows])
+            case .ndjson: for row in rows { try Console.json(row) }
+            case .name: for name in Set(rows.map(\.group)).sorted() { Console.line(name) }
+            case .table, .wide:
+                Console.table(
+                    ["GROUP", "SITE", "MEMBER", "SOURCE", "STATUS"], rows.map(\.cells),
+                    noHeaders: output.noHeaders)
+                for row in rows where row.status == GroupRow.partial {
+                    Console.complain(
+                        "! \(row.site) receives \(row.group) only while its gateway has that group (run: meshctl group add \(row.group) \(row.site))"
+                    )
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshAPI
+import MeshClient
+import MeshCore
+import MeshTrust
+
+struct SeedsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "seeds", abstract: "Change the addresses at which sites reach the centre.",
+        subcommands: [SetAll.self, Show.self])
+
+    struct SetAll: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Replace the seeds of every server.",
+            discussion: """
+                Signs the list with the enrol key and sends it to the connected server, which \
+                replicates it. Each server keeps its previous seeds until one of the new ones has \
+                led to a central server, so run this before the centre moves. Addresses in a \
+                server's own mesh.seeds setting always stay in use.
+
+                Example:
+                  meshctl seeds set centre.example:7374 standby.example:7374
+                """)
+
+        @OptionGroup var connection: Connection
+        @Argument(help: "The HOST:PORT of each central server.") var seeds: [String]
+        @OptionGroup var keys: KeysOption
+
+        func validate() throws { _ = try addresses() }
+
+        private func addresses() throws -> [Address] {
+            let addresses = try seeds.map { text in
+                guard let address = Address(text) else {
+                    throw ValidationError("'\(text)' is not HOST:PORT")
+                }
+                return address
+            }
+            guard Set(addresses).count <= TicketFile.seedsMax else {
+                throw ValidationError("give at most \(TicketFile.seedsMax) seeds")
+            }
+            return Set(addresses).sorted()
+        }
+
+        func run() async throws {
+            let (client, folder) = (try connection.client(), try keys.folder(for: connection))
+            let fleet = try await FleetOverview(client, root: try folder.root())
+            let addresses = try addresses()
+            guard addresses != fleet.state.seeds else {
+                return Console.complain("these are already the fleet's seeds; nothing was signed")
+            }
+            try await folder.submit(.seeds(addresses), after: fleet.state, to: client)
+            Console.complain("set the seeds; to see where they work, run: meshctl seeds show")
+            FleetOverview.warnOfOld(fleet.servers)
+        }
+    }
+
+    struct Show: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show the fleet's seeds, and which servers use them.",
+            discussion: """
+                Run this against a central server. Exits with 2 unless every status is applied.
+
+                  applied      The server has reached the centre at a new seed.
+                  unreached    It has the new seeds, but none has worked yet.
+                  pending      It has not confirmed the change.
+                  unsupported  Its release is too old.
+                """)
+
+        private struct Row: Encodable {
+            let site: String
+            let node: String
+            let status: FleetChangesView.Status
+        }
+
+        private struct Report: Encodable {
+            let seeds: [String]
+            let changedMs: UInt64?
+            let servers: [Row]
+        }
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var output: Output
+
+        func run() async throws {
+            let client = try connection.client()
+            try await output.show {
+                let fleet = try await FleetOverview(client)
+                let report = Report(
+                    seeds: fleet.state.seeds.map(\.description),
+                    changedMs: fleet.state.seedChange?.created,
+                    servers: fleet.servers.map {
+                        Row(site: $0.site, node: $0.node, status: $0.seedsStatus)
+                    })
+                try show(report)
+                return report.servers.allSatisfy { $0.status == .applied } ? .success : ExitCode(2)
+            }
+        }
+
+        private func show(_ report: Report) throws {
+            switch output.output {
+            case .json: try Console.json(report)
+            case .ndjson: for row in report.servers { try Console.json(row) }
+            case .name: for seed in report.seeds { Console.line(seed) }
+            case .table, .wide:
+                guard let changed = report.changedMs else {
+                    return Console.line("no seeds were set; each server uses those of its ticket")
+                }
+                if !output.noHeaders {
+                    Console.line("seeds:    \(report.seeds.joined(separator: " "))")
+                    Console.line("changed:  \(Console.date(changed))")
+                    Console.line()
+                }
+                Console.table(
+                    ["SITE", "NODE", "STATUS"],
+                    report.servers.map { [$0.site, $0.node, $0.status.rawValue] },
+                    noHeaders: output.noHeaders)
+            }
+        }
+    }
+}
