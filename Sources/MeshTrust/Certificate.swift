@@ -163,7 +163,7 @@ package struct Certificate: Hashable, Sendable {
     package let approval: SignedDocument?
     /// The certificate as it came.
     package let encoded: [UInt8]
-    /// Groups that fleet changes have granted (true) or withdrawn. Set by `FleetState`; not encoded.
+    /// Groups that fleet changes granted (true) or withdrew. Set by `FleetState`; not encoded.
     package private(set) var groupOverrides: [String: Bool] = [:]
 
     /// Makes a certificate on the new node itself, and signs it with the ticket and the node's key.

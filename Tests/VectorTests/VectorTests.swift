@@ -87,6 +87,8 @@ struct Vector {
         case "root": return try RootDocument(decoding: bytes).encoded
         case "root-carried": return try RootDocument(carried: bytes).carried
         case "secret": return try SecretDocument(decoding: bytes, root: mesh.root).encoded
+        case "fleet-change": return try FleetChange(decoding: bytes, root: mesh.root).encoded
+        case "fleet-receipt": return try FleetReceipt(decoding: bytes).encoded
         case "certificate": return try Certificate(decoding: bytes, root: mesh.root).encoded
         case "certificate-later":
             return try Certificate(decoding: bytes, root: RotationVectors.second(mesh)).encoded
@@ -108,7 +110,7 @@ struct Vector {
 
     @Test func `are accepted and written again as the same bytes, or refused as they say`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
-        #expect(Set(vectors.map(\.format)).count == 30)
+        #expect(Set(vectors.map(\.format)).count == 32)
         for vector in vectors {
             do {
                 let bytes = try again(vector)
@@ -129,6 +131,7 @@ struct Vector {
         try writeConversation(author, identity.nodeKey)
         try writeTrust(identity.certificate)
         try RotationVectors.write(mesh, identity.certificate)
+        try writeFleetChanges()
         try DigestVectors.write(author)
         try CounterVectors.write()
         try CheckpointVectors.write(author)

@@ -61,11 +61,11 @@ extension Engine {
         return peer
     }
 
-    /// Selects the group scopes that both ends of a link have held at some time.
+    /// Selects the scopes that both ends of a link may have held at some time.
     func everShared(with peer: LinkMachine.Peer) -> @Sendable (Scope) -> Bool {
         let known = peer.followsFleetChanges ? fleet : FleetState()
         let ends = [known.cumulative(own), known.cumulative(peer.certificate)]
-        return { scope in scope.isOfGroup && ends.allSatisfy { $0.allows(.read, scope) } }
+        return { scope in ends.allSatisfy { $0.allows(.read, scope) } }
     }
 
     /// Sends what this site wrote to a group before it left, which anti-entropy no longer covers.

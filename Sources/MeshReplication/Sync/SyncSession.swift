@@ -62,7 +62,7 @@ package struct SyncSession: Sendable {
     /// - Parameters:
     ///   - round: counts the comparisons on a link; with many scopes each is about other ones.
     ///   - held: logs that this end cannot take further now, and so does not ask for.
-    ///   - wasShared: whether both ends have held a group's scope, so that the peer may expect it.
+    ///   - wasShared: whether both ends may have held a scope, so that the peer may expect it.
     ///   - mayShare: whether both ends are granted to read a scope; nothing else is spoken of.
     package init(
         role: Role, salt: Salt, round: Int = 0,
@@ -112,7 +112,7 @@ package struct SyncSession: Sendable {
     }
 
     /// Scopes that are listed as empty, so that the initiator does not send them whole: those of
-    /// which only held logs are known, and those of a group that one end has left.
+    /// which only held logs are known, and those that are no longer shared.
     private func unwantedScopes(
         beside roots: [(scope: Scope, root: Digest)], _ index: some RecordIndex
     ) throws -> [(scope: Scope, root: Digest)] {
@@ -241,7 +241,8 @@ extension SyncSession {
         scopes theirs: [SyncPart.ScopeEntry], _ index: some RecordIndex,
         _ outcome: inout Outcome
     ) throws {
-        guard theirs.allSatisfy({ mayShare($0.scope) || $0.scope.isOfGroup }) else {
+        guard theirs.allSatisfy({ $0.scope.isOfGroup || mayShare($0.scope) || wasShared($0.scope) })
+        else {
             throw SyncRefusal.unknownScope
         }
         if role == .responder {

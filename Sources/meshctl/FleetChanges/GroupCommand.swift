@@ -28,7 +28,7 @@ struct GroupCommand: AsyncParsableCommand {
 
         /// Signs and submits one change for each site that does not have it yet.
         func apply(
-            isMember: Bool, _ fleet: FleetOverview, _ folder: KeyFolder, _ client: NodeClient
+            isMember: Bool, _ fleet: FleetOverview, keys folder: KeyFolder, client: NodeClient
         )
             async throws
         {
@@ -70,16 +70,16 @@ struct GroupCommand: AsyncParsableCommand {
             let fleet = try await FleetOverview(client, root: try folder.root())
             let namespaces = try await client.namespaces().namespaces
                 .filter { $0.audience == "group:\(selection.group)" }
-            if !force, let doubt = try doubt(fleet, namespaces, try folder.issuedTickets()) {
+            if !force, let doubt = doubt(fleet, namespaces, tickets: try folder.issuedTickets()) {
                 throw Failure("\(doubt); nothing was signed. To go ahead, add --force")
             }
-            try await selection.apply(isMember: true, fleet, folder, client)
+            try await selection.apply(isMember: true, fleet, keys: folder, client: client)
         }
 
         /// Why the change looks like a mistake; nil if it does not.
         private func doubt(
-            _ fleet: FleetOverview, _ namespaces: [NamespaceView], _ tickets: [IssuedTicket]
-        ) throws -> String? {
+            _ fleet: FleetOverview, _ namespaces: [NamespaceView], tickets: [IssuedTicket]
+        ) -> String? {
             let group = selection.group
             for site in selection.sites where fleet.edges(of: site).isEmpty {
                 if fleet.servers.contains(where: { $0.site == site }) {
@@ -129,7 +129,7 @@ struct GroupCommand: AsyncParsableCommand {
                     "site '\(site)' is not in group '\(selection.group)' (run: meshctl group list); nothing was signed. To go ahead, add --force"
                 )
             }
-            try await selection.apply(isMember: false, fleet, folder, client)
+            try await selection.apply(isMember: false, fleet, keys: folder, client: client)
         }
     }
 

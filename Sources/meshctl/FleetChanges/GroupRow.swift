@@ -30,12 +30,12 @@ struct GroupRow: Encodable {
         }
         let edges = Dictionary(grouping: fleet.servers.filter { !$0.isCentral }, by: \.site)
         return sites.sorted { $0.key < $1.key }.flatMap { group, names in
-            names.sorted().map { GroupRow(group, site: $0, edges[$0] ?? [], fleet.state) }
+            names.sorted().map { GroupRow(group, site: $0, edges: edges[$0] ?? [], fleet.state) }
         }
     }
 
     private init(
-        _ group: String, site: String, _ edges: [FleetOverview.Server], _ state: FleetState
+        _ group: String, site: String, edges: [FleetOverview.Server], _ state: FleetState
     ) {
         (self.group, self.site) = (group, site)
         changedMs = state.latest(of: .membership(group: group, site: site, isMember: true))?.created

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshRules
+internal import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+@Suite struct `Fleet changes` {
+    private let mesh: TestMesh
+    private let offers = Scope(namespace: "offers", audience: .group("north"))
+
+    init() throws { mesh = try TestMesh() }
+
+    private func sign(_ setting: FleetChange.Setting, at time: UInt64, key: SigningKey? = nil)
+        -> FleetChange
+    {
+        FleetChange(setting, created: time, key: key ?? mesh.enrol, mesh: mesh.root.meshID)
+    }
+
+    private func north(_ isMember: Bool, site: String = "s1", at time: UInt64) -> FleetChange {
+        sign(.membership(group: "north", site: site, isMember: isMember), at: time)
+    }
+
+    private func seeds(_ addresses: [String], at time: UInt64) -> FleetChange {
+        sign(.seeds(addresses.compactMap { Address($0) }), at: time)
+    }
+
+    @Test func `merge to the same state in any order, with any replays`() {
+        let changes = [
+            north(true, at: 1), north(false, at: 2), north(true, site: "s2", at: 1),
+            north(false, site: "s3", at: 5), north(true, site: "s3", at: 6),
+            seeds(["a:1"], at: 3), seeds(["b:1"], at: 4), seeds(["c:1"], at: 4),
+        ]
+        let expected = FleetState(changes)
+        #expect(
+            ["s1", "s2", "s3"].map { expected.groups(of: $0)["north"] } == [false, true, true])
+        #expect(expected.seedChange?.created == 4)
+        var generator = SeededGenerator(seed: 1)
+        for split in 0..<200 {
+            let delivered = (changes + changes).shuffled(using: &generator)
+            var state = FleetState(Array(delivered.prefix(split % 16)))
+            state.merge(FleetState(Array(delivered.dropFirst(split % 16))))
+            #expect(state == expected)
+        }
+    }
+
+    @Test func `prefer a removal to an addition of the same time`() {
+        for time: UInt64 in 0..<20 {
+            let state = FleetState([north(true, at: time), north(false, at: time)])
+            #expect(state.groups(of: "s1") == ["north": false])
+        }
+    }
+
+    @Test func `grant one group to one site, and never the right to govern`() {
+        let state = FleetState([north(true, at: 1)])
+        let shop = state.current(mesh.identity("a").certificate)
+        #expect(Verb.allCases.map { shop.allows($0, offers) } == [true, true, false])
+        #expect(!shop.allows(.read, Scope(namespace: "offers", audience: .group("south"))))
+        #expect(!state.current(mesh.identity("b", site: "s10").certificate).allows(.read, offers))
+    }
+
+    @Test func `withdraw a ticket's group, but still admit what was written`() {
+        let grants = Grant.edge(site: "s1", groups: ["north"])
+        let member = mesh.identity("a", grants: grants).certificate
+        let plain = mesh.identity("b").certificate
+        var state = FleetState([north(false, at: 2)])
+        #expect(!state.current(member).allows(.read, offers))
+        #expect(state.cumulative(member).allows(.write, offers))
+        #expect(!state.cumulative(plain).allows(.write, offers))
+        state.insert(north(true, at: 1))
+        #expect(!state.current(plain).allows(.read, offers))
+        #expect(state.cumulative(plain).allows(.write, offers))
+        let centre = mesh.identity("c", central: true).certificate
+        #expect(state.current(centre).allows(.govern, offers))
+    }
+
+    @Test func `need an enrol key that is current or was honoured`() throws {
+        let setting = north(true, at: 1).setting
+        for key in [mesh.identity("c", central: true).nodeKey, mesh.revoke] {
+            #expect(throws: TrustError.unknownEnrolKey) {
+                try FleetChange(decoding: sign(setting, at: 1, key: key).encoded, root: mesh.root)
+            }
+        }
+        let (kept, late) = (north(true, at: 1), north(true, at: 2))
+        let root = try mesh.rotated(
+            enrol: [TestMesh.key(90, 1)],
+            honours: [Honours.name(of: kept.document.body, for: .fleet)])
+        #expect(kept.isValid(under: root) && !late.isValid(under: root))
+    }
+
+    @Test func `hold 1 to 16 seeds of any length`() throws {
+        let longest = (0..<17).map { String(repeating: "h", count: 249) + ":\(10_000 + $0)" }
+        let full = seeds(Array(longest.dropLast()), at: 1)
+        #expect(try FleetChange(decoding: full.encoded, root: mesh.root) == full)
+        for list in [longest, []] {
+            #expect(throws: TrustError.self) {
+                try FleetChange(decoding: seeds(list, at: 1).encoded, root: mesh.root)
+            }
+        }
+    }
+
+    @Test func `are written again when their record is lost`() async throws {
+        let store = try mesh.store(mesh.identity("a"))
+        let removal = north(false, at: 2)
+        #expect(try await store.fleet.submit(removal))
+        let key = try RecordKey("\(removal.id)")
+        let lost = try #require(try store.get(key, in: FleetChange.scope)?.versions.first?.dot)
+        store.quarantine([
+            .record(LogName(scope: FleetChange.scope, author: lost.author), lost.sequence)
+        ])
+        store.settle()
+        let versions = try #require(try store.get(key, in: FleetChange.scope)?.versions)
+        #expect(versions.map(\.record.body) == [removal.encoded])
+        #expect(versions.first?.dot != lost)
+    }
+}

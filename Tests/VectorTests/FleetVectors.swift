@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshTesting
+import MeshTrust
+
+extension `The vectors` {
+    func writeFleetChanges() throws {
+        func sign(_ setting: FleetChange.Setting, key: SigningKey) -> FleetChange {
+            FleetChange(setting, created: 1_700_000_000_000, key: key, mesh: mesh.root.meshID)
+        }
+        let addition = sign(
+            .membership(group: "north", site: "s1", isMember: true), key: mesh.enrol)
+        let seeds = sign(.seeds(["centre.example:7374", "[2001:db8::1]:7374"]), key: mesh.enrol)
+        try good("fleet-change", addition.encoded, "Adds s1 to the group north.")
+        try good("fleet-change", named: "seeds", seeds.encoded, "Sets two seeds.")
+        try Vector(
+            name: "fleet-change-unknown-key.txt", format: "fleet-change",
+            expect: "refused \(TrustError.unknownEnrolKey)",
+            bytes: sign(addition.setting, key: mesh.revoke).encoded
+        ).write("Signed by the revoke key.")
+        let receipt = FleetReceipt(
+            FleetState([addition, seeds]), site: "s1", keepsPreviousSeeds: true)
+        try good("fleet-receipt", receipt.encoded, "Both were applied; no new seed has worked yet.")
+    }
+}
