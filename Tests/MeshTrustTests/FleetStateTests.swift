@@ -3,7 +3,6 @@
 import MeshCore
 import MeshCrypto
 import MeshReplication
-import MeshRules
 internal import MeshStore
 import MeshTesting
 import MeshTrust
@@ -103,18 +102,29 @@ import Testing
         }
     }
 
-    @Test func `are written again when their record is lost`() async throws {
-        let store = try mesh.store(mesh.identity("a"))
-        let removal = north(false, at: 2)
-        #expect(try await store.fleet.submit(removal))
-        let key = try RecordKey("\(removal.id)")
-        let lost = try #require(try store.get(key, in: FleetChange.scope)?.versions.first?.dot)
-        store.quarantine([
-            .record(LogName(scope: FleetChange.scope, author: lost.author), lost.sequence)
-        ])
+    @Test func `survive a fork by the server that carried them`() async throws {
+        let (identity, carrier) = (
+            mesh.identity("a"), PeerWriter(mesh.identity("c", central: true))
+        )
+        func message(_ change: FleetChange, stamp: UInt64) throws -> CommitsMessage {
+            let record = Record(
+                kind: .put, stamp: HybridTime(stamp), key: try RecordKey("\(change.id)"),
+                context: .empty, contentType: FleetChange.contentType, body: change.encoded)
+            return carrier.message(FleetChange.scope, [record])
+        }
+        let (addition, removal) = (north(true, at: 1), north(false, at: 2))
+        let store = try mesh.store(identity)
+        try store.keep(carrier.identity.certificate)
+        #expect(try await store.take(try message(removal, stamp: 1)).stored == 1)
+        // The commit with the lower hash takes the place.
+        for stamp: UInt64 in 1...64 {
+            _ = try await store.take(try message(addition, stamp: stamp))
+        }
         store.settle()
-        let versions = try #require(try store.get(key, in: FleetChange.scope)?.versions)
-        #expect(versions.map(\.record.body) == [removal.encoded])
-        #expect(versions.first?.dot != lost)
+        let rewritten = try store.get(RecordKey("\(removal.id)"), in: FleetChange.scope)
+        #expect(rewritten?.versions.map(\.dot.author.node) == [identity.certificate.node])
+        store.close()
+        let state = try mesh.store(identity).fleet.state
+        #expect(state.changes.count == 2 && state.groups(of: "s1") == ["north": false])
     }
 }

@@ -80,13 +80,14 @@ class Fleet(unittest.TestCase):
 
 
 class Groups(Fleet):
-    def publish(self, text):
+    def publish(self, text, channel="board", to="group:north"):
         (self.sandbox.path / "web").mkdir(exist_ok=True)
         (self.sandbox.path / "web/index.html").write_text(text)
-        self.centre.ctl("content", "publish", "board", "web", "--to=group:north")
+        self.centre.ctl("content", "publish", channel, "web", f"--to={to}")
 
-    def serves(self, server, text):
-        eventually(lambda: server.http("GET", "/content/board/index.html").body == text, f"{text} on {server.name}")
+    def serves(self, server, text, channel="board"):
+        path = f"/content/{channel}/index.html"
+        eventually(lambda: server.http("GET", path).body == text, f"{text} on {server.name}")
 
     def in_sync(self, server):
         def is_settled():
@@ -98,13 +99,16 @@ class Groups(Fleet):
 
     def test_a_running_site_joins_leaves_and_rejoins(self):
         self.publish("spring")
-        self.centre.ctl("index", "create", "offers", "--field=n:number")
+        self.publish("general", "mixed", to="all")
+        self.publish("regional", "mixed")
+        self.centre.ctl("index", "create", "offers", "n:number")
         shop, other = self.edge("a", "s1"), self.edge("b", "s2", "--group=north")
         self.assertEqual(self.status(shop, "offers/first"), 403)
 
         self.centre.ctl("group", "add", "north", "s1")
         self.receives(shop, "offers/first")
         self.serves(shop, b"spring")
+        self.serves(shop, b"regional", "mixed")
         self.put(shop, "offers/from-shop")
         self.receives(other, "offers/from-shop")
         self.groups_become({"s1": (True, "applied"), "s2": (True, "applied")})
@@ -119,6 +123,7 @@ class Groups(Fleet):
             self.in_sync(server)
             self.assertFalse(self.on_disk(server, "after-removal"))
             self.assert_hidden(server)
+            self.serves(server, b"general", "mixed")
         other.stop()
         other.start()
         self.assert_hidden(other)
@@ -128,6 +133,8 @@ class Groups(Fleet):
         self.receives(shop, "offers/after-removal")
         self.serves(shop, b"summer")
         self.assert_no_protocol_errors(self.centre, shop, other)
+        self.assertNotIn("s2", self.centre.ctl("content", "status", "board", check=False).stdout)
+        other.ctl("leave")
 
     def assert_hidden(self, server):
         for route in ("records/offers/first", "records/offers", "changes?namespace=offers", "indexes/offers"):
@@ -141,6 +148,9 @@ class Groups(Fleet):
             self.assertNotIn(b"offers", feed.body)
         eventually(lambda: server.http("GET", "/content/board/index.html").status == 404, "the channel to stop")
         self.assertFalse((server.data / "content/board/active").is_symlink())
+        (tree,) = (server.data / "content/board/trees").glob("[0-9a-f]" * 64)
+        self.assertEqual(self.centre.admin("GET", f"/v1/content/manifests/{tree.name}").status, 200)
+        self.assertEqual(server.admin("GET", f"/v1/content/manifests/{tree.name}").status, 404)
 
     def test_an_offline_site_delivers_its_last_writes_and_receives_nothing(self):
         gateway = self.enrol("a", "s1", "--group=north")
@@ -261,6 +271,7 @@ class Seeds(Fleet):
         shop.start(f"--mesh-seeds={local}")
         self.replicates(shop)
         self.assertEqual(self.seeds(shop), {old, typo, local})
+        self.assertEqual(self.seeds(self.centre), set())
 
         self.centre.ctl("seeds", "set", new)
         eventually(lambda: self.seeds(shop) == {old, new, local}, "the corrected seed")
@@ -288,7 +299,8 @@ class Seeds(Fleet):
         self.centre.address = new
         self.centre.start()
         shop.start(wait=False)
-        eventually(lambda: self.centre.ctl("unlock", "s1/a", check=False).returncode == 0, "the locked server's call")
+        shop.wait_for_log("meshctl unlock s1/a")
+        self.centre.ctl("unlock", "s1/a", "--confirm=a")
         self.seeds_become({"a": "applied"})
 
 
@@ -296,6 +308,7 @@ class Seeds(Fleet):
 class OldServers(Fleet):
     def test_an_old_server_is_named_and_keeps_replicating(self):
         old, member = self.edge("a", "s1", programs=OLD), self.edge("b", "s2", "--group=north", programs=OLD)
+        self.assertIn("too old", self.sandbox.run("meshctl", "seeds", "show", f"--data={old.data}", check=False).stderr)
         self.assertIn("s2/b would reject", self.centre.ctl("group", "add", "north", "s1", check=False).stderr)
         self.assertIn("upgraded: s1/a", self.centre.ctl("group", "add", "north", "s1", "--force").stderr)
         self.assertIn("upgraded: s2/b", self.centre.ctl("group", "remove", "north", "s2").stderr)

@@ -87,13 +87,15 @@ package struct ContentService: Sendable {
 
     /// The bytes of a stored manifest.
     package func manifest(_ manifest: Digest) async throws -> [UInt8]? {
-        try await lane.run { $0.shelf.manifestBytes(manifest) }
+        try await lane.run { isWithdrawn(manifest, $0) ? nil : $0.shelf.manifestBytes(manifest) }
     }
 
     /// Stored chunks, concatenated; nil if one is missing or they exceed `transferBytesMax`.
     package func chunks(_ manifest: Digest, _ indexes: [Range<Int>]) async throws -> [UInt8]? {
         try await lane.run { worker -> [UInt8]? in
-            guard let layout = worker.shelf.layout(manifest) else { return nil }
+            guard !isWithdrawn(manifest, worker), let layout = worker.shelf.layout(manifest) else {
+                return nil
+            }
             var bytes: [UInt8] = []
             for index in indexes.joined() {
                 guard layout.chunks.indices.contains(index), bytes.count < Self.transferBytesMax,
@@ -103,6 +105,12 @@ package struct ContentService: Sendable {
             }
             return bytes
         }
+    }
+
+    /// Whether files were published to a group that this server's site has left.
+    private func isWithdrawn(_ manifest: Digest, _ worker: ContentWorker) -> Bool {
+        guard let release = worker.rollout.release(with: manifest) else { return false }
+        return lane.store.fleet.isWithdrawn(SignedRelease.scope(for: release.audience))
     }
 
     /// Checks every chunk that a channel serves, and starts repairing the corrupt ones.

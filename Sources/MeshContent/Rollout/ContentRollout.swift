@@ -133,7 +133,7 @@ private struct StatusReporter: Sendable {
     init() {}
 
     mutating func shouldReport(_ lines: [ChannelProgress], at now: Instant) -> Bool {
-        guard !lines.isEmpty, hasFailed || lines != reported else { return false }
+        guard hasFailed || lines != reported else { return false }
         let isSameState = lines.elementsEqual(reported) { new, old in
             (new.channel, new.target, new.phase, new.reason)
                 == (old.channel, old.target, old.phase, old.reason) && new.active == old.active

@@ -89,6 +89,8 @@ extension Engine {
     // MARK: Seeds
 
     private mutating func announceSeeds(_ now: Instant) {
+        // The only central server has nobody to dial, and would report its future address as down.
+        if own.ticket.isCentral, !membership.members.contains(where: \.isCentralMember) { return }
         seeds.announce(fleet.seeds)
         for link in links.values where link.peer.certificate.ticket.isCentral {
             if let address = link.origin.dialled { _ = seeds.reachedCentre(at: address) }
@@ -112,4 +114,8 @@ extension Engine {
             members.member($0)?.isCentral == false
         }
     }
+}
+
+extension Member {
+    fileprivate var isCentralMember: Bool { isCentral && state != .left && state != .revoked }
 }

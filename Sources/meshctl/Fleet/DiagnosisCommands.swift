@@ -178,7 +178,15 @@ struct Replace: AsyncParsableCommand {
         let known = certificate.ticket
         Console.line("The new ticket will replace:")
         Console.show(certificate)
-        let fleet = try await FleetOverview.state(at: client, root: try folder.root())
+        // A token that may read certificates need not be allowed to read fleet changes.
+        let fleet =
+            (try? await FleetOverview.state(at: client, root: folder.root())) ?? FleetState()
+        let groups = fleet.current(certificate).groups
+        if groups != known.groups {
+            Console.line(
+                "groups after fleet changes: \(groups.isEmpty ? "none" : groups.joined(separator: ", "))"
+            )
+        }
         let seeds =
             seed.isEmpty
             ? try TicketSeeds(folder: folder).inherited(from: known, fleet: fleet) : seed
