@@ -3,6 +3,7 @@
 import MeshCore
 import MeshCrypto
 import MeshReplication
+import MeshRules
 internal import MeshStore
 import MeshTesting
 import MeshTrust
