@@ -13,6 +13,8 @@ package enum LogCode: String, CaseIterable, Sendable {
     case connectionFailed = "connection_failed"
     case dialFailed = "dial_failed"
     case seedWrong = "seed_wrong"
+    case fleetChanged = "fleet_changed"
+    case fleetNotSaved = "fleet_not_saved"
     case memberChanged = "member_changed"
     case clockCorrected = "clock_corrected"
     case addressTaken = "address_taken"
@@ -82,6 +84,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .approvalRefused, .approvalNotKept, .approvalWanted, .revoked, .ticketUsedTwice,
             .locked, .keyHanded:
             .trust
+        case .fleetChanged, .fleetNotSaved: .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
             .retentionFailed:
@@ -115,6 +118,8 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .databaseRebuilt, .retryUnverified, .retentionFailed: .warning
         case .backupSent: .notice
         case .backupFailed: .error
+        case .fleetChanged: .notice
+        case .fleetNotSaved: .error
         case .operatorAction: .notice
         case .erasureDone: .notice
         case .erasureDelayed: .warning

@@ -81,6 +81,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case approvalRefused = "approval_refused"
     case revocationRefused = "revocation_refused"
     case rootRefused = "root_refused"
+    case fleetChangeRefused = "fleet_change_refused"
     case secretRefused = "secret_refused"
     case releaseRefused = "release_refused"
     case rateLimited = "rate_limited"
@@ -319,6 +320,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
         .erasureRefused: Entry(
             422, "Erasure refused",
             meaning: "The erasure's signature, time or selection of keys is invalid."),
+        .fleetChangeRefused: Entry(
+            422, "Fleet change refused", meaning: "The server could not verify the signed change."),
         .approvalRefused: Entry(
             422, "Approval refused", meaning: "The server could not verify the signed approval."),
         .revocationRefused: Entry(

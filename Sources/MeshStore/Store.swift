@@ -53,6 +53,7 @@ package final class Store: Sendable {
     let revocationPlans = Revocations.Plans()
     /// Erasures and the progress of retention.
     package let purging: PurgeState
+    let fleetCache = FleetChanges.Cache()
     /// Counters for metrics.
     package let statistics = StoreStatistics()
 
@@ -105,6 +106,7 @@ package final class Store: Sendable {
         } catch {
             throw StoreError(error)
         }
+        do { try fleet.load() } catch { throw StoreError(error) }
         leaveMark()
         records.news.listen { [weak self, own = lease.number] notice in
             if notice.lease != own { self?.hear(notice) }
@@ -263,7 +265,7 @@ package final class Store: Sendable {
         let input = nextInput()
         var context = RuleContext(
             root: identity.root, key: identity.nodeKey,
-            certificates: directory.own, lineageLives: lineageLives)
+            certificates: directory.own, lineageLives: lineageLives, fleet: fleet.state)
         context.erasures = purging.erasures
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         records.perform(transaction, under: lease) { result in
@@ -301,11 +303,13 @@ package final class Store: Sendable {
         if committed.hasChanged { leaveMark() }
         caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
         let noted = Result { try purging.note(conclusion, in: records) }
+        let hasFleetChanges = fleet.refresh(after: conclusion.touched)
         var answers = conclusion.answers[...]
         // Whoever is answered may ask at once who else holds what was written.
         if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }
         for job in jobs { job.answer(&answers) }
         if !conclusion.revoked.isEmpty { observers.revoked(conclusion.revoked) }
+        if hasFleetChanges { observers.fleetChanged(fleet.state) }
         if conclusion.counts.damaged > 0 { observers.damaged() }
         if conclusion.hasLostRevocations { bringBackRevocations() }
         if committed.hasChanged { observers.changed(news) }

@@ -49,6 +49,7 @@ struct Main: AsyncParsableCommand {
                 name: "Maintenance",
                 subcommands: [Sync.self, Replace.self, Leave.self, SiteCommand.self, Migrate.self]),
             CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),
+            CommandGroup(name: "Fleet", subcommands: [GroupCommand.self, SeedsCommand.self]),
             CommandGroup(
                 name: "Security",
                 subcommands: [

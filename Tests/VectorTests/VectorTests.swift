@@ -89,6 +89,8 @@ struct Vector {
         case "root": return try RootDocument(decoding: bytes).encoded
         case "root-carried": return try RootDocument(carried: bytes).carried
         case "secret": return try SecretDocument(decoding: bytes, root: mesh.root).encoded
+        case "fleet-change": return try FleetChange(decoding: bytes, root: mesh.root).encoded
+        case "fleet-receipt": return try FleetReceipt(decoding: bytes).encoded
         case "certificate": return try Certificate(decoding: bytes, root: mesh.root).encoded
         case "certificate-later":
             return try Certificate(decoding: bytes, root: RotationVectors.second(mesh)).encoded
@@ -131,6 +133,7 @@ struct Vector {
         try writeConversation(author, identity.nodeKey)
         try writeTrust(identity.certificate)
         try RotationVectors.write(mesh, identity.certificate)
+        try writeFleetChanges()
         try DigestVectors.write(author)
         try CounterVectors.write()
         try CheckpointVectors.write(author)

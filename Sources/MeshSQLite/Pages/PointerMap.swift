@@ -21,14 +21,18 @@ enum PointerMap {
     /// The role of a page; nil for page 1, the lock page and the map's own pages.
     ///
     /// - Parameter read: returns a map page by its number, or nil if it is corrupt.
-    static func kind(of number: Int, read: (Int) throws -> [UInt8]?) rethrows -> Kind? {
+    static func kind<Failure>(
+        of number: Int, read: (Int) throws(Failure) -> [UInt8]?
+    ) throws(Failure) -> Kind? {
         let page = page(for: number)
         guard number > page, number != lockPage else { return nil }
         return try read(page).flatMap { Kind(rawValue: $0[(number - page - 1) * entrySize]) }
     }
 
     /// Whether a page is free or the lock page.
-    static func isUnused(_ number: Int, read: (Int) throws -> [UInt8]?) rethrows -> Bool {
-        try number == lockPage || kind(of: number, read: read) == .free
+    static func isUnused<Failure>(
+        _ number: Int, read: (Int) throws(Failure) -> [UInt8]?
+    ) throws(Failure) -> Bool {
+        try kind(of: number, read: read) == .free || number == lockPage
     }
 }
