@@ -25,13 +25,18 @@ extension MeshNode {
     /// compared would be handed to nobody. Where the node stays they are taken again.
     ///
     /// - Parameter isForced: leaves even where nobody holds all that this node holds.
-    /// - Returns: the name of the peer that holds everything, or nil where that was forced.
+    /// - Returns: the name of the peer that holds everything, or nil where that was forced. In a
+    ///   partitioned centre, the partitions that together do.
     package func leave(isForced: Bool) async throws(MeshError) -> String? {
         try beginLeaving()
-        let heir: NodeID?
+        let heir: String?
         do {
-            store.refuseWrites(true)
-            heir = try await handOver(isForced: isForced)
+            if !isForced, certificate.ticket.isCentral, partitions.map.isPartitioned {
+                heir = try await PartitionHandOver(node: self).run().joined(separator: ", ")
+            } else {
+                store.refuseWrites(true)
+                heir = await name(of: try await handOver(isForced: isForced))
+            }
             try configuration.directory.markLeft()
         } catch {
             post(.stay)
@@ -40,12 +45,11 @@ extension MeshNode {
             throw MeshError(.notHandedOver, "\(error)")
         }
         leaving.withLock { $0 = .left }
-        let name = await name(of: heir)
         post(.leave)
         // The words go out before the sockets close.
         try? await Task.sleep(for: .milliseconds(500))
         hasLeft.withLock { $0 = true }
-        return name
+        return heir
     }
 
     private func beginLeaving() throws(MeshError) {

@@ -53,6 +53,7 @@ public final class MeshNode: Sendable {
     let queryEngine: QueryEngine
     let discoveryLog = Mutex(DiscoveryLog())
     let inquiryState = InquiryState()
+    let partitionState = PartitionState()
     let activityLog = ActivityLog()
     let hasLeft = Mutex(false)
     let leaving = Mutex(LeavePhase.stays)
@@ -169,7 +170,7 @@ public final class MeshNode: Sendable {
             }
             tasks.addTask { await ready(listening) }
             let (ending, end) = AsyncStream.makeStream(of: Void.self)
-            tick(on: group.next(), end: end)
+            tick(on: group.next(), quiet: -1, end: end)
             for await _ in ending {}
             tasks.cancelAll()
             feed.finish()
@@ -282,7 +283,8 @@ public final class MeshNode: Sendable {
                 perform(engine.step(input, at: now), port, beacons: beacons, listening: listening)
             case .roll:
                 let roll = engine.membership.roll
-                contentLane.tick(roll.neighbours, gone: roll.gone)
+                let owned = partitions.update(engine.partitions, gateway: engine.membership.gateway)
+                contentLane.tick(roll.neighbours, gone: roll.gone, owned: owned)
             case .neighbours(let continuation):
                 let linked = Set(engine.peers.map(\.certificate.node))
                 let site = engine.membership.members.filter {

@@ -57,6 +57,10 @@ extension MeshNode {
         if let tag = bytes.first, ContentMessage.tags.contains(tag), tag.isMultiple(of: 2) {
             return contentLane.receive(bytes, from: id.number)
         }
+        if bytes.first == LinkMessage.relayTag {
+            if !partitions.receive(bytes, on: id) { connection.close() }
+            return
+        }
         guard backlog.withLock({ $0.add(bytes.count, of: id) }) else {
             count(.backlogOverLimit)
             return connection.close()
@@ -70,6 +74,9 @@ extension MeshNode {
         let mayLink = certificate.isApproved && peer.certificate.isApproved
         if mayLink, !store.isRevoked(peer.certificate) {
             contentLane.linkUp(id.number, peer.certificate)
+            if certificate.ticket.isCentral, peer.certificate.ticket.isCentral {
+                partitionState.relay.linkUp(connection, peer.certificate)
+            }
         }
         let remote = connection.remote.map { "\($0.ipAddress ?? "?"):\($0.port ?? 0)" }
         let interface = connection.remote.flatMap(BeaconPort.interface)
@@ -96,6 +103,7 @@ extension MeshNode {
         let id = LinkID(connection.number)
         let wasUp = connections.remove(id)
         if wasUp { contentLane.linkDown(id.number) }
+        partitionState.relay.linkDown(id)
         if let error { counters.withLock { $0.links.add(error.code) } }
         if wasUp {
             post(.linkDown(id, reason: .transport(reason)))

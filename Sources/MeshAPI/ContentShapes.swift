@@ -10,6 +10,8 @@ public struct ContentView: Codable, Sendable {
     public var freshSeconds: Double?
     /// The answering node's clock as `yyyy-MM-ddTHH:mm`, to compare with activation times.
     public var localTime: String?
+    /// The sites that are left out because their partition is unavailable; nil if none is.
+    public var missing: [MissingRange]?
 
     /// Fills in the list.
     public init(channels: [ChannelView], freshSeconds: Double?) {

@@ -91,6 +91,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case indexIncomplete = "index_incomplete"
     case leaving
     case unanswered
+    case partitionUnavailable = "partition_unavailable"
     case damaged
     case storage
     case diskFull = "disk_full"
@@ -370,6 +371,9 @@ public enum ErrorCode: String, CaseIterable, Sendable {
             504, "Peer timeout", meaning: "Another server did not respond in time.",
             remains: .nothing,
             again: .same),
+        .partitionUnavailable: Entry(
+            503, "Partition unavailable", meaning: "The request needs a partition that is down.",
+            remains: .unknown, again: .same),
         .leaving: Entry(
             503, "Server leaving",
             meaning:

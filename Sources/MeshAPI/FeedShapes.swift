@@ -92,9 +92,11 @@ public struct FeedPage: Codable, Sendable, SpelledAsSent {
     public var progress: FeedProgressUpdate
     /// Whether the server had no further event when it read this page.
     public var caughtUp: Bool
+    /// The sites that are left out because their partition is unavailable; nil if none is.
+    public var missing: [MissingRange]?
 
     enum CodingKeys: String, CodingKey {
-        case events, progress
+        case events, progress, missing
         case caughtUp = "caught_up"
     }
 

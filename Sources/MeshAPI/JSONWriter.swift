@@ -167,6 +167,7 @@ extension PeersView {
     public func write(to writer: inout JSONWriter) {
         writer.object { writer in
             if let issues { writer.array("issues", issues) { $1.write(to: &$0) } }
+            if let missing { writer.array("missing", missing) { $1.write(to: &$0) } }
             writer.member("node", node)
             writer.array("peers", peers) { $1.write(to: &$0) }
             writer.array("trouble", trouble) { $0.string($1) }
@@ -206,6 +207,7 @@ extension SitesView {
     /// Writes it as `MeshJSON.encode` does.
     public func write(to writer: inout JSONWriter) {
         writer.object { writer in
+            if let missing { writer.array("missing", missing) { $1.write(to: &$0) } }
             writer.member("node", node)
             writer.array("sites", sites) { $1.write(to: &$0) }
             writer.member("v", v)

@@ -113,6 +113,8 @@ public struct PeersView: Codable, Sendable {
     public var node: String
     /// All nodes, this one among them, by site and name.
     public var peers: [PeerView]
+    /// The sites that are left out because their partition is unavailable; nil if none is.
+    public var missing: [MissingRange]?
     /// What is wrong, each with what to do.
     public var trouble: [String]
     /// The same as structured data; nil from a server that predates it.
@@ -188,6 +190,8 @@ public struct StatusView: Codable, Sendable {
     public var id: String
     /// Its site.
     public var site: String
+    /// On a partition's server: the central site that its applications belong to.
+    public var centre: String?
     /// `central` or `edge`.
     public var role: String
     /// Its program's version.

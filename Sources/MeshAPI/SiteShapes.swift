@@ -8,6 +8,8 @@ public struct SitesView: Codable, Sendable, SpelledAsSent {
     public var node: String
     /// The sites.
     public var sites: [SiteView]
+    /// The sites that are left out because their partition is unavailable; nil if none is.
+    public var missing: [MissingRange]?
 
     /// Fills in the list.
     public init(node: String, sites: [SiteView]) {

@@ -55,6 +55,9 @@ public struct NodeClient: Sendable {
     /// Every site of the mesh, those with trouble first.
     public func sites() async throws -> SitesView { try await get("/v1/sites") }
 
+    /// The partitions of the centre; the node has to be central.
+    public func partitions() async throws -> PartitionsView { try await get("/v1/partitions") }
+
     /// Why the node is not ready to serve apps; nil if it is.
     public func unreadiness() async throws -> String? {
         do { _ = try await connection.answer(Call(path: "/readyz")) } catch let problem as Problem

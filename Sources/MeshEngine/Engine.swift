@@ -45,6 +45,7 @@ package struct Engine: ~Copyable {
     /// When they had shown that all of that has come.
     var losersShown: [NodeID: Instant] = [:]
     var leaving = Leaving()
+    var centres: Centres
     var keeping = KeyKeeping()
     /// Writes of this node's apps that wait for other nodes.
     var acknowledgements: Acknowledgements
@@ -76,6 +77,7 @@ package struct Engine: ~Copyable {
         seed: UInt64, now: Instant
     ) {
         self.own = own
+        centres = Centres(own: own)
         self.secrets = secrets
         self.membership = membership
         self.limits = limits
@@ -136,6 +138,7 @@ package struct Engine: ~Copyable {
             for id in links.keys.sorted() { links[id]?.liveness.hurry(now: now) }
             nextLook = now
         case .handOver(let scopes, let isForced): handOver(scopes, isForced, now: now)
+        case .drain: drain(now)
         case .stay: stay()
         case .leave: membership.declare(status: .left, now: now)
         case .sealed(let seal): self.seal(under: seal)
@@ -250,6 +253,7 @@ extension Engine {
             }
             return
         }
+        guard isSamePartition(id, peer.certificate, origin: origin, now: now) else { return }
         if let address = origin.dialled {
             dials.linked(address, to: peer.certificate.node, now: now)
         }
@@ -301,7 +305,7 @@ extension Engine {
         return false
     }
 
-    private mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
+    mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
         calls[id] = nil
         guard let link = links.removeValue(forKey: id) else { return }
         testimony.forget(id)
@@ -327,7 +331,7 @@ extension Engine {
 
     private mutating func receive(_ id: LinkID, _ bytes: [UInt8], now: Instant) {
         guard links[id] != nil else {
-            if !hear(call: id, bytes) { counters.add(.messageLate) }
+            if !hear(call: id, bytes, now) { counters.add(.messageLate) }
             return
         }
         links[id]?.liveness.heard(now: now)
@@ -383,8 +387,9 @@ extension Engine {
             receive(id, report: bytes, age: age, isMetered: true, now)
         case .metered: links[id]?.meter()
         case .delivered(let positions): receive(id, delivered: positions)
+        case .referral(let certificates): receive(id, referral: certificates, now)
         // The root document is settled before a link is one.
-        case .root, .key, .noKey, .unknown: counters.add(.messageUnknown)
+        case .root, .key, .noKey, .relay, .unknown: counters.add(.messageUnknown)
         }
     }
 }

@@ -32,6 +32,7 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case linkGrafted = "link_grafted"
     case linkNotApproved = "link_not_approved"
     case linkOverLimit = "link_over_limit"
+    case linkReferred = "link_referred"
     case linkRevoked = "link_revoked"
     case linkTicketUsed = "link_ticket_used"
     case logWaits = "log_waits"

@@ -84,6 +84,8 @@ package enum Input: Sendable {
     /// An operator wants to take this node out of the mesh. From before this until it is answered
     /// no app writes here. `scopes` is all of which something is held.
     case handOver(scopes: [Scope], isForced: Bool)
+    /// A central server of a partitioned mesh is about to leave, and serves no site until `stay`.
+    case drain
     /// It may go, but cannot, and stays.
     case stay
     /// This node is out of the mesh: all are told.

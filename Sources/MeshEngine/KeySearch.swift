@@ -118,6 +118,8 @@ package struct KeySearch: Sendable {
         calls[id] = Call(certificate: peer, since: now)
         // Who waits to be approved is handed that first, and nothing of it is heard before.
         guard own.isApproved else { return [] }
+        // Another site's partition is told nothing. It sends a referral.
+        guard peer.ticket.keepsKeys(of: own.ticket) else { return [] }
         switch want {
         case .key(let name): return [.send(id, .wantKey(name))]
         case .keeper(let key): return [.send(id, .deposit(key))]
@@ -140,6 +142,9 @@ package struct KeySearch: Sendable {
             isDone = true
             return [.enrol(card)]
         case (.revocation(let bytes), _): return heed(bytes)
+        case (.referral(let list), _):
+            follow(list, now: call.since)
+            return [.close(id)]
         case (.key(let key), .key(let name)) where StorageSeal.name(of: key) == name,
             (.deposited(let name), .keeper(let key)) where StorageSeal.name(of: key) == name:
             // What somebody says whom others have revoked meanwhile counts for nothing.
@@ -151,6 +156,14 @@ package struct KeySearch: Sendable {
             return note(.refused(reason, by: "\(ticket.site)/\(ticket.node)"))
                 + [.send(id, .goodbye), .close(id)]
         default: return []
+        }
+    }
+
+    /// Adds the addresses of this site's partition to the candidates.
+    private mutating func follow(_ referral: [[UInt8]], now: Instant) {
+        let tickets = referral.compactMap { try? Certificate(decoding: $0, root: root).ticket }
+        for address in tickets.flatMap({ $0.partition?.addresses ?? [] }) {
+            hear(of: address, now: now)
         }
     }
 

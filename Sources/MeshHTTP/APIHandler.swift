@@ -115,7 +115,8 @@ struct APIHandler: RequestHandler {
             ) { [node, resources] request in
                 let call = Call(request: request, names: match.names, access: access)
                 let answer =
-                    try node.withoutBlocking { try match.route.act(resources, call) }
+                    try PartitionRouter(resources: resources).answer(call, to: match.route)
+                    ?? node.withoutBlocking { try match.route.act(resources, call) }
                     ?? .blocking { try match.route.act(resources, call) }
                 return Audit(call, to: match.route, on: node)?.observing(answer) ?? answer
             })

@@ -204,6 +204,11 @@ public struct APIServer: Sendable {
                 node: node, isAdminSocket: face == .operators, configuration: configuration),
             audience: face, configuration: configuration, limits: limits, meter: meter,
             resources: resources)
+        if face == .operators {
+            let forwarding = Forwarding(resources: resources)
+            node.partitions.serve(Forwarding.topic) { try await forwarding.serve($0) }
+        }
+        defer { if face == .operators { node.partitions.serve(Forwarding.topic, by: nil) } }
         var encryption: HTTPServer.Encryption?
         if let tls { encryption = { try tls.handler() } }
         let server = HTTPServer(

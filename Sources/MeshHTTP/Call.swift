@@ -5,12 +5,15 @@ internal import Mesh
 internal import MeshAPI
 internal import MeshCore
 internal import MeshHTTPServer
+internal import MeshTrust
 
 /// An admitted request, with the variable parts of its path.
 struct Call: Sendable {
     let request: Request
     let names: [String]
     let access: Access
+    /// Set if the request is for one range of a feed of all partitions.
+    var share: SiteRange?
 
     /// The first variable of the route's template.
     var name: String { names.first ?? "" }

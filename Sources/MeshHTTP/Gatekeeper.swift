@@ -110,7 +110,8 @@ struct Gatekeeper: Sendable {
             .vary: "Origin", .accessControlAllowOrigin: origin,
             .accessControlExposeHeaders: """
             ETag, Mesh-Siblings, Mesh-Author, Mesh-Cursor, Retry-After, Mesh-Release, \
-            Mesh-Warning, Mesh-Warnings, Location, Preference-Applied, Accept-Ranges, Content-Range
+            Mesh-Warning, Mesh-Warnings, Location, Preference-Applied, Accept-Ranges, Content-Range, \
+            Mesh-Partial
             """,
         ]
         // Pages of the site's other servers must bring a token, never a cookie.
@@ -130,7 +131,7 @@ struct Gatekeeper: Sendable {
             .accessControlAllowMethods: "GET, HEAD, PUT, POST, PATCH, DELETE",
             .accessControlAllowHeaders: """
             Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, \
-            Prefer, Mesh-Origin, Range, If-Range, Cache-Control
+            Prefer, Mesh-Origin, Range, If-Range, Cache-Control, Mesh-Partition
             """,
             .accessControlMaxAge: "600",
         ]

@@ -33,6 +33,7 @@ extension OpenAPI {
                     "events": list(reference("FeedEvent"), "In the order of application."),
                     "progress": feedProgress(entries: ["string", "null"]),
                     "caught_up": ["type": "boolean"],
+                    "missing": OperatorSchemas.missing,
                 ], required: ["events", "progress", "caught_up"]),
             "FeedBacklog": object(
                 [

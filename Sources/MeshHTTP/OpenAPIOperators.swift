@@ -12,6 +12,7 @@ enum OperatorSchemas {
             "Sites": sites, "Address": address, "Why": why, "Discovery": discovery,
             "LogLines": response(["node": text("The server."), "lines": texts("Oldest first.")]),
             "Left": response([:], optional: ["heir": text("The peer that holds all its records.")]),
+            "Partitions": partitions,
             "Digests": digests, "Namespace": namespace,
             "Namespaces": response(["namespaces": list("Namespace", "All visible policies.")]),
         ].merging(ofConsole) { $1 }
@@ -48,6 +49,7 @@ enum OperatorSchemas {
                 "addresses": list("Address", "Dialled addresses."), "trouble": lines,
             ],
             optional: unsent.merging([
+                "centre": text("On a partition: the site of its applications."),
                 "gateway": text("The server that links this site to others."),
                 "clock_offset_seconds": real("How far the peers' clocks are ahead, at the median."),
                 "centre_reachable": flag("Whether it is central or reaches a central server."),
@@ -83,7 +85,7 @@ enum OperatorSchemas {
             [
                 "node": text("The responding server."),
                 "peers": list("Peer", "All servers, by site and name."), "trouble": lines,
-            ], optional: ["issues": issues])
+            ], optional: ["issues": issues, "missing": missing])
     }
 
     private static var site: Object {
@@ -108,7 +110,9 @@ enum OperatorSchemas {
     }
 
     private static var sites: Object {
-        response(["node": text("The responding server."), "sites": list("Site", "Worst first.")])
+        response(
+            ["node": text("The responding server."), "sites": list("Site", "Worst first.")],
+            optional: ["missing": missing])
     }
 
     private static var address: Object {
@@ -224,7 +228,7 @@ enum OperatorSchemas {
         ["type": "boolean", "description": description]
     }
 
-    private static func texts(_ description: String) -> Object {
+    static func texts(_ description: String) -> Object {
         OpenAPI.list(["type": "string"], description)
     }
 

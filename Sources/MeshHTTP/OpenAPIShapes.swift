@@ -266,6 +266,7 @@ extension OpenAPI {
                 ]),
             "GET /v1/peers": json("List the servers of the mesh.", reference("Peers")),
             "GET /v1/sites": json("List the sites, the least healthy first.", reference("Sites")),
+            "GET /v1/partitions": json("List the centre's partitions.", reference("Partitions")),
             "GET /v1/status": json("Get the state and health of this server.", reference("Status")),
             "GET /v1/whoami": json("Get the caller's identity and grants.", reference("Caller")),
             "GET /v1/history": json(

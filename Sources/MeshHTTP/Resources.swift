@@ -42,7 +42,9 @@ struct Resources: Sendable {
     var enrolments: EnrolmentResource { EnrolmentResource(enrolments: node.trust.enrolments) }
     var revocations: RevocationResource { RevocationResource(revocations: node.trust.revocations) }
     var root: RootResource { RootResource(root: node.trust.root) }
-    var channels: ChannelResource { ChannelResource(content: node.content) }
+    var channels: ChannelResource {
+        ChannelResource(content: node.content, partitions: node.partitions)
+    }
     var releases: ReleaseResource { ReleaseResource(content: node.content) }
     var caller: CallerResource { CallerResource(node: node, configuration: configuration) }
     var servers: ServerResource { ServerResource(node: node) }

@@ -144,6 +144,9 @@ enum RouteTable {
             try await $0.fleet.ask($1)
         },
         .polled("/v1/sites", for: mesh) { api, _ in try await api.fleet.sites() },
+        .polled("/v1/partitions", for: mesh) { api, _ in
+            try .json(try await api.node.partitions.directory.list())
+        },
         .polled("/v1/status", for: mesh) { api, _ in try await api.fleet.status() },
         .later(.GET, "/v1/discovery", for: viewing) { api, _ in
             try await api.fleet.discovery()

@@ -62,7 +62,8 @@ extension Response {
         by codec: ContentCodec, _ produce: @escaping @Sendable (ResponseWriter) async throws -> Void
     ) -> Body {
         .stream { writer in
-            try await produce(ResponseWriter(channel: writer.channel, codec: codec))
+            try await produce(
+                ResponseWriter { try await writer.write(codec.encode($0, isLast: false)) })
             try await writer.write(codec.encode(ByteBuffer(), isLast: true))
         }
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import NIOHTTP1
+package import NIOHTTP1
 
 /// The name of a header field; upper and lower case mean the same.
 package struct FieldName: Hashable, Sendable {
@@ -61,9 +61,9 @@ package struct FieldName: Hashable, Sendable {
 
 /// The header fields of a request or an answer.
 package struct Fields: Sendable, ExpressibleByDictionaryLiteral {
-    private(set) var all: HTTPHeaders
+    package private(set) var all: HTTPHeaders
 
-    init(_ all: HTTPHeaders) { self.all = all }
+    package init(_ all: HTTPHeaders) { self.all = all }
 
     package init(dictionaryLiteral elements: (FieldName, String)...) {
         all = HTTPHeaders()

@@ -23,7 +23,7 @@ package struct Request: Sendable {
     static let targetBytesMax = 7 * 1024
 
     /// - Throws: `HTTPFailure`, for a head that two readers could take for two different things.
-    init(
+    package init(
         _ head: HTTPRequestHead, from remoteAddress: SocketAddress?, on connection: Connections.ID
     ) throws {
         guard head.uri.utf8.count <= Self.targetBytesMax else {

@@ -91,6 +91,20 @@ package enum Answer: Sendable {
         .blocking { .now(try make()) }
     }
 
+    /// Obtains the response on the current task, which must be allowed to block.
+    package func response() async throws -> Response {
+        switch self {
+        case .now(let response): return response
+        case .blocking(let next): return try await next().response()
+        case .later(let make): return try await make()
+        case .callback(let start):
+            let make = await withCheckedContinuation { continuation in
+                start { continuation.resume(returning: $0) }
+            }
+            return try make()
+        }
+    }
+
     /// Obtains the response and passes it to `reply`.
     func resolve(on executor: any TaskExecutor, isUrgent: Bool, reply: @escaping Reply) {
         switch self {

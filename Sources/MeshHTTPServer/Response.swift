@@ -29,12 +29,17 @@ package struct Response: Sendable {
 
 /// Takes the parts of an answer that is made as it is sent.
 package struct ResponseWriter: Sendable {
-    let channel: any Channel
-    var codec: ContentCodec?
+    private let sink: @Sendable (ByteBuffer) async throws -> Void
+
+    /// Passes the parts to `sink`, one at a time.
+    package init(_ sink: @escaping @Sendable (ByteBuffer) async throws -> Void) { self.sink = sink }
+
+    init(channel: any Channel) {
+        sink = {
+            try await channel.writeAndFlush(HTTPServerResponsePart.body(.byteBuffer($0))).get()
+        }
+    }
 
     /// Returns once the part has gone to the kernel, so that a slow client slows whoever writes.
-    package func write(_ buffer: ByteBuffer) async throws {
-        let buffer = codec?.encode(buffer, isLast: false) ?? buffer
-        try await channel.writeAndFlush(HTTPServerResponsePart.body(.byteBuffer(buffer))).get()
-    }
+    package func write(_ buffer: ByteBuffer) async throws { try await sink(buffer) }
 }

@@ -24,6 +24,10 @@ package struct Member: Sendable {
     package let site: String
     /// Whether it is the centre's.
     package let isCentral: Bool
+    /// The hash slot of its site.
+    var slot: UInt16 = 0
+    /// The slots of the sites that it serves, if it is central.
+    var served: ClosedRange<UInt16> = 0 ... .max
     /// The newest thing it said of itself; nil if nothing was heard yet.
     package internal(set) var presence: Presence?
     /// Where it stands.

@@ -56,6 +56,8 @@ package struct Membership: Sendable {
     var lastRefute: Instant?
     var lastVouch: UInt64 = 0
     var health: LocalHealth
+    /// Whether the centre has partitions.
+    package var isPartitioned = false
     var effects: [MembershipEffect] = []
     /// What was dropped or refused, and what else is counted.
     package internal(set) var counters = Counters<MembershipEvent>()
@@ -307,6 +309,7 @@ extension Membership {
     func knows(_ member: Member) -> Bool {
         isNear(member) || member.isLinked || member.vouches.values.contains(where: holds)
             || member.tellers.contains { table[$0]?.site == member.site }
+            || isRetiredCentre(member)
     }
 
     /// What a site's members are doing goes to that site and to the centre; what the centre's do,
@@ -315,7 +318,8 @@ extension Membership {
         guard let subject else {
             return peer.site == identity.site || peer.isCentral || identity.isCentral
         }
-        return peer.site == subject.site || peer.isCentral || subject.isCentral
+        return peer.site == subject.site || subject.isCentral
+            || (peer.isCentral && peer.served.contains(subject.slot))
     }
 
     /// Whether a member may hear how another is, or how this node is.

@@ -13,6 +13,8 @@ package struct TicketOrder {
     package var groups: [String]
     package var seeds: [String]
     package var needsApproval: Bool
+    /// Limits a central server to a range of sites.
+    package var partition: (range: SiteRange, role: PartitionRole)?
 
     /// Creates an order without validating it; see `fault`.
     package init(
@@ -43,12 +45,15 @@ package struct TicketOrder {
         at time: UInt64, root: RootDocument, enrol: SigningKey, secrets: MeshSecrets
     ) throws -> TicketFile {
         let key = SigningKey(seed: try InitialKeys.randomSeed())
+        let central = partition.map {
+            Grant.partition($0.range, site: site, centre: $0.role.centre)
+        }
         let ticket = Ticket(
             key: key.publicKey.id,
             serial: Ticket.serial(milliseconds: time, random: Sodium.random(10)),
             site: site, node: node, isCentral: isCentral, groups: Array(Set(groups)),
-            grants: isCentral ? Grant.central : Grant.edge(site: site, groups: groups),
-            needsApproval: needsApproval)
+            grants: isCentral ? central ?? Grant.central : Grant.edge(site: site, groups: groups),
+            needsApproval: needsApproval, partition: partition?.role)
         guard ticket.fits else {
             throw SetupError(
                 "\(site)/\(node): the site, server and group names are too long in total; shorten them"

@@ -44,6 +44,13 @@ package struct Deposits: Sendable {
         Set(try notes.all(.deposit).compactMap { NodeID(Array($0.name.prefix(32))) })
     }
 
+    /// The intact keys that are kept for a server.
+    package func keys(of node: NodeID) throws -> [Bytes32] {
+        try notes.all(.deposit, of: node.array).compactMap { note in
+            try Digest(Array(note.name.dropFirst(32))).flatMap { try key($0, of: node) }
+        }
+    }
+
     /// The key of a name that is kept for a server; nil if there is none, or it has rotted.
     package func key(_ name: Digest, of node: NodeID) throws -> Bytes32? {
         guard let value = try notes.all(.deposit, of: node.array + name.array).first?.value else {

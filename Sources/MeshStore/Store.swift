@@ -97,7 +97,8 @@ package final class Store: Sendable {
                     lease.start, revoked: Set(revocations.map(\.node) + retired),
                     tickets: Set(revocations.flatMap(\.serials))))
             feedEnd = Mutex(lease.feed)
-            caches = ReadCaches(site: identity.certificate.ticket.site)
+            let ticket = identity.certificate.ticket
+            caches = ReadCaches(site: ticket.site, appSite: ticket.appSite)
             certificateCache = CertificateDirectory.Cache(own: identity.certificate)
         } catch {
             throw StoreError(error)
@@ -123,6 +124,8 @@ package final class Store: Sendable {
 
     /// This server's site.
     package var site: String { identity.certificate.ticket.site }
+    /// The site of this server's applications. Partitions share that of the centre.
+    package var appSite: String { identity.certificate.ticket.appSite }
 
     /// Cached responses to list requests.
     package var lists: ListCache { caches.lists }

@@ -33,12 +33,16 @@ package struct Ticket: Hashable, Sendable {
     package let grants: [Grant]
     /// Whether the node is a member only once an operator has approved its certificate.
     package let needsApproval: Bool
+    /// Present exactly if the node is central and has range grants.
+    package let partition: PartitionRole?
 
     /// Fills in a ticket; the caller has checked names and counts.
     package init(
         key: Bytes32, serial: [UInt8], site: String, node: String, isCentral: Bool,
-        groups: [String], grants: [Grant], needsApproval: Bool = false
+        groups: [String], grants: [Grant], needsApproval: Bool = false,
+        partition: PartitionRole? = nil
     ) {
+        self.partition = partition
         self.needsApproval = needsApproval
         self.key = key
         self.serial = serial
@@ -84,17 +88,15 @@ package struct Ticket: Hashable, Sendable {
         for group in groups { writer.short(group.utf8) }
         writer.u8(UInt8(grants.count))
         for grant in grants { grant.encode(to: &writer) }
-        writer.u8(needsApproval ? 1 : 0)
+        writer.u8((needsApproval ? 1 : 0) | (partition == nil ? 0 : 2))
+        partition?.encode(to: &writer)
         return writer.bytes
     }
 
     /// Whether it grants all that another does.
     package func hasGrants(of other: Ticket) -> Bool {
         other.grants.allSatisfy { wanted in
-            grants.contains {
-                $0.verb == wanted.verb && ($0.namespace ?? wanted.namespace) == wanted.namespace
-                    && ($0.audience ?? wanted.audience) == wanted.audience
-            }
+            grants.contains { $0.verb == wanted.verb && $0.includesScopes(of: wanted) }
         }
     }
 
@@ -132,9 +134,14 @@ package struct Ticket: Hashable, Sendable {
         var grants: [Grant] = []
         for _ in 0..<grantCount { grants.append(try Grant(from: &reader)) }
         self.grants = grants
-        let approval = try reader.u8()
-        guard approval <= 1 else { throw .invalid("extension") }
-        needsApproval = approval == 1
+        let flags = try reader.u8()
+        guard flags <= 3 else { throw .invalid("extension") }
+        needsApproval = flags & 1 != 0
+        partition = flags & 2 == 0 ? nil : try PartitionRole(from: &reader)
+        let ranges = Set(grants.compactMap(\.range))
+        guard partition == nil ? ranges.isEmpty : isCentral && ranges.count == 1 else {
+            throw .invalid("partition")
+        }
         try reader.finish()
     }
 }

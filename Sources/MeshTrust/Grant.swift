@@ -20,26 +20,50 @@ package struct Grant: Hashable, Sendable {
     package let verb: Verb
     /// The namespace, or nil for every one.
     package let namespace: String?
-    /// The audience, or nil for every one.
+    /// The audience, or nil for every one that `range` leaves.
     package let audience: Audience?
+    /// Limits the sites of a grant without an audience. `@all` and groups are not affected.
+    package let range: SiteRange?
+
+    private static let (everyAudienceTag, rangeTag): (UInt8, UInt8) = (0xff, 0xfe)
 
     /// Names a permission.
     package init(_ verb: Verb, namespace: String? = nil, audience: Audience? = nil) {
         self.verb = verb
         self.namespace = namespace
         self.audience = audience
+        range = nil
+    }
+
+    /// Names a permission for `@all`, every group and a range of sites.
+    package init(_ verb: Verb, namespace: String? = nil, range: SiteRange) {
+        (self.verb, self.namespace, audience, self.range) = (verb, namespace, nil, range)
     }
 
     /// Whether the grant allows `verb` in `scope`.
     package func covers(_ verb: Verb, _ scope: Scope) -> Bool {
         self.verb == verb && (namespace ?? scope.namespace) == scope.namespace
-            && (audience ?? scope.audience) == scope.audience
+            && covers(scope.audience)
+    }
+
+    private func covers(_ other: Audience) -> Bool {
+        if let range, case .site(let site) = other { return range.contains(site: site) }
+        return (audience ?? other) == other
+    }
+
+    /// Whether the grant applies to every scope that `other` does, whatever their verbs.
+    package func includesScopes(of other: Grant) -> Bool {
+        guard (namespace ?? other.namespace) == other.namespace else { return false }
+        if let wanted = other.audience { return covers(wanted) }
+        return audience == nil && (range ?? .all).includes(other.range ?? .all)
     }
 
     func encode(to writer: inout WireWriter) {
         writer.u8(verb.rawValue)
         writer.short((namespace ?? "*").utf8)
-        if let audience { writer.audience(audience) } else { writer.u8(0xff) }
+        if let audience { return writer.audience(audience) }
+        writer.u8(range == nil ? Self.everyAudienceTag : Self.rangeTag)
+        range?.encode(to: &writer)
     }
 
     init(from reader: inout WireReader) throws(WireError) {
@@ -47,14 +71,16 @@ package struct Grant: Hashable, Sendable {
         let name = String(decoding: try reader.short(), as: UTF8.self)
         guard name == "*" || Name.isValidNamespace(name) else { throw .invalid("namespace") }
         var peek = reader
-        let audience: Audience?
-        if try peek.u8() == 0xff {
+        let namespace = name == "*" ? nil : name
+        switch try peek.u8() {
+        case Self.everyAudienceTag:
             reader = peek
-            audience = nil
-        } else {
-            audience = try reader.audience()
+            self.init(verb, namespace: namespace)
+        case Self.rangeTag:
+            reader = peek
+            self.init(verb, namespace: namespace, range: try SiteRange(from: &reader))
+        default: self.init(verb, namespace: namespace, audience: try reader.audience())
         }
-        self.init(verb, namespace: name == "*" ? nil : name, audience: audience)
     }
 
     /// What the servers of a site are given: their own site's data, their groups', and what is for
@@ -67,4 +93,11 @@ package struct Grant: Hashable, Sendable {
 
     /// What a central server is given: everything.
     package static let central = Verb.allCases.map { Grant($0) }
+
+    /// What a partition's server is given: its range, its own site and the shared central site.
+    package static func partition(_ range: SiteRange, site: String, centre: String) -> [Grant] {
+        Verb.allCases.flatMap { verb in
+            [Grant(verb, range: range)] + [site, centre].map { Grant(verb, audience: .site($0)) }
+        }
+    }
 }

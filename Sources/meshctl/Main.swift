@@ -47,6 +47,7 @@ struct Main: AsyncParsableCommand {
             CommandGroup(
                 name: "Maintenance",
                 subcommands: [Sync.self, Replace.self, Leave.self, SiteCommand.self, Migrate.self]),
+            CommandGroup(name: "Scaling", subcommands: [PartitionCommand.self]),
             CommandGroup(
                 name: "Security",
                 subcommands: [

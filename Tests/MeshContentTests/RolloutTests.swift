@@ -2,6 +2,7 @@
 
 import MeshCore
 import MeshTesting
+import MeshTrust
 import Testing
 
 @testable import MeshContent
@@ -84,6 +85,29 @@ import Testing
         let effects = rollout.step(.tick(sitePeers: [], fleet: [shop, outsider]), at: time)
         let opening = StageDecision(channel: "menu", release: number(6), stage: 1)
         #expect(effects.contains(.decide(opening)))
+    }
+
+    @Test func `opens a stage only when the votes of partitions cover every site`() {
+        var rollout = restarted(stored: [4])
+        let (lower, upper) = (SiteRange(0...0x7fff), SiteRange(0x8000...0xffff))
+        let release = channel.release(6, stages: [.sites(["s1"]), .all])
+        func decision(_ range: SiteRange?, isEmpty: Bool = true) -> StageDecision {
+            let vote = range.map { StageDecision.Vote(range: $0, isEmpty: isEmpty) }
+            return StageDecision(channel: "menu", release: number(6), stage: 1, vote: vote)
+        }
+        func decisions(after record: RolloutRecord) -> [StageDecision] {
+            _ = rollout.step(.records([record]), at: time)
+            // The pilot is in the upper half, so its missing status means nothing here.
+            return rollout.step(.tick(sitePeers: [], fleet: [member("s1")]), at: time)
+                .compactMap { if case .decide(let decision) = $0 { decision } else { nil } }
+        }
+        _ = rollout.step(.owns([lower]), at: time)
+        #expect(decisions(after: .release(channel.sign(release))) == [decision(lower)])
+        #expect(decisions(after: .decision(decision(lower))).isEmpty)
+        #expect(decisions(after: .decision(decision(upper))).isEmpty)
+        #expect(decisions(after: .decision(decision(upper, isEmpty: false))) == [decision(nil)])
+        #expect(StageDecision(key: "stage/menu/1/6/1/0000-7fff/empty") == decision(lower))
+        #expect(StageDecision(key: "stage/menu/1/6/1/0000-7fff/other") == nil)
     }
 
     @Test func `reads only exact keys as stage decisions`() {

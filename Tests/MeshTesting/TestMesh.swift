@@ -71,7 +71,8 @@ package final class TestMesh {
     /// A new node's keys and certificate.
     package func identity(
         _ name: String, site: String = "s1", central: Bool = false, grants: [Grant]? = nil,
-        key: SigningKey? = nil, serial: [UInt8]? = nil, needsApproval: Bool = false
+        key: SigningKey? = nil, serial: [UInt8]? = nil, needsApproval: Bool = false,
+        partition: PartitionRole? = nil
     ) -> DataDirectory.Identity {
         let seed = nextSeed
         nextSeed += 1
@@ -89,7 +90,7 @@ package final class TestMesh {
             site: site,
             node: name, isCentral: central, groups: [],
             grants: grants ?? (central ? Grant.central : Grant.edge(site: site, groups: [])),
-            needsApproval: needsApproval)
+            needsApproval: needsApproval, partition: partition)
         let file = TicketFile(
             root: root, enrol: enrol, secrets: MeshSecrets(self.secret), ticketSeed: ticketKey.seed,
             ticket: ticket,

@@ -97,6 +97,7 @@ struct Vector {
         case "ticket":
             return Array(
                 try TicketFile(text: String(decoding: bytes, as: UTF8.self)).text.utf8)
+        case "ticket-body": return try Ticket(decodingBody: bytes).body
         case "revocation": return try Revocation(decoding: bytes, root: mesh.root).encoded
         case "manifest": return try Manifest(decoding: bytes).encoded
         case "release": return try SignedRelease(decoding: bytes, root: mesh.root).encoded
@@ -108,7 +109,7 @@ struct Vector {
 
     @Test func `are accepted and written again as the same bytes, or refused as they say`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
-        #expect(Set(vectors.map(\.format)).count == 30)
+        #expect(Set(vectors.map(\.format)).count == 31)
         for vector in vectors {
             do {
                 let bytes = try again(vector)

@@ -6,6 +6,7 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
+internal import MeshTrust
 
 /// Selects the changes that one consumer receives.
 package struct ChangeFilter: Sendable {
@@ -15,6 +16,8 @@ package struct ChangeFilter: Sendable {
     private let sites: Set<String>
     private let prefix: [UInt8]
     let access: Access
+    /// This partition's part of a feed of all partitions.
+    var share: SiteRange?
 
     package init(
         namespaces: [String], site: String?, prefix: String = "", access: Access
@@ -49,6 +52,7 @@ package struct ChangeFilter: Sendable {
     }
 
     func includes(_ scope: Scope) -> Bool {
+        if let share, !share.feeds(scope) { return false }
         if case .site(let site) = scope.audience, !sites.isEmpty, !sites.contains(site) {
             return false
         }

@@ -3,6 +3,7 @@
 package import MeshAPI
 internal import MeshRules
 internal import MeshStore
+package import MeshTrust
 
 /// The change feed of a node: local writes and replicated ones, in the order of their arrival.
 public struct ChangeService: Sendable {
@@ -43,22 +44,37 @@ public struct ChangeService: Sendable {
     }
 
     /// Opens the paged feed for the JSON of a `FeedRequest`. Reads the database.
-    package func pager(for request: [UInt8], access: Access) throws -> FeedPager {
+    ///
+    /// - Parameter share: limits the feed to one partition's part of it.
+    package func pager(
+        for request: [UInt8], access: Access, share: SiteRange? = nil
+    ) throws -> FeedPager {
         let request = try FeedRequestReader(request)
-        return try FeedPager(node.store, request, filter: try filter(of: request, access: access))
+        let filter = try filter(of: request, access: access, share: share)
+        return try FeedPager(node.store, request, filter: filter)
+    }
+
+    /// Throws what `pager` would for a bad request. Reads the database.
+    package func validate(_ request: [UInt8], access: Access) throws {
+        _ = try filter(of: try FeedRequestReader(request), access: access, share: nil)
     }
 
     /// Measures what the paged feed would send for the same request. Reads the database.
-    package func backlog(for request: [UInt8], access: Access) throws -> FeedBacklog {
+    package func backlog(
+        for request: [UInt8], access: Access, share: SiteRange? = nil
+    ) throws -> FeedBacklog {
         let request = try FeedRequestReader(request)
-        let filter = try filter(of: request, access: access).paged
+        let filter = try filter(of: request, access: access, share: share).paged
         let (count, age) = try request.subscription.backlog(at: node.store, filter)
         return FeedBacklog(events: count, oldestMs: age.map { UInt64($0 / .milliseconds(1)) })
     }
 
     /// A misspelt namespace is refused, because its feed would look like one that has caught up.
-    private func filter(of request: FeedRequestReader, access: Access) throws -> ChangeFilter {
-        let filter = try ChangeFilter(request, access: access)
+    private func filter(
+        of request: FeedRequestReader, access: Access, share: SiteRange?
+    ) throws -> ChangeFilter {
+        var filter = try ChangeFilter(request, access: access)
+        filter.share = share
         for name in filter.namespaces { _ = try ScopeResolver(node: node).policy(of: name) }
         return filter
     }

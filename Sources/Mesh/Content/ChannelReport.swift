@@ -2,6 +2,7 @@
 
 package import MeshContent
 package import MeshCore
+package import MeshTrust
 
 /// What a server knows about one channel.
 package struct ChannelReport: Sendable {
@@ -81,10 +82,11 @@ package struct ContentOverview: Sendable {
 
     /// The number of servers in each stage of a rollout in progress. Nil for other releases, and
     /// on servers that do not open stages.
-    package func stageSizes(of entry: ChannelReport.Entry) -> [Int]? {
+    package func stageSizes(of entry: ChannelReport.Entry, in ranges: [SiteRange]) -> [Int]? {
         guard own.member.isCoordinator, entry.hasPendingStage else { return nil }
         var sizes = [Int](repeating: 0, count: entry.release.stages.count)
-        for server in servers.values {
+        for server in servers.values
+        where ranges.contains(where: { $0.contains(site: server.member.site) }) {
             if let stage = server.member.stage(in: entry.release) { sizes[stage] += 1 }
         }
         return sizes

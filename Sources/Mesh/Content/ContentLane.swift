@@ -248,13 +248,15 @@ final class ContentLane: Sendable {
     /// - Parameters:
     ///   - sitePeers: the other live servers of this site.
     ///   - gone: the servers that left or were replaced.
-    func tick(_ sitePeers: [NodeID], gone: Set<NodeID>) {
+    ///   - owned: the ranges of this server's partition; nil if it sees every site.
+    func tick(_ sitePeers: [NodeID], gone: Set<NodeID>, owned: [SiteRange]?) {
         perform { worker in
             var fleet: [RolloutMember] = []
             if worker.rollout.needsFleet(at: worker.time) {
                 // After a failed read the fleet is empty, and no stage opens on this tick.
                 let certificates: [Certificate] = (try? self.store.certificates()) ?? []
                 fleet = certificates.filter { !gone.contains($0.node) }.map { RolloutMember($0) }
+                worker.submit(.owns(owned))
             }
             worker.tick(sitePeers: sitePeers, fleet: fleet)
             self.sendHeartbeat(at: self.around.now())
@@ -267,6 +269,7 @@ extension RolloutMember {
         self.init(
             node: certificate.node, site: certificate.ticket.site,
             groups: certificate.ticket.groups,
-            isCoordinator: certificate.allows(.govern, NamespacePolicy.scope))
+            isCoordinator: certificate.allows(.govern, NamespacePolicy.scope),
+            isPartition: certificate.ticket.partition != nil)
     }
 }

@@ -46,6 +46,7 @@ public struct FleetService: Sendable {
             interfaces: snapshot.discovery.interfaces.map { "\($0.name) \($0.address)" },
             addresses: addresses(survey), trouble: issues.map(\.line))
         view.issues = issues
+        view.centre = ticket.partition?.centre
         view.centreReachable = survey.isCentreReachable
         (view.unsent, view.unsentSeconds) = (survey.unsent?.count, survey.unsent?.seconds)
         return view
@@ -113,7 +114,7 @@ public struct FleetService: Sendable {
                 addresses: [AddressView(address)])
         }
         if let policy = try node.store.policy(of: subject) {
-            return try why(policy.scope(of: subject, site: node.certificate.ticket.site), survey)
+            return try why(policy.scope(of: subject, site: node.store.appSite), survey)
         }
         if survey.servers.contains(where: { $0.facts.standing.site == subject }) {
             throw Problem(.notFound, "'\(subject)' is a site (run: meshctl sites \(subject))")
@@ -204,7 +205,7 @@ public struct FleetService: Sendable {
     }
 
     /// The current members with that name, or else the former ones.
-    private static func servers(named name: String, _ survey: FleetSurvey) -> [FleetSurvey.Server] {
+    static func servers(named name: String, _ survey: FleetSurvey) -> [FleetSurvey.Server] {
         let matches = survey.servers.filter {
             $0.facts.standing.name == name || $0.facts.name == name
                 || (name.count >= 8 && $0.facts.id.description.hasPrefix(name))

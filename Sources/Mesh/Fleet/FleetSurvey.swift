@@ -35,7 +35,10 @@ struct FleetSurvey {
         names = Dictionary(certificates.map { ($0.node, $0.ticket.node) }) { first, _ in first }
         let links = Dictionary(snapshot.peers.map { ($0.certificate.node, $0) }) { first, _ in first
         }
-        for certificate in certificates {
+        // A partition also knows the authors of shared records, but not how they are.
+        let range = node.certificate.ticket.servedRange ?? .all
+        for certificate in certificates
+        where certificate.ticket.isCentral || range.contains(site: certificate.ticket.site) {
             let link = links[certificate.node]
             let facts = certificate.node == node.certificate.node ? own : peer(certificate, link)
             servers.append(Server(certificate: certificate, facts: facts, link: link))

@@ -16,7 +16,7 @@ public struct QueryService: Sendable {
     package var sql: SQLStatements { SQLStatements(node: node) }
 
     /// The sites that a query covers unless it names others.
-    package var defaultSite: String { node.store.site }
+    package var defaultSite: String { node.store.appSite }
 
     /// Runs a query and decodes the JSON value of each match.
     ///

@@ -18,7 +18,9 @@ package final class KnownSites: Sendable {
     package func warning(about site: String?) throws -> String? {
         // Only central servers hold other sites' records, and an invalid name gets an error.
         guard let site, node.certificate.ticket.isCentral, Name.isValid(site),
-            !names.withLock({ $0.contains(site) })
+            !names.withLock({ $0.contains(site) }),
+            !node.partitions.isDivided
+                || node.partitions.map.share(of: site).owner == node.store.site
         else { return nil }
         let all = Set(try node.store.allCertificates().map(\.ticket.site))
             .union([node.certificate.ticket.site])

@@ -15,7 +15,7 @@ struct ScopeResolver {
         let policy = try policy(of: namespace)
         try Self.validate(site: site)
         let certificate = node.certificate
-        let scope = policy.scope(of: namespace, site: site ?? certificate.ticket.site)
+        let scope = policy.scope(of: namespace, site: site ?? certificate.ticket.appSite)
         guard certificate.allows(.read, scope) else {
             throw MeshError(
                 .forbidden, "this node does not hold \(scope); use a server of that site or group")

@@ -28,6 +28,12 @@ package struct RevocationRegistry: Sendable {
             })
     }
 
+    /// The identity of the server that a signed revocation names; nil if there is none.
+    package func subject(of encoded: [UInt8]) -> String? {
+        let revocation = try? Revocation(decoding: encoded, root: store.identity.root)
+        return revocation.flatMap { $0.node == .zero ? nil : $0.node.description }
+    }
+
     /// Applies a signed revocation.
     ///
     /// - Returns: whether it is new here.
@@ -66,10 +72,10 @@ package struct RevocationRegistry: Sendable {
     private func unreadableGrants(of server: Certificate) -> [String] {
         let held = node.certificate.ticket.grants.filter { $0.verb == .read }
         return server.ticket.grants.filter { $0.verb != .read }.filter { grant in
-            !held.contains {
-                ($0.namespace == nil || $0.namespace == grant.namespace)
-                    && ($0.audience == nil || $0.audience == grant.audience)
-            }
-        }.map { "\($0.namespace ?? "*")\($0.audience?.description ?? "@*")" }
+            !held.contains { $0.includesScopes(of: grant) }
+        }.map { grant in
+            let audience = grant.audience?.description ?? grant.range.map { "@range/\($0)" }
+            return "\(grant.namespace ?? "*")\(audience ?? "@*")"
+        }
     }
 }

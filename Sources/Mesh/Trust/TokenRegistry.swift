@@ -62,6 +62,6 @@ package struct TokenRegistry: Sendable {
 
     private func resolve(_ site: String?) throws -> String {
         try ScopeResolver.validate(site: site)
-        return site ?? store.site
+        return site ?? store.appSite
     }
 }

@@ -11,6 +11,8 @@ package struct PageBatch: Sendable {
     /// Nil until a page is added.
     package private(set) var progress: FeedProgressUpdate?
     package private(set) var isCaughtUp = false
+    /// The partitions that the last page lacked.
+    package private(set) var missing: [MissingRange] = []
     private var byteCount = 0
 
     package init() {}
@@ -23,6 +25,7 @@ package struct PageBatch: Sendable {
         byteCount += page.events.reduce(0) { $0 + (($1.text ?? $1.base64)?.utf8.count ?? 0) }
         progress.merge(page.progress)
         isCaughtUp = page.caughtUp
+        missing = page.missing ?? []
     }
 }
 

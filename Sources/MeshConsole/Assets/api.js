@@ -16,6 +16,12 @@ export function authorize(secret, rejected = () => {}) {
   onRejected = rejected;
 }
 
+/**
+ * By path: why the latest response lacks the sites of some partitions.
+ * @type {Map<string, string>}
+ */
+export const partial = new Map();
+
 /** The server's time. A phone's own clock may be wrong. */
 export const now = () => Date.now() + clockOffset;
 
@@ -84,6 +90,8 @@ export async function request(method, path, { query, body, headers, signal, time
   if (!signal) setTimeout(() => control.abort(), BODY_TIMEOUT_SECONDS * 1000);
   const offset = Date.parse(response.headers.get("Date") ?? "") - Date.now();
   clockOffset = Math.abs(offset) > 5000 ? offset : 0;
+  if (response.headers.has("Mesh-Partial")) partial.set(path.join("/"), response.headers.get("Mesh-Warning") ?? "");
+  else partial.delete(path.join("/"));
   if (response.ok) return response;
   const problem = await response.json().catch(() => ({}));
   if (response.status === 401 && sentWith === token) onRejected();
@@ -102,8 +110,8 @@ export async function request(method, path, { query, body, headers, signal, time
  */
 export const text = (response) => response.text().catch(() => Promise.reject(unreachable()));
 
-/** @param {string[]} path @param {Query} [query] @returns {Promise<any>} */
-export const get = async (path, query) => JSON.parse(await text(await request("GET", path, { query })));
+/** @param {string[]} path @param {Query} [query] @param {Options["headers"]} [headers] @returns {Promise<any>} */
+export const get = async (path, query, headers) => JSON.parse(await text(await request("GET", path, { query, headers })));
 
 /** @param {string[]} path @param {Query} [query] @returns {Promise<any>} */
 export const post = async (path, query) =>

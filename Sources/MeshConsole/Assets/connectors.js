@@ -7,14 +7,21 @@ import { badge, card, known, loaded, muted, table } from "./widgets.js";
 
 const STALE_MS = 60_000;
 
-/** @param {string} site a name, or * for all @returns {Promise<Connector[]>} */
-async function load(site) {
+/**
+ * @param {string} site a name, or * for all
+ * @param {string} [partition] the partition to ask
+ * @returns {Promise<Connector[]>}
+ */
+async function load(site, partition) {
+  const headers = partition ? { "Mesh-Partition": partition } : undefined;
   /** @type {Connector[]} */
   const all = [];
   let page;
   do {
+    /** @type {import("./api.js").Query} */
+    const query = { site, prefix: "status/", order: "_key", limit: 1000, page };
     /** @type {{records: Version[], page?: string, next?: string}} */
-    const result = await get(["records", "meshbridge"], { site, prefix: "status/", order: "_key", limit: 1000, page });
+    const result = await get(["records", "meshbridge"], query, headers);
     for (const record of result.records) {
       // Any application with the grant can write here, so only scalar fields are kept.
       const fields = Object.entries(record.value ?? {}).filter(([, value]) => typeof value !== "object");
@@ -26,6 +33,16 @@ async function load(site) {
   return all;
 }
 
+/** The connectors of all sites. Some sites are held by several partitions. */
+async function loadAll() {
+  /** @type {{partitions: {partition: string, state: string}[]}} */
+  const { partitions } = await get(["partitions"], { max_age: 15 });
+  if (partitions.length === 1) return load("*");
+  const serving = partitions.filter(({ state }) => state === "serving");
+  const all = (await Promise.all(serving.map(({ partition }) => load("*", partition)))).flat();
+  return [...new Map(all.map((one) => [`${one.site}/${one.bridge}/${one.connector}`, one])).values()];
+}
+
 /**
  * Without the namespace, or the right to read it, there are no connectors.
  * @param {import("./page.js").Page} page
@@ -33,7 +50,9 @@ async function load(site) {
  */
 export const pollConnectors = (page, site) =>
   page.poll(site === "*" ? 30 : 15, () =>
-    load(site).catch((error) => ([403, 404].includes(ApiError.from(error).status) ? [] : Promise.reject(error))),
+    (site === "*" ? loadAll() : load(site)).catch((error) =>
+      [403, 404].includes(ApiError.from(error).status) ? [] : Promise.reject(error),
+    ),
   );
 
 /** @param {Connector} connector */

@@ -2,14 +2,14 @@
 // The console's frame: navigation, routing, and the notice that the server is unreachable.
 /* global window, document, history, location, requestAnimationFrame, scrollTo */
 import { accessView, signInPage } from "./access.js";
-import { get } from "./api.js";
+import { get, partial } from "./api.js";
 import { conflictsView } from "./conflicts.js";
 import { channelView, contentView } from "./content.js";
 import { namespacesView, recordsView } from "./data.js";
 import { diagnosisView } from "./diagnosis.js";
 import { byId, h, render } from "./dom.js";
 import { fleetSiteView, fleetView } from "./fleet.js";
-import { time } from "./format.js";
+import { sentence, time } from "./format.js";
 import { Page, link } from "./page.js";
 import { recordView } from "./record.js";
 import { mayRead, me, session, signOut, start } from "./session.js";
@@ -108,6 +108,9 @@ function draw() {
       ),
     ),
     page.isUnreachable && outage(page),
+    [...new Set(partial.values())].map((text) =>
+      h("div.outage", { role: "status" }, icon("warn"), h("div", null, sentence(text))),
+    ),
     h(`main.stack${page.isUnreachable ? ".stale" : ""}`, { key: page, id: "main", tabindex: -1 }, current.draw()),
   ]);
 }
@@ -118,6 +121,7 @@ function navigate() {
   if (linked !== undefined || session.isStarting) return void start(linked ?? null);
   current?.page.end();
   current = undefined;
+  partial.clear();
   closeDialog();
   if (session.caller) {
     const page = new Page(location.hash, update);

@@ -187,7 +187,8 @@ package struct ChannelRollout: Sendable {
         }
 
         var effects: [RolloutEffect] = []
-        let needed: Release? = next.flatMap { stored.contains($0.manifest) ? nil : $0 }
+        var needed: Release? = next.flatMap { stored.contains($0.manifest) ? nil : $0 }
+        if needed == nil, missing == nil { needed = neededBySites(above: floor) }
         // One download at a time: partial files take space that the needed release may require.
         if let running = download?.manifest, running != (needed ?? missing)?.manifest {
             download = nil
@@ -198,6 +199,15 @@ package struct ChannelRollout: Sendable {
             effects.append(.download(needed, base: serving.manifest))
         }
         return effects
+    }
+
+    /// A partition downloads a staged release before its own stage opens, to pass it on.
+    private func neededBySites(above floor: ReleaseNumber) -> Release? {
+        guard server.isPartition else { return nil }
+        return catalog.releases.reversed().prefix { $0.number > floor }.first {
+            !stored.contains($0.manifest) && !catalog.isOpen($0, to: server)
+                && !catalog.isHalted($0)
+        }
     }
 
     /// Whether the active release's files are missing, or are those of a duplicate that lost.

@@ -70,8 +70,11 @@ package struct ContentRollout: Sendable {
         case .tick(let peers, let fleet):
             sitePeers = peers
             let pending = pendingStages(at: time)
-            let decisions = coordinator.decide(pending, fleet: fleet, statuses: statuses, at: now)
+            let recorded = Set(pending.flatMap { self[$0.release.channel].catalog.decisions })
+            let decisions = coordinator.decide(
+                pending, fleet: fleet, statuses: statuses, recorded: recorded, at: now)
             return decisions.map { .decide($0) }
+        case .owns(let ranges): coordinator.owned = ranges
         case .uploads(let name, let manifests): self[name].uploads = manifests
         case .downloadProgress(let name, let manifest, let bytes, let stall):
             self[name].downloadProgressed(manifest, bytes: bytes, stall: stall)

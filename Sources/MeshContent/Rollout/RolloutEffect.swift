@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
+package import MeshTrust
 
 /// An action that `ContentRollout` asks for.
 ///
@@ -63,8 +64,18 @@ package struct StageDecision: Hashable, Sendable {
     package let release: ReleaseNumber
     /// The index of the stage that opens; nil halts the rollout.
     package let stage: Int?
+    /// If present, the record opens nothing: it is one partition's consent to opening the stage.
+    package let vote: Vote?
 
-    package init(channel: String, release: ReleaseNumber, stage: Int?) {
+    /// A partition's finding that nothing in a range of sites delays a stage.
+    package struct Vote: Hashable, Sendable {
+        package let range: SiteRange
+        /// Whether the previous stage has no server in the range.
+        package let isEmpty: Bool
+    }
+
+    package init(channel: String, release: ReleaseNumber, stage: Int?, vote: Vote? = nil) {
+        self.vote = vote
         self.channel = channel
         self.release = release
         self.stage = stage
@@ -73,16 +84,20 @@ package struct StageDecision: Hashable, Sendable {
     /// Parses a record key; nil if it is not exactly the key of a decision.
     package init?(key: String) {
         let parts = key.split(separator: "/")
-        guard parts.count == 5, let release = ReleaseNumber("\(parts[2]).\(parts[3])") else {
+        guard parts.count >= 5, let release = ReleaseNumber("\(parts[2]).\(parts[3])") else {
             return nil
         }
-        self.init(channel: String(parts[1]), release: release, stage: Int(parts[4]))
+        let range = parts.count == 7 ? SiteRange(parts[5]) : nil
+        self.init(
+            channel: String(parts[1]), release: release, stage: Int(parts[4]),
+            vote: range.map { Vote(range: $0, isEmpty: parts[6] == "empty") })
         guard self.key == key else { return nil }
     }
 
     /// The key of the record in the mesh's own namespace.
     package var key: String {
         let outcome: String = stage.map { "\($0)" } ?? "halt"
-        return "stage/\(channel)/\(release.epoch)/\(release.version)/\(outcome)"
+        let suffix: String = vote.map { "/\($0.range)/\($0.isEmpty ? "empty" : "healthy")" } ?? ""
+        return "stage/\(channel)/\(release.epoch)/\(release.version)/\(outcome)\(suffix)"
     }
 }

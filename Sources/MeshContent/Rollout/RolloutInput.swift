@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
+package import MeshTrust
 
 /// An event that `ContentRollout` reacts to.
 package enum RolloutInput: Sendable {
@@ -11,6 +12,8 @@ package enum RolloutInput: Sendable {
     /// `sitePeers` are the other live servers of this site. `fleet` lists the current members of
     /// the mesh, and is read only while `ContentRollout.needsFleet` is true.
     case tick(sitePeers: [NodeID], fleet: [RolloutMember])
+    /// The ranges of sites that this server's partition owns; nil if it sees every site.
+    case owns([SiteRange]?)
     /// The manifests that publishers are uploading. Their files are never removed.
     case uploads(channel: String, manifests: Set<Digest>)
     /// A download's progress, and the reason if it has stalled.
@@ -69,8 +72,13 @@ package struct RolloutMember: Sendable {
     package let groups: [String]
     /// Whether it may open stages. Such a server also receives the releases of every audience.
     package let isCoordinator: Bool
+    /// Whether it is a partition's server, from which sites of an earlier stage get their files.
+    let isPartition: Bool
 
-    package init(node: NodeID, site: String, groups: [String], isCoordinator: Bool) {
+    package init(
+        node: NodeID, site: String, groups: [String], isCoordinator: Bool, isPartition: Bool = false
+    ) {
+        self.isPartition = isPartition
         self.node = node
         self.site = site
         self.groups = groups

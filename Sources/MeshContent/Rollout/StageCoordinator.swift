@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshTrust
 
 /// A central server's part in staged rollouts: it opens the next stage once the previous one has
 /// been healthy for the hold time, and halts the rollout if a server there rejects the release.
+///
+/// A partition sees only its own sites, so it votes. The stage opens once all have voted.
 struct StageCoordinator: Sendable {
     /// How long to wait for a decision to come back as a record before writing it again.
     private static let retryDelay = Duration.seconds(5)
@@ -11,34 +14,58 @@ struct StageCoordinator: Sendable {
     private var healthySince: [StageDecision: Instant] = [:]
     private var writtenAt: [StageDecision: Instant] = [:]
 
+    /// The ranges that this server's partition owns; nil if it sees every site.
+    var owned: [SiteRange]?
+
     /// Returns the decisions to write now.
+    ///
+    /// - Parameter recorded: the decisions and votes that have been written.
     mutating func decide(
         _ pending: [(release: Release, stage: Int)], fleet: [RolloutMember],
-        statuses: [NodeID: [ChannelProgress]], at now: Instant
+        statuses: [NodeID: [ChannelProgress]], recorded: Set<StageDecision>, at now: Instant
     ) -> [StageDecision] {
         var healthy: [StageDecision: Instant] = [:]
         var decisions: [StageDecision] = []
-        for (release, stage) in pending {
+        // A readable fleet contains at least this server.
+        for (release, stage) in pending where !fleet.isEmpty {
             let (channel, number) = (release.channel, release.number)
             let previous: [RolloutMember] = fleet.filter { $0.stage(in: release) == stage - 1 }
-            let lines: [ChannelProgress?] = previous.map { member in
-                statuses[member.node]?.first { $0.channel == channel }
+            for range in owned ?? [.all] {
+                let lines: [ChannelProgress?] = previous.filter { range.contains(site: $0.site) }
+                    .map { member in statuses[member.node]?.first { $0.channel == channel } }
+                let vote = owned.map { _ in StageDecision.Vote(range: range, isEmpty: lines.isEmpty)
+                }
+                let consent = StageDecision(
+                    channel: channel, release: number, stage: stage, vote: vote)
+                // Other failures, such as a full disk, say nothing about the release: they delay.
+                if lines.contains(where: { $0?.phase == .refused && $0?.target == number }) {
+                    decisions.append(StageDecision(channel: channel, release: number, stage: nil))
+                } else if lines.isEmpty {
+                    if vote != nil { decisions.append(consent) }
+                } else if lines.allSatisfy({ Self.hasVerified(number, $0) }) {
+                    let since = healthySince[consent] ?? now
+                    healthy[consent] = since
+                    if now.since(since) >= .seconds(release.holdSeconds) {
+                        decisions.append(consent)
+                    }
+                }
             }
-            // Other failures, such as a full disk, say nothing about the release: they only delay.
-            if lines.contains(where: { $0?.phase == .refused && $0?.target == number }) {
-                decisions.append(StageDecision(channel: channel, release: number, stage: nil))
-            } else if !lines.isEmpty, lines.allSatisfy({ Self.hasVerified(number, $0) }) {
-                let opening = StageDecision(channel: channel, release: number, stage: stage)
-                let since = healthySince[opening] ?? now
-                healthy[opening] = since
-                if now.since(since) >= .seconds(release.holdSeconds) { decisions.append(opening) }
-            }
+            let opening = StageDecision(channel: channel, release: number, stage: stage)
+            if Self.isCarried(opening, by: recorded) { decisions.append(opening) }
         }
         healthySince = healthy
         writtenAt = writtenAt.filter { now.since($0.value) < Self.retryDelay }
-        decisions = decisions.filter { writtenAt[$0] == nil }
+        decisions = decisions.filter { writtenAt[$0] == nil && !recorded.contains($0) }
         for decision in decisions { writtenAt[decision] = now }
         return decisions
+    }
+
+    /// Whether the votes cover every site, and some server has tried the release.
+    private static func isCarried(_ opening: StageDecision, by all: Set<StageDecision>) -> Bool {
+        let votes: [StageDecision.Vote] = all.filter {
+            ($0.channel, $0.release, $0.stage) == (opening.channel, opening.release, opening.stage)
+        }.compactMap(\.vote)
+        return votes.contains { !$0.isEmpty } && SiteRange.all.isCovered(by: votes.map(\.range))
     }
 
     /// Whether a server serves a release and its probe has passed. A server reports a later target

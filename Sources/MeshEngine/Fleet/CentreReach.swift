@@ -2,6 +2,7 @@
 
 package import MeshCore
 internal import MeshMembership
+internal import MeshTrust
 
 /// Whether this server reaches a central server other than itself, directly or through a gateway.
 package enum CentreReach: Hashable, Sendable {
@@ -25,7 +26,9 @@ package enum CentreReach: Hashable, Sendable {
 extension Engine {
     /// The only place that decides whether the centre is reachable.
     package func centreReach(now: Instant) -> CentreReach {
-        let centres = membership.byNode.values.filter(\.isCentral).sorted { $0.node < $1.node }
+        let centres = self.centres.certificates.values
+            .filter { own.ticket.isCentral || $0.ticket.serves(site: own.ticket.site) }
+            .compactMap { membership.member($0.node) }.sorted { $0.node < $1.node }
         let responding = centres.filter { $0.state == .alive || $0.state == .suspect }
         if let first = responding.first {
             let late = overdue(at: now)

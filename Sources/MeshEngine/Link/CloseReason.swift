@@ -27,6 +27,8 @@ package enum CloseReason: Hashable, Sendable {
     case tooMany
     /// Another server of this site keeps the site's links.
     case otherGateway
+    /// Another partition serves the site.
+    case otherPartition
     /// Nothing makes the two neighbours any more.
     case noNeighbour
     /// A message could not be decoded.
@@ -84,6 +86,7 @@ extension CloseReason: CustomStringConvertible {
         case .twin: "duplicate link to the same peer"
         case .tooMany: "too many links"
         case .otherGateway: "another server is this site's gateway"
+        case .otherPartition: "another partition serves the site"
         case .noNeighbour: "the peer is no longer a gossip neighbour"
         case .malformed(let part, let error): "\(part.rawValue) cannot be decoded: \(error)"
         case .overCredit: "the peer exceeded its flow-control credit"

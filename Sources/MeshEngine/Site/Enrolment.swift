@@ -99,9 +99,12 @@ extension Engine {
     /// A message on a link that is none yet.
     ///
     /// - Returns: whether it was expected.
-    mutating func hear(call id: LinkID, _ bytes: [UInt8]) -> Bool {
-        guard calls[id] != nil, !own.isApproved else { return false }
+    mutating func hear(call id: LinkID, _ bytes: [UInt8], _ now: Instant) -> Bool {
+        guard calls[id] != nil else { return false }
         switch try? LinkMessage(decoding: bytes) {
+        case .referral(let certificates) where own.isApproved && !own.ticket.isCentral:
+            receive(id, referral: certificates, now)
+        case _ where own.isApproved: return false
         case .certificate(let bytes): emit(.enrol(bytes))
         // Its ticket was cancelled.
         case .revocation(let bytes): emit(.heed(id, bytes))

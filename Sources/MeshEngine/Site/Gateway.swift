@@ -10,6 +10,7 @@ extension Engine {
     /// Says how this node's path to other sites does, and gives way to the gateway once that works.
     mutating func steer(_ now: Instant) {
         tellFarPath(now)
+        keepOnePartition()
         guard isRelieved else { return }
         let home = own.ticket.site
         let far = links.filter { $0.value.site != home }.keys.sorted()
@@ -62,10 +63,12 @@ extension Engine {
         let linkedSites = Set(links.values.map(\.site).filter { $0 != home })
         let near = links.values.count { $0.site == home }
         let linked = Set(links.values.map(\.node))
+        let isAllowed = partitionFilter(now)
         let due = dials.due(now: now, linked: linked, atMost: limits.dialsAtOnce) { node in
             if gone[node] != nil { return .never }
             let site = members.site(of: node)
             if let site, site != home {
+                if members.member(node).map(isAllowed) == false { return .later }
                 return isRelieved || linkedSites.contains(site) ? .notNow : .wanted
             }
             // Who has few links takes any; the others only their neighbours on the rings.

@@ -111,7 +111,7 @@ extension Engine {
 
     /// Whether a server keeps keys of another: neighbours do, and those of the centre.
     private func isKeeper(_ keeper: Certificate, of other: Certificate) -> Bool {
-        keeper.ticket.site == other.ticket.site || keeper.ticket.isCentral
+        keeper.ticket.keepsKeys(of: other.ticket)
     }
 
     /// A peer wants its key kept.

@@ -17,6 +17,8 @@ struct Leaving {
         case stays
         /// Another server is looked for.
         case handsOver(scopes: [Scope], isForced: Bool, until: Instant)
+        /// Its sites move to other partitions, which its owner then asks what they hold.
+        case drains
         /// It may go.
         case goes
     }
@@ -28,6 +30,11 @@ struct Leaving {
 
     /// Whether it is to leave, so that nobody may rely on it.
     var isLeaving: Bool { if case .stays = phase { false } else { true } }
+
+    /// Whether it refers all sites to other central servers.
+    var isDraining: Bool { if case .drains = phase { true } else { false } }
+
+    mutating func drain() { phase = .drains }
 
     /// An operator wants this server to leave.
     ///

@@ -38,6 +38,7 @@ extension Engine {
         }
         membership.admit(
             card.node, site: card.ticket.site, isCentral: card.ticket.isCentral, now: now)
+        place(card, now)
         // What a name stands for is no affair of one who may not use it.
         if revoked[card.node] != nil { return membership.revoke(card.node, now: now) }
         // An identity without read grants only signs converted records. It never runs.
@@ -115,6 +116,7 @@ extension Engine {
                 }
                 if state == .left || state == .revoked { reporting.book.forget(node) }
                 noteDeparture(node, state)
+                updatePartitions(after: node, now)
                 updateSuccession(after: node)
                 // Nothing answers there: the link need not wait for its own silence.
                 if state == .away, let id = link(to: node) { close(id, .away) }

@@ -5,16 +5,19 @@ internal import MeshAPI
 internal import MeshContent
 internal import MeshCore
 internal import MeshHTTPServer
+internal import MeshTrust
 internal import NIOHTTP1
 
 /// `/v1/content`: the state of channels and their rollouts, rollback and verification.
 struct ChannelResource {
     let content: ContentService
+    let partitions: PartitionService
 
     func list() async throws -> Response {
         let overview = try await content.overview()
+        let ranges = partitions.isDivided ? partitions.map.ranges(ownedBy: partitions.home) : [.all]
         var view = ContentView(
-            channels: overview.channels.map { Self.view($0, overview) },
+            channels: overview.channels.map { Self.view($0, overview, counting: ranges) },
             freshSeconds: overview.heartbeatAge?.seconds)
         view.localTime = overview.localTime
         return try .json(view)
@@ -30,7 +33,9 @@ struct ChannelResource {
         return try .json(VerifyView(chunks: chunks, damaged: damaged))
     }
 
-    private static func view(_ report: ChannelReport, _ overview: ContentOverview) -> ChannelView {
+    private static func view(
+        _ report: ChannelReport, _ overview: ContentOverview, counting ranges: [SiteRange]
+    ) -> ChannelView {
         func server(
             _ line: ChannelProgress, _ known: ContentOverview.Server?, node: NodeID, age: Double?
         ) -> ServerContentView {
@@ -59,11 +64,11 @@ struct ChannelResource {
             own: server(report.own, overview.own, node: overview.own.member.node, age: nil),
             bytesPerSecond: report.rate,
             expectedSeconds: report.rate > 1 && left > 0 ? Double(left) / report.rate : nil,
-            releases: report.releases.map { view($0, overview) }, servers: others)
+            releases: report.releases.map { view($0, overview, counting: ranges) }, servers: others)
     }
 
     private static func view(
-        _ entry: ChannelReport.Entry, _ overview: ContentOverview
+        _ entry: ChannelReport.Entry, _ overview: ContentOverview, counting ranges: [SiteRange]
     ) -> ReleaseView {
         let release = entry.release
         var view = ReleaseView(
@@ -74,7 +79,7 @@ struct ChannelResource {
             rollbackOf: release.rollbackOf == 0 ? nil : release.rollbackOf,
             activateAt: release.activateAt.isEmpty ? nil : release.activateAt)
         guard !release.stages.isEmpty else { return view }
-        let sizes: [Int]? = overview.stageSizes(of: entry)
+        let sizes: [Int]? = overview.stageSizes(of: entry, in: ranges)
         view.holdSeconds = release.holdSeconds
         view.stages = release.stages.indices.map { index in
             StageView(

@@ -14,7 +14,8 @@ struct FeedPageResource: Sendable {
     func post(_ call: Call) throws -> Response {
         let claim = try feeds.claimFeed(for: call.access)
         let wakes = try changes.subscribe()
-        let pager = try changes.pager(for: call.request.body, access: call.access)
+        let pager = try changes.pager(
+            for: call.request.body, access: call.access, share: call.share)
         var response = Response(
             status: .ok,
             headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store"],
@@ -30,7 +31,8 @@ struct FeedPageResource: Sendable {
     }
 
     func backlog(_ call: Call) throws -> Response {
-        try .json(try changes.backlog(for: call.request.body, access: call.access))
+        try .json(
+            try changes.backlog(for: call.request.body, access: call.access, share: call.share))
     }
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
+internal import MeshTrust
 
 /// What two linked nodes say to each other. Layout: the article `LinkProtocol`.
 ///
@@ -75,6 +76,10 @@ package enum LinkMessage: Hashable, Sendable {
     case meteredReport(age: UInt32, [UInt8])
     /// How far the centre holds these logs, as far as the sender knows.
     case delivered([LogName: UInt64])
+    /// The sender does not serve the receiver's site: the certificates of servers that do.
+    case referral([[UInt8]])
+    /// Part of a call between central servers.
+    case relay(RelayFrame)
     /// A type of a later version that may be skipped.
     case unknown(UInt8)
 
@@ -83,6 +88,12 @@ package enum LinkMessage: Hashable, Sendable {
 
     /// Most logs in one `delivered` message.
     package static let deliveredMax = 256
+
+    /// Most certificates in a referral.
+    package static let referralsMax = 8
+
+    /// The first byte of a `relay` message, which bypasses the engine.
+    package static let relayTag = Tag.relay.rawValue
 
     /// Why a key is not handed out.
     package enum KeyRefusal: UInt8, Sendable {
@@ -127,6 +138,8 @@ package enum LinkMessage: Hashable, Sendable {
         case metered = 68
         case meteredReport = 70
         case delivered = 74
+        case referral = 80
+        case relay = 82
     }
 
     /// The type byte and the fields.
@@ -180,6 +193,8 @@ package enum LinkMessage: Hashable, Sendable {
                 $0.append(bytes)
             }
         case .delivered(let logs): Self.put(&writer, .delivered) { $0.positions(logs) }
+        case .referral(let list): Self.put(&writer, .referral) { $0.certificates(list) }
+        case .relay(let frame): Self.put(&writer, .relay) { frame.encode(to: &$0) }
         case .unknown(let tag): writer.u8(tag)
         }
         return writer.bytes
@@ -242,6 +257,8 @@ package enum LinkMessage: Hashable, Sendable {
         case .meteredReport:
             self = .meteredReport(age: try reader.u32(), try reader.take(reader.left))
         case .delivered: self = .delivered(try reader.positions(limit: Self.deliveredMax))
+        case .referral: self = .referral(try reader.certificates(limit: Self.referralsMax))
+        case .relay: self = .relay(try RelayFrame(from: &reader))
         case .holding: self = .holding(try reader.take(reader.left))
         case .noKey:
             guard let reason = KeyRefusal(rawValue: try reader.u8()) else {
@@ -254,6 +271,11 @@ package enum LinkMessage: Hashable, Sendable {
 }
 
 extension WireWriter {
+    fileprivate mutating func certificates(_ list: [[UInt8]]) {
+        count(list.count)
+        for certificate in list { medium(certificate) }
+    }
+
     fileprivate mutating func positions(_ logs: [LogName: UInt64]) {
         count(logs.count)
         for (log, position) in logs.sorted(by: { $0.key < $1.key }) {
@@ -265,6 +287,14 @@ extension WireWriter {
 }
 
 extension WireReader {
+    fileprivate mutating func certificates(limit: Int) throws(WireError) -> [[UInt8]] {
+        var list: [[UInt8]] = []
+        for _ in 0..<(try count("certificates", limit: limit)) {
+            list.append(try medium("certificate", limit: Certificate.byteCountMax))
+        }
+        return list
+    }
+
     fileprivate mutating func positions(limit: Int) throws(WireError) -> [LogName: UInt64] {
         var logs: [LogName: UInt64] = [:]
         var last: LogName?

@@ -19,8 +19,8 @@ final class ReadCaches: Sendable {
     let tokenAuthors = Mutex<Set<NodeID>>([])
     let addresses: ScopeCache<[NodeID: AppAddresses]>
 
-    init(site: String) {
-        tokens = ScopeCache(SiteTokens.scope(of: site))
+    init(site: String, appSite: String) {
+        tokens = ScopeCache(SiteTokens.scope(of: appSite))
         addresses = ScopeCache(SiteAddresses.scope(of: site))
     }
 

@@ -37,7 +37,7 @@ struct RepairGate {
         guard journal.awaitsRefill || recentDamageAge != nil else { return }
         var scopes = try site == nil ? store.scopes().filter { $0.namespace == namespace } : []
         if let policy = try store.policy(of: namespace) {
-            scopes.append(policy.scope(of: namespace, site: site ?? store.site))
+            scopes.append(policy.scope(of: namespace, site: site ?? store.appSite))
         }
         for scope in scopes { try requireComplete(scope) }
     }

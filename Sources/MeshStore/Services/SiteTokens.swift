@@ -17,7 +17,7 @@ struct SiteTokens {
 
     /// The tokens of a site with the servers where they were made, by name.
     func tokens(of site: String) throws -> AppTokens {
-        guard site == store.site else { return try readTokens(of: site) }
+        guard site == store.appSite else { return try readTokens(of: site) }
         return try store.caches.tokens.value { try readTokens(of: site) }
     }
 
@@ -51,7 +51,7 @@ struct SiteTokens {
     func token(of secret: String) throws -> AppToken? {
         let hash = Blake2b.hash(Array(secret.utf8))
         var found: (token: AppToken, author: NodeID)?
-        for one in try tokens(of: store.site).all
+        for one in try tokens(of: store.appSite).all
         where Sodium.equal(one.token.hash.array, hash.array) {
             found = one
         }
@@ -69,7 +69,11 @@ struct SiteTokens {
         if author == own.node { return true }
         if store.caches.tokenAuthors.withLock({ $0.contains(author) }) { return true }
         let certificates = try store.certificates(of: author)
-        let isCovered = certificates.contains { $0.ticket.hasGrants(of: own.ticket) }
+        let isCovered = certificates.contains {
+            // Partitions serve each other's requests anyway.
+            $0.ticket.hasGrants(of: own.ticket)
+                || (own.ticket.isCentral && $0.ticket.partition != nil)
+        }
         if isCovered { store.caches.tokenAuthors.withLock { _ = $0.insert(author) } }
         return isCovered
     }
@@ -77,7 +81,7 @@ struct SiteTokens {
     /// Whether a token that was found still stands.
     func stands(_ token: AppToken) throws -> Bool {
         try token.stands(at: store.milliseconds)
-            && tokens(of: store.site).all.contains { $0.token == token }
+            && tokens(of: store.appSite).all.contains { $0.token == token }
     }
 
     /// Makes a token for a site's apps.

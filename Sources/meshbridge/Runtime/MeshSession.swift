@@ -27,7 +27,8 @@ final class MeshSession: Sendable {
 
     func identify() async throws -> BridgeIdentity {
         let status = try await site.ask(within: .seconds(6)) { try await $0.status() }
-        return BridgeIdentity(meshID: status.meshId, site: status.site, bridge: bridge)
+        return BridgeIdentity(
+            meshID: status.meshId, site: status.centre ?? status.site, bridge: bridge)
     }
 
     /// Throws unless these namespaces and the bridge's own exist and are readable.

@@ -15,6 +15,8 @@ final class Monitor: Sendable {
         /// False until the first attempt to connect has ended.
         var hasStarted = false
         var isLagKnown = false
+        /// Why the feed lacks some sites.
+        fileprivate var gap: String?
         fileprivate var oldest: ContinuousClock.Instant?
     }
 
@@ -37,8 +39,12 @@ final class Monitor: Sendable {
 
     func markRunning(events: Int = 0) {
         state.withLock { $0.events += UInt64(events) }
-        enter(.running, error: nil)
+        let gap = state.withLock(\.gap)
+        enter(gap == nil ? .running : .retrying, error: gap)
     }
+
+    /// A sink that delivers only some partitions' events counts as retrying.
+    func setMissing(_ ranges: [MissingRange]) { state.withLock { $0.gap = ranges.first?.message } }
 
     func setLag(events: UInt64, age: Duration?) {
         state.withLock {

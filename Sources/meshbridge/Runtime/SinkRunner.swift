@@ -70,6 +70,7 @@ final class SinkRunner: Sendable {
         var planner = DeliveryPlanner(skippedOrigins: skippedOrigins)
         try await PageBuffer.follow(request, at: mesh.site) { batch in
             if let update = batch.progress {
+                monitor.setMissing(batch.missing)
                 let deliveries = planner.deliveries(for: batch.events)
                 try await deliver(deliveries, update: update, isCaughtUp: batch.isCaughtUp)
             } else {

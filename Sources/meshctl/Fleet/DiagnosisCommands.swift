@@ -128,6 +128,10 @@ struct Leave: AsyncParsableCommand {
             again. Content that was published here is not handed over: check 'meshctl content \
             status' first.
 
+            A central server of a partitioned mesh first waits until the other partitions have \
+            filled. It then sends its sites to them, and waits for its last records to arrive \
+            there. Each wait lasts up to 20 s.
+
             Example:
               meshctl leave
             """)
@@ -142,7 +146,10 @@ struct Leave: AsyncParsableCommand {
     func run() async throws {
         let view = try await connection.client().leave(force: force)
         Console.complain(
-            view.heir.map { "left the mesh; \($0) holds all records of this server" }
+            view.heir.map { heir in
+                let verb = heir.contains(",") ? "hold" : "holds"
+                return "left the mesh; \(heir) \(verb) all records of this server"
+            }
                 ?? "left the mesh without handing over its records")
     }
 }
@@ -177,9 +184,10 @@ struct Replace: AsyncParsableCommand {
         let known = certificate.ticket
         Console.line("The new ticket will replace:")
         Console.show(certificate)
-        let order = TicketOrder(
+        var order = TicketOrder(
             site: known.site, node: known.node, isCentral: known.isCentral, groups: known.groups,
             seeds: seed, needsApproval: known.needsApproval)
+        if let role = known.partition { order.partition = (known.servedRange ?? .all, role) }
         if let fault = order.fault { throw ValidationError(fault) }
         // The server cannot add rights to a ticket that the command line describes completely.
         let isExplicit =

@@ -39,6 +39,7 @@ struct Sites: AsyncParsableCommand {
             if let site {
                 view.sites.removeAll { $0.site != site }
                 guard let found = view.sites.first else {
+                    if let gap = view.missing?.first { throw Failure(gap.message, code: 69) }
                     throw Failure(
                         "unknown site '\(site)'; list the sites with 'meshctl sites --all'", code: 4
                     )
@@ -51,7 +52,7 @@ struct Sites: AsyncParsableCommand {
             case .name: for one in view.sites { Console.line(one.site) }
             case .table, .wide: show(view)
             }
-            return view.sites.allSatisfy(\.isWell) ? .success : ExitCode(2)
+            return view.sites.allSatisfy(\.isWell) && view.missing == nil ? .success : ExitCode(2)
         }
     }
 
@@ -75,6 +76,7 @@ struct Sites: AsyncParsableCommand {
         }
         let well = view.sites.count(where: \.isWell)
         if !all { Console.line(Console.healthy(sites: well)) }
+        for gap in view.missing ?? [] { Console.line("! some sites are not shown: \(gap.message)") }
     }
 
     private func show(_ site: SiteView, _ client: NodeClient) async throws -> ExitCode {
@@ -144,10 +146,15 @@ struct Check: AsyncParsableCommand {
     }
 
     private func checkFleet(_ client: NodeClient) async throws -> (Verdict, String) {
-        let sites = try await client.sites().sites
+        let view = try await client.sites()
+        let sites = view.sites
         let ill = sites.filter { !$0.isWell }
         let dark = ill.count { $0.state == .dark }
         let figures = "sites=\(sites.count) ill=\(ill.count) dark=\(dark)"
+        if let gaps = view.missing {
+            let reasons = gaps.map(\.message).joined(separator: "; ")
+            return (.critical, "some sites were not checked: \(reasons) | \(figures)")
+        }
         if ill.isEmpty { return (.ok, "\(Console.healthy(sites: sites.count)) | \(figures)") }
         let named = ill.prefix(5).map(\.summary).joined(separator: ", ")
         let more = ill.count > 5 ? " and \(ill.count - 5) more" : ""

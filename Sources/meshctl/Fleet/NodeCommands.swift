@@ -45,6 +45,7 @@ struct Peers: AsyncParsableCommand {
             }
             arrange(&view.peers)
             try show(view)
+            if view.missing != nil { return ExitCode(2) }
             if view.peers.isEmpty, !trouble { return ExitCode(4) }
             return view.trouble.isEmpty ? .success : ExitCode(2)
         }

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshHealth
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+extension PartitionService {
+    /// The partitions and their servers.
+    package var directory: PartitionDirectory { PartitionDirectory(node: node) }
+}
+
+/// Describes the partitions, and finds servers in them. Every method reads the database.
+package struct PartitionDirectory: Sendable {
+    /// The first wire version whose servers accept range grants.
+    private static let wireVersion: UInt8 = 3
+
+    /// A server that a name refers to.
+    package struct Match: Codable, Sendable {
+        package let site: String
+        package let isCentral: Bool
+        let node: String
+        let id: String
+        let isMember: Bool
+    }
+
+    let node: MeshNode
+
+    /// The response of `/v1/partitions`.
+    package func list() async throws -> PartitionsView {
+        guard node.certificate.ticket.isCentral else {
+            throw Problem(.forbidden, "only a central server lists the partitions; run this there")
+        }
+        let (service, survey) = (node.partitions, try await FleetSurvey(node))
+        let map = service.map
+        let loads = await service.each(of: Set(map.partitions.map(\.site))) { site in
+            site == service.home
+                ? try await load() : try await service.request(.load, [String](), at: site)
+        }
+        let partitions = map.partitions.sorted {
+            $0.range.slots.lowerBound < $1.range.slots.lowerBound
+        }
+        return PartitionsView(
+            centre: node.store.appSite,
+            partitions: partitions.map { partition in
+                let tickets = survey.servers.filter { partition.servers.contains($0.facts.id) }
+                    .map(\.certificate.ticket)
+                let load = try? loads[partition.site]?.get()
+                let isServing = !map.isPartitioned || !map.ranges(ownedBy: partition.site).isEmpty
+                return PartitionView(
+                    partition: partition.site, range: partition.range.description,
+                    state: load == nil ? "unreachable" : isServing ? "serving" : "filling",
+                    servers: tickets.map(\.node),
+                    addresses: tickets.flatMap { $0.partition?.addresses ?? [] }.map(\.description),
+                    load: load)
+            },
+            uncovered: map.shares.filter { $0.owner == nil }.map(\.range.description),
+            outdated: map.isPartitioned ? [] : outdated(survey))
+    }
+
+    private func outdated(_ survey: FleetSurvey) -> [PartitionsView.Outdated] {
+        survey.servers.compactMap { server in
+            let report = survey.snapshot.reports.all[server.facts.id]?.report.content
+            guard server.facts.isMember, server.facts.id != node.certificate.node,
+                server.link?.wireVersion ?? report?.wireVersion ?? 0 < Self.wireVersion
+            else { return nil }
+            return .init(
+                server: server.facts.name, version: server.link?.version ?? report?.program)
+        }
+    }
+
+    func load() async throws -> PartitionView.Load {
+        let edges = try await FleetSurvey(node).servers.filter {
+            $0.facts.isMember && !$0.facts.isCentral
+        }
+        return PartitionView.Load(
+            sites: Set(edges.map(\.facts.standing.site)).count,
+            links: edges.count { $0.link != nil },
+            records: try node.store.scopes().filter { !$0.isOfMesh }
+                .reduce(0) { try $0 + node.store.liveCount(in: $1) })
+    }
+
+    /// Finds a server in any partition by `NAME`, `SITE/NAME` or at least 8 digits of its identity.
+    ///
+    /// - Returns: nil if no partition knows it.
+    /// - Throws: if the name fits several servers, or might fit one in an unavailable partition.
+    package func locate(_ name: String) async throws -> Match? {
+        let service = node.partitions
+        var matches = try await servers(named: name).filter(\.isCentral)
+        if !matches.isEmpty, name.contains("/") || matches[0].node != name { return matches[0] }
+        let (found, missing) = await service.gather { site -> [Match] in
+            site == service.home
+                ? try await servers(named: name)
+                : try await service.request(.locate, name, at: site)
+        }
+        let map = service.map
+        for (site, list) in found.sorted(by: { $0.key < $1.key }) {
+            matches += list.filter { !$0.isCentral && map.share(of: $0.site).owner == site }
+        }
+        if matches.contains(where: \.isMember) { matches.removeAll { !$0.isMember } }
+        if Set(matches.map(\.site)).count > 1 {
+            let names = matches.prefix(20).map { "\($0.site)/\($0.node) (\($0.id.prefix(8)))" }
+            throw Problem(
+                .ambiguous,
+                "several servers are called '\(name)': use one of \(names.joined(separator: ", "))")
+        }
+        if let gap = missing.first, matches.first.map({ $0.node == name }) ?? true {
+            throw Problem(
+                .partitionUnavailable,
+                "cannot look up '\(name)', because \(gap.message); name a server as SITE/NAME")
+        }
+        return matches.first
+    }
+
+    func servers(named name: String) async throws -> [Match] {
+        FleetService.servers(named: name, try await FleetSurvey(node)).map(\.facts).map {
+            Match(
+                site: $0.standing.site, isCentral: $0.isCentral, node: $0.standing.name,
+                id: $0.id.description, isMember: $0.isMember)
+        }
+    }
+
+    /// Whether a namespace has records per site, so that one partition holds only part of it.
+    package func isPerSite(_ namespace: String) throws -> Bool {
+        try node.store.policy(of: namespace).map { $0.audience == .site } ?? true
+    }
+}

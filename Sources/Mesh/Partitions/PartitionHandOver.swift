@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+/// Lets a central server leave once several others together hold what it holds.
+///
+/// Under load two digests are hardly ever equal, so the proof is by frontiers: each scope must have
+/// an heir whose logs are at least as long as they were here after the last site was sent away.
+struct PartitionHandOver {
+    /// For each of the two proofs. Both fit into the default timeout of `meshctl`.
+    private static let timeout = Duration.seconds(20)
+    private static let retryDelay = Duration.milliseconds(200)
+    private static let itemsPerRequest = 256
+
+    let node: MeshNode
+    private var service: PartitionService { node.partitions }
+
+    /// - Returns: the names of the heirs' partitions.
+    func run() async throws -> [String] {
+        let heirs = try heirs()
+        // While the heirs are still filling, sites and applications notice nothing.
+        try await transferMembers(to: try await prove(heirs))
+        node.store.refuseWrites(true)
+        node.post(.drain)
+        _ = await node.snapshot()
+        _ = try await node.store.ingest([])
+        let successors = try await prove(heirs)
+        try await transferMembers(to: successors)
+        return successors.map(\.site).sorted()
+    }
+
+    private func heirs() throws -> [PartitionMap.Partition] {
+        let heirs = service.map.partitions.filter { $0.servers != [node.certificate.node] }
+        guard covers(heirs) else {
+            throw RelayFailure(
+                "no other central server covers all of the range \(range); start the new partitions first (run: meshctl partition list)"
+            )
+        }
+        return heirs
+    }
+
+    private var range: SiteRange { node.certificate.ticket.servedRange ?? .all }
+
+    private func covers(_ heirs: [PartitionMap.Partition]) -> Bool {
+        range.isCovered(by: heirs.map(\.range))
+    }
+
+    /// Waits until the heirs hold everything that is here now.
+    ///
+    /// - Returns: those in this server's range that responded. They cover it.
+    private func prove(_ heirs: [PartitionMap.Partition]) async throws -> [PartitionMap.Partition] {
+        let deadline = ContinuousClock.now + Self.timeout
+        var pending = try ScopeFrontiers.all(in: node.store)
+        while true {
+            let results = await service.each(of: Set(heirs.map(\.site))) { [pending] site in
+                try await ask(site, about: pending)
+            }
+            let held = Set(results.values.flatMap { (try? $0.get()) ?? [] })
+            let reached = heirs.filter { (try? results[$0.site]?.get()) != nil }
+            pending.removeAll { held.contains($0.scope) }
+            if pending.isEmpty, covers(reached) {
+                return reached.filter { $0.range.slots.overlaps(range.slots) }
+            }
+            guard ContinuousClock.now < deadline else { throw Self.failure(pending, results) }
+            try await Task.sleep(for: Self.retryDelay)
+            // A log may have been summarised or cut by a revocation since, and then never arrives.
+            let current = Dictionary(
+                uniqueKeysWithValues: try ScopeFrontiers.all(in: node.store).map {
+                    ($0.scope, $0.logs)
+                })
+            for index in pending.indices { pending[index].limit(to: current[pending[index].scope]) }
+        }
+    }
+
+    private func ask(_ site: String, about scopes: [ScopeFrontiers]) async throws -> [String] {
+        var (held, rest) = ([String](), scopes[...])
+        repeat {
+            let part = Array(rest.prefix(Self.itemsPerRequest))
+            held += try await service.request(.holdings, part, at: site) as [String]
+            rest = rest.dropFirst(part.count)
+        } while !rest.isEmpty
+        return held
+    }
+
+    private static func failure(
+        _ pending: [ScopeFrontiers], _ results: [String: Result<[String], any Error>]
+    ) -> RelayFailure {
+        for (site, result) in results.sorted(by: { $0.key < $1.key }) {
+            if case .failure(let error) = result {
+                return RelayFailure("partition \(site) cannot take over: \(RelayFailure(error))")
+            }
+        }
+        return RelayFailure(
+            "the other partitions still lack records of \(pending.count) scopes, such as \(pending.first?.scope ?? "-"); try again once they have filled (run: meshctl partition list)"
+        )
+    }
+
+    /// An heir learns of offline and former servers only this way, and takes over their keys.
+    private func transferMembers(to heirs: [PartitionMap.Partition]) async throws {
+        let known = MeshNode.knownNodes(node.store)
+        for heir in heirs {
+            var rest = known.filter {
+                let ticket = $0.certificate.ticket
+                return ticket.isCentral || heir.range.contains(site: ticket.site)
+            }[...]
+            while !rest.isEmpty {
+                let part = try rest.prefix(Self.itemsPerRequest).map {
+                    MemberRecord($0, keys: try node.store.deposits.keys(of: $0.certificate.node))
+                }
+                do { let _: Int = try await service.request(.members, part, at: heir.site) } catch {
+                    throw RelayFailure("partition \(heir.site) cannot take over: \(error)")
+                }
+                rest = rest.dropFirst(part.count)
+            }
+        }
+    }
+}

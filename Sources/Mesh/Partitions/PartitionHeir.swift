@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// How long the logs of one scope are.
+struct ScopeFrontiers: Codable, Sendable {
+    let scope: String
+    /// By `NODE.LIFE`.
+    private(set) var logs: [String: UInt64]
+
+    /// Reads the database.
+    static func all(in store: Store, where isWanted: (Scope) -> Bool = { _ in true }) throws
+        -> [ScopeFrontiers]
+    {
+        try store.consult { index in
+            try index.scopes().filter(isWanted).map { scope in
+                let logs = try index.trie(of: scope).states.map {
+                    ("\($0.author.node).\($0.author.life)", $0.frontier)
+                }
+                return ScopeFrontiers(
+                    scope: scope.description, logs: Dictionary(logs) { first, _ in first })
+            }
+        }
+    }
+
+    /// Shortens the logs to what is still held.
+    mutating func limit(to current: [String: UInt64]?) {
+        for (log, frontier) in logs { logs[log] = min(frontier, current?[log] ?? 0) }
+    }
+}
+
+/// What a central server knows of one member. Bytes are hexadecimal.
+struct MemberRecord: Codable, Sendable {
+    let certificates: [String]
+    let farewell: String?
+    /// Its escrowed storage keys.
+    let keys: [String]
+
+    init(_ known: KnownNode, keys: [Bytes32]) {
+        certificates = ([known.certificate] + known.earlier).map { Hex.encode($0.encoded) }
+        farewell = known.farewell.map { Hex.encode($0) }
+        self.keys = keys.map { Hex.encode($0.array) }
+    }
+}
+
+/// The other end of `PartitionHandOver`.
+struct PartitionHeir: Sendable {
+    let node: MeshNode
+
+    /// The scopes of which this server holds at least as much, with no corrupt record.
+    func held(of wanted: [ScopeFrontiers]) throws -> [String] {
+        try requireStaying()
+        let scopes = Set(wanted.compactMap { Scope($0.scope) })
+        let own = Dictionary(
+            uniqueKeysWithValues: try ScopeFrontiers.all(in: node.store, where: scopes.contains)
+                .map { ($0.scope, $0.logs) })
+        return try wanted.filter { one in
+            guard let scope = Scope(one.scope), node.certificate.allows(.read, scope),
+                one.logs.allSatisfy({ own[one.scope]?[$0.key] ?? 0 >= $0.value })
+            else { return false }
+            return try node.store.damageCount(in: scope) == 0
+        }.map(\.scope)
+    }
+
+    /// Stores members and their keys. Certificates and farewells are verified here.
+    ///
+    /// - Returns: how many were taken.
+    func adopt(_ members: [MemberRecord]) throws -> Int {
+        try requireStaying()
+        let store = node.store
+        var known: [KnownNode] = []
+        for member in members {
+            let cards = member.certificates.compactMap { Hex.decode($0) }
+                .compactMap { try? Certificate(decoding: $0, root: store.identity.root) }
+            guard let card = cards.first, card.node != node.certificate.node else { continue }
+            for card in cards { try store.keep(card) }
+            for key in member.keys.compactMap({ Hex.decode($0).flatMap { Bytes32($0) } }) {
+                try store.deposits.keep(key, of: card.node)
+            }
+            known.append(KnownNode(card, farewell: member.farewell.flatMap { Hex.decode($0) }))
+        }
+        node.post(.known(known))
+        return known.count
+    }
+
+    /// Of two servers that leave together, each could rely on the other.
+    private func requireStaying() throws {
+        let stays = node.leaving.withLock { if case .stays = $0 { true } else { false } }
+        guard stays else { throw RelayFailure("its server is leaving too") }
+    }
+}

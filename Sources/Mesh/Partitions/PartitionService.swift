@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+package import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshStore
+package import MeshTrust
+internal import Synchronization
+
+/// What a node keeps for `PartitionService`.
+final class PartitionState: Sendable {
+    let relay = Relay()
+    /// As the engine saw them last.
+    let view = Mutex<(map: PartitionMap, gateway: NodeID?)>((PartitionMap([:]) { _ in false }, nil))
+    let handlers = Mutex<[String: @Sendable (RelayCall) async throws -> Void]>([:])
+}
+
+extension MeshNode {
+    /// The other partitions of the centre.
+    package var partitions: PartitionService { PartitionService(node: self) }
+}
+
+/// Calls from this central server to the partitions, and from them to it.
+package struct PartitionService: Sendable {
+    /// How long `gather` waits for another partition.
+    private static let timeout = Duration.seconds(5)
+
+    let node: MeshNode
+    private var state: PartitionState { node.partitionState }
+
+    /// This server's site, which is the name of its partition.
+    package var home: String { node.store.site }
+
+    /// Which partition owns which sites. At most a second old.
+    package var map: PartitionMap { state.view.withLock { $0.map } }
+
+    /// Whether this is a central server that needs other partitions to see every site.
+    package var isDivided: Bool { node.certificate.ticket.isCentral && map.isDivided(from: home) }
+
+    /// Takes the engine's view.
+    ///
+    /// - Returns: the ranges that this partition owns; nil if this server needs no other.
+    func update(_ map: PartitionMap, gateway: NodeID) -> [SiteRange]? {
+        state.view.withLock { $0 = (map, gateway) }
+        return isDivided ? map.ranges(ownedBy: home) : nil
+    }
+
+    // MARK: Calling
+
+    /// Starts a call to the handler of `topic` at a server of a partition.
+    package func open(_ topic: String, at partition: String) throws -> RelayCall {
+        let gateway = partition == home ? nil : state.view.withLock { $0.gateway }
+        return try state.relay.open(topic, at: partition, gateway: gateway)
+    }
+
+    /// Sends one request to another server and returns its response.
+    func request<Reply: Decodable>(
+        _ topic: Topic, _ body: some Encodable, at partition: String
+    ) async throws -> Reply {
+        let call = try open(topic.rawValue, at: partition)
+        try await call.send(Array(try JSONEncoder().encode(body)))
+        return try JSONDecoder().decode(Reply.self, from: Data(try await call.expect()))
+    }
+
+    /// Runs `ask` for every partition that owns sites, this one included, at the same time.
+    ///
+    /// - Returns: the results by partition, and the ranges that have none.
+    package func gather<Value: Sendable>(
+        _ ask: @escaping @Sendable (String) async throws -> Value
+    ) async -> (values: [String: Value], missing: [MissingRange]) {
+        let shares = map.shares
+        let results = await each(of: Set(shares.compactMap(\.owner)), ask)
+        let missing = shares.compactMap { share -> MissingRange? in
+            switch share.owner.flatMap({ results[$0] }) {
+            case .success: nil
+            case .failure(let error): MissingRange(share, error)
+            case nil: MissingRange(share, nil)
+            }
+        }
+        return (results.compactMapValues { try? $0.get() }, missing)
+    }
+
+    /// Runs `ask` for some partitions at the same time. A slow one fails with a timeout.
+    package func each<Value: Sendable>(
+        of partitions: Set<String>, _ ask: @escaping @Sendable (String) async throws -> Value
+    ) async -> [String: Result<Value, any Error>] {
+        await withTaskGroup(of: (String, Result<Value, any Error>).self) { group in
+            for partition in partitions {
+                group.addTask {
+                    do {
+                        let value = try await Self.withTimeout { try await ask(partition) }
+                        return (partition, .success(value))
+                    } catch { return (partition, .failure(error)) }
+                }
+            }
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+
+    /// Cancels `work` after the timeout. Local work that cannot be cancelled still succeeds.
+    private static func withTimeout<Value: Sendable>(
+        _ work: @escaping @Sendable () async throws -> Value
+    ) async throws -> Value {
+        try await withThrowingTaskGroup(of: Value?.self) { group in
+            group.addTask { try await work() }
+            group.addTask {
+                try? await Task.sleep(for: timeout); return nil
+            }
+            defer { group.cancelAll() }
+            if let value = try await group.next() ?? nil { return value }
+            group.cancelAll()
+            if let value = try? await group.next() ?? nil { return value }
+            throw RelayFailure("it did not respond within \(timeout.components.seconds) s")
+        }
+    }
+
+    // MARK: Serving
+
+    /// The calls that a node serves itself: one request and one response, in JSON.
+    enum Topic: String {
+        case load, locate, holdings, members
+    }
+
+    /// Sets the handler of a topic. It runs on the reader threads, and its return ends the call.
+    package func serve(_ topic: String, by handler: (@Sendable (RelayCall) async throws -> Void)?) {
+        state.handlers.withLock { $0[topic] = handler }
+    }
+
+    /// Takes a `relay` message from a link; false if the link has to close.
+    func receive(_ bytes: [UInt8], on link: LinkID) -> Bool {
+        state.relay.receive(bytes, on: link, home: home) { call, site, topic, isFromNeighbour in
+            Task(executorPreference: node.readers) {
+                do {
+                    if site == home {
+                        try await handle(call, topic)
+                    } else if isFromNeighbour {
+                        try await Self.pipe(call, state.relay.open(topic, at: site, gateway: nil))
+                    } else {
+                        throw RelayFailure("the call reached \(home)")
+                    }
+                    call.close(failure: "")
+                } catch { call.close(failure: RelayFailure(error).description) }
+            }
+        }
+    }
+
+    private func handle(_ call: RelayCall, _ topic: String) async throws {
+        func reply<Request: Decodable>(_ make: (Request) async throws -> some Encodable)
+            async throws
+        {
+            let request = try JSONDecoder().decode(
+                Request.self, from: Data(try await call.expect()))
+            try await call.send(Array(try JSONEncoder().encode(try await make(request))))
+        }
+        switch Topic(rawValue: topic) {
+        case .load: try await reply { (_: [String]) in try await directory.load() }
+        case .locate: try await reply(directory.servers(named:))
+        case .holdings: try await reply(PartitionHeir(node: node).held(of:))
+        case .members: try await reply(PartitionHeir(node: node).adopt)
+        case nil:
+            guard let handler = state.handlers.withLock({ $0[topic] }) else {
+                throw RelayFailure("it does not serve '\(topic)'")
+            }
+            try await handler(call)
+        }
+    }
+
+    /// A gateway connects a neighbour's call with its own, until the called end closes.
+    private static func pipe(_ caller: RelayCall, _ called: RelayCall) async throws {
+        let requests = Task {
+            while let message = try await caller.receive() { try await called.send(message) }
+        }
+        defer { requests.cancel() }
+        while let message = try await called.receive() { try await caller.send(message) }
+    }
+}
+
+extension MissingRange {
+    /// - Parameter error: why the share's owner gave no response; nil if it has no owner.
+    package init(_ share: PartitionMap.Share, _ error: (any Error)?) {
+        self.init(
+            range: share.range.description, partition: share.owner,
+            reason: error.map { RelayFailure($0).description } ?? "no partition covers it")
+    }
+}

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import MeshTrust
+internal import NIOCore
+internal import NIOHTTP1
+
+/// The paged feed of all partitions as one: each supplies the scopes of its own range.
+struct FleetFeed: Sendable {
+    /// How often an unavailable partition is tried, and the map is compared.
+    private static let retryDelay = Duration.seconds(1)
+
+    /// What one range's feed has produced.
+    private enum Event: Sendable {
+        case page(FeedPage)
+        case unavailable(MissingRange)
+    }
+
+    private let forwarding: Forwarding
+    private let shares: [PartitionMap.Share]
+    /// The request of each share.
+    private let calls: [Call]
+    private let start: FleetCursor
+    private let follows: Bool
+    private var partitions: PartitionService { forwarding.resources.node.partitions }
+
+    /// Reads the database.
+    init(_ call: Call, forwarding: Forwarding) throws {
+        let node = forwarding.resources.node
+        let request = try call.request.json(
+            FeedRequest.self,
+            members: ["namespaces", "sites", "prefix", "follow", "start", "reset", "progress"])
+        let shares = node.partitions.map.shares
+        let start = try FleetCursor(request.progress?.cursor, ranges: shares.map(\.range))
+        calls = try shares.map { share in
+            var part = call.request
+            part.body = Array(try JSONEncoder().encode(start.request(request, for: share.range)))
+            try node.changes.validate(part.body, access: call.access)
+            return Call(request: part, names: call.names, access: call.access, share: share.range)
+        }
+        (self.forwarding, self.shares, self.start) = (forwarding, shares, start)
+        follows = request.follow ?? true
+    }
+
+    /// The sum of all backlogs. A part of it would understate a consumer's lag, so none is given.
+    func backlog() async throws -> Response {
+        let (values, missing) = await partitions.gather { partition in
+            var parts: [FeedBacklog] = []
+            for (share, call) in zip(shares, calls) where share.owner == partition {
+                parts.append(try await forwarding.response(to: call, from: partition).decoded())
+            }
+            return parts
+        }
+        if let gap = missing.first { throw Problem(.partitionUnavailable, gap.message) }
+        let all = values.values.joined()
+        return try .json(
+            FeedBacklog(
+                events: all.map(\.events).reduce(0, &+), oldestMs: all.compactMap(\.oldestMs).max())
+        )
+    }
+
+    func pages() throws -> Response {
+        var response = Response(
+            status: .ok,
+            headers: [.contentType: "application/x-ndjson", .cacheControl: "no-store"],
+            body: .stream { try await merge(into: $0) })
+        response.isEndless = follows
+        return response
+    }
+
+    /// One task writes all pages, so no cursor can overtake the events that it covers.
+    private func merge(into writer: ResponseWriter) async throws {
+        // Each share has at most one event here, because it waits until that is written.
+        let (events, sink) = AsyncThrowingStream.makeStream(of: (Int, Event?).self)
+        let written = shares.map { _ in AsyncStream.makeStream(of: Void.self) }
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            defer { group.cancelAll() }
+            for index in shares.indices {
+                group.addTask {
+                    do {
+                        try await read(index) { event in
+                            sink.yield((index, event))
+                            for await _ in written[index].stream { return }
+                            throw CancellationError()
+                        }
+                        // The consumer has to reconnect, because this share's request is outdated.
+                        if follows { sink.finish() } else { sink.yield((index, nil)) }
+                    } catch { sink.finish(throwing: error) }
+                }
+            }
+            group.addTask {
+                while partitions.map.shares == shares,
+                    (try? await Task.sleep(for: Self.retryDelay)) != nil
+                {}
+                sink.finish(throwing: RelayFailure("the partitions have changed"))
+            }
+            var (cursor, open) = (start, shares.count)
+            var (behind, missing) = (Set(shares.indices), [Int: MissingRange]())
+            for try await (index, event) in events {
+                var page = FeedPage(events: [], progress: .init(cursor: ""), caughtUp: false)
+                switch event {
+                case .page(let received):
+                    (page, missing[index]) = (received, nil)
+                    cursor[shares[index].range] = page.progress.cursor
+                case .unavailable(let gap): missing[index] = gap
+                case nil:
+                    open -= 1
+                    if open == 0 { return } else { continue }
+                }
+                if page.caughtUp { behind.remove(index) } else { behind.insert(index) }
+                (page.progress.cursor, page.caughtUp) = (cursor.text, behind.isEmpty)
+                page.missing =
+                    missing.isEmpty ? nil : missing.sorted { $0.key < $1.key }.map(\.value)
+                var json = JSONWriter()
+                page.write(to: &json)
+                json.endLine()
+                try await writer.write(ByteBuffer(bytes: json.bytes))
+                written[index].continuation.yield()
+            }
+        }
+    }
+
+    /// Reads one share's feed. Until that has begun, a failure is reported and retried.
+    private func read(_ index: Int, emit: @escaping @Sendable (Event) async throws -> Void)
+        async throws
+    {
+        while true {
+            var failure: (any Error)?
+            var produce: (@Sendable (ResponseWriter) async throws -> Void)?
+            if let owner = shares[index].owner {
+                do {
+                    let response = try await forwarding.response(to: calls[index], from: owner)
+                    guard case .stream(let stream) = response.body else {
+                        throw try response.decoded(as: Problem.self)
+                    }
+                    produce = stream
+                } catch { failure = error }
+            }
+            if let produce {
+                // Each part is one page.
+                return try await produce(
+                    ResponseWriter { part in
+                        let page = try MeshJSON.decode(
+                            FeedPage.self, from: Data(part.readableBytesView))
+                        try await emit(.page(page))
+                    })
+            }
+            try await emit(.unavailable(MissingRange(shares[index], failure)))
+            guard follows else { return }
+            try await Task.sleep(for: Self.retryDelay)
+        }
+    }
+}

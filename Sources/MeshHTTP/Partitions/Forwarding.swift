@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Mesh
+internal import MeshAPI
+internal import MeshCore
+internal import MeshHTTPServer
+internal import MeshReplication
+internal import MeshTrust
+internal import NIOCore
+internal import NIOHTTP1
+
+/// Has another partition answer an admitted request, and answers theirs. See `LinkProtocol`.
+struct Forwarding: Sendable {
+    static let topic = "http"
+
+    private struct RequestHead: Codable {
+        let method: String
+        let target: String
+        let headers: [[String]]
+        /// `admin`, `local`, or a token's record in hexadecimal.
+        let access: String
+        let share: String?
+    }
+
+    private struct ResponseHead: Codable {
+        let status: Int
+        let headers: [[String]]
+        let isStream: Bool
+        let isEndless: Bool
+    }
+
+    let resources: Resources
+    private var partitions: PartitionService { resources.node.partitions }
+
+    /// The response of one partition, which may be this one. It is never forwarded again.
+    func response(to call: Call, from partition: String) async throws -> Response {
+        if partition == partitions.home { return try await local(call) }
+        let relay = try partitions.open(Self.topic, at: partition)
+        try await relay.send(Array(try JSONEncoder().encode(Self.head(of: call))))
+        try await relay.send(call.request.body)
+        let head = try JSONDecoder().decode(ResponseHead.self, from: Data(try await relay.expect()))
+        var response = Response(
+            status: HTTPResponseStatus(statusCode: head.status),
+            headers: Fields(Self.headers(head.headers)))
+        response.isEndless = head.isEndless
+        if head.isStream {
+            response.body = .stream { writer in
+                while let part = try await relay.receive() {
+                    try await writer.write(ByteBuffer(bytes: part))
+                }
+            }
+        } else {
+            response.body = .bytes(ByteBuffer(bytes: try await relay.expect()))
+        }
+        return response
+    }
+
+    /// This server's own response. Call it on the reader threads.
+    func local(_ call: Call) async throws -> Response {
+        try await RouteTable.match(call.request).route.act(resources, call).response()
+    }
+
+    /// Answers the request of another partition, which has authenticated the client.
+    func serve(_ relay: RelayCall) async throws {
+        let head = try JSONDecoder().decode(RequestHead.self, from: Data(try await relay.expect()))
+        let body = try await relay.expect()
+        var response: Response
+        do {
+            let call = try Self.call(head, body: body, on: relay)
+            response = try await local(call)
+            if !response.headers.has(.warning) {
+                response.headers[.warning] = try resources.sites.warning(about: call.site)
+            }
+        } catch { response = Response(error: error) }
+        func sendHead(isStream: Bool) async throws {
+            let head = ResponseHead(
+                status: Int(response.status.code), headers: response.headers.all.map { [$0, $1] },
+                isStream: isStream, isEndless: response.isEndless)
+            try await relay.send(Array(try JSONEncoder().encode(head)))
+        }
+        switch response.body {
+        case .bytes(let buffer):
+            try await sendHead(isStream: false)
+            try await relay.send(Array(buffer.readableBytesView))
+        case .stream(let produce):
+            try await sendHead(isStream: true)
+            try await produce(ResponseWriter { try await relay.send(Array($0.readableBytesView)) })
+        case .file(let handle, _):
+            try handle.close()
+            throw RelayFailure("files are not forwarded")
+        }
+    }
+
+    private static func head(of call: Call) -> RequestHead {
+        let request = call.request
+        var headers = request.headers
+        // The client's secret stays here.
+        for name in [FieldName.authorization, .cookie] { headers[name] = nil }
+        headers[.host] = request.authority
+        let access =
+            if case .token(let token) = call.access { Hex.encode(token.encoded) } else {
+                call.access.owner
+            }
+        return RequestHead(
+            method: request.method.rawValue,
+            target: request.query.isEmpty ? request.path : "\(request.path)?\(request.query)",
+            headers: headers.all.map { [$0, $1] }, access: access, share: call.share?.description)
+    }
+
+    private static func call(_ head: RequestHead, body: [UInt8], on relay: RelayCall) throws -> Call
+    {
+        var request = try Request(
+            HTTPRequestHead(
+                version: .http1_1, method: HTTPMethod(rawValue: head.method), uri: head.target,
+                headers: headers(head.headers)), from: nil, on: ObjectIdentifier(relay))
+        request.body = body
+        let access: Access =
+            switch head.access {
+            case "admin": .admin
+            case "local": .local
+            default: .token(try AppToken(decoding: Hex.decode(head.access) ?? []))
+            }
+        let match = try RouteTable.match(request)
+        guard Placement.of(match.route) != nil else {
+            throw Problem.forbidden("\(match.route.template) is not served to other partitions")
+        }
+        try access.demand(match.route.need)
+        var call = Call(request: request, names: match.names, access: access)
+        call.share = head.share.flatMap { SiteRange($0) }
+        return call
+    }
+
+    private static func headers(_ pairs: [[String]]) -> HTTPHeaders {
+        HTTPHeaders(pairs.filter { $0.count == 2 }.map { ($0[0], $0[1]) })
+    }
+}
+
+extension Response {
+    /// The JSON of a successful response.
+    ///
+    /// - Throws: the problem of any other.
+    func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
+        guard case .bytes(let buffer) = body else { throw RelayFailure("it sent a stream") }
+        let data = Data(buffer.readableBytesView)
+        guard status.code < 300 else { throw try MeshJSON.decode(Problem.self, from: data) }
+        return try MeshJSON.decode(type, from: data)
+    }
+}

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshCore
+internal import MeshHTTPServer
+internal import MeshTrust
+internal import NIOHTTP1
+
+/// Sends an admitted request to the partitions that its `Placement` names.
+struct PartitionRouter: Sendable {
+    /// Names the partition that is to answer a request for no single site.
+    private static let selector = FieldName("Mesh-Partition")
+    /// Their JSON has a member `site`, which takes precedence over the parameter.
+    private static let siteInBody: Set = ["/v1/batch", "/v1/query/{namespace}"]
+
+    let resources: Resources
+    private var partitions: PartitionService { resources.node.partitions }
+    private var forwarding: Forwarding { Forwarding(resources: resources) }
+
+    /// - Returns: nil if this server answers alone. It reads no database before that is decided.
+    func answer(_ call: Call, to route: Route) -> Answer? {
+        let ticket = resources.node.certificate.ticket
+        guard ticket.isCentral, ticket.partition != nil || partitions.isDivided,
+            let placement = Placement.of(route)
+        else { return nil }
+        // A consumer's cursor has parts even after all partitions were merged into this one.
+        if case .feed(let make) = placement {
+            return .later { try await make(try FleetFeed(call, forwarding: forwarding)) }
+        }
+        guard partitions.isDivided else { return nil }
+        let site = Self.site(of: call, route)
+        if let name = call.request.headers[Self.selector], site == nil || site == "*" {
+            return .later { try await response(to: call, fromPartition: name) }
+        }
+        if let site, Name.isValid(site) { return forward(call, toOwnerOf: site) }
+        switch placement {
+        case .site: return site == "*" ? .later { try await partial(call, route) } : nil
+        case .siteOrPartial: return .later { try await partial(call, route) }
+        case .scope: return forward(call, toOwnerOf: Self.site(inScope: call.name))
+        case .server: return .later { try await toServer(call, route) }
+        case .revocation: return .later { try await revoke(call) }
+        case .gathered(let merge) where site == nil:
+            return .later { try await merge(Gathering(call: call, forwarding: forwarding)) }
+        case .gathered, .feed: return nil
+        }
+    }
+
+    private static func site(of call: Call, _ route: Route) -> String? {
+        let parameter = route.parameters.contains("site") ? call.site : nil
+        guard siteInBody.contains(route.template) else { return parameter }
+        return (try? site(inJSON: call.request.body)) ?? parameter
+    }
+
+    private static func site(inJSON body: [UInt8]) throws -> String? {
+        var json = try StrictJSON(body)
+        var members = try json.beginObject()
+        while let name = try json.nextMember(&members) {
+            if name == "site" { return try json.text() }
+            try json.skipValue()
+        }
+        return nil
+    }
+
+    private static func site(inScope text: String) -> String? {
+        if case .site(let site) = Scope(text)?.audience { site } else { nil }
+    }
+
+    private func forward(_ call: Call, toOwnerOf site: String?) -> Answer? {
+        let ticket = resources.node.certificate.ticket
+        guard let site, site != ticket.site, site != ticket.appSite else { return nil }
+        let share = partitions.map.share(of: site)
+        guard share.owner != partitions.home else { return nil }
+        return .later {
+            var failure: (any Error)?
+            if let owner = share.owner {
+                do { return try await forwarding.response(to: call, from: owner) } catch {
+                    failure = error
+                }
+            }
+            throw Problem(
+                .partitionUnavailable,
+                "cannot reach the site \(site): \(MissingRange(share, failure).message)")
+        }
+    }
+
+    private func response(to call: Call, fromOwnerOf site: String?) async throws -> Response {
+        guard let answer = forward(call, toOwnerOf: site) else {
+            return try await forwarding.local(call)
+        }
+        return try await answer.response()
+    }
+
+    private func response(to call: Call, fromPartition name: String) async throws -> Response {
+        guard partitions.map.partitions.contains(where: { $0.site == name }) else {
+            throw Problem.notFound("there is no partition '\(name)'; see /v1/partitions")
+        }
+        guard name != partitions.home else { return try await forwarding.local(call) }
+        do { return try await forwarding.response(to: call, from: name) } catch {
+            throw Problem(.partitionUnavailable, "partition \(name) is unavailable: \(error)")
+        }
+    }
+
+    private func toServer(_ call: Call, _ route: Route) async throws -> Response {
+        let subject = try Call.subject(call.last)
+        let site: String?
+        if subject.contains("@") {
+            site = Self.site(inScope: subject)
+        } else if let slash = subject.firstIndex(of: "/") {
+            site = String(subject[..<slash])
+        } else {
+            do { site = try await partitions.directory.locate(subject)?.site } catch let problem
+                as Problem where problem.status == 503 && route.template == "/v1/why/{subject*}"
+            {
+                // A namespace or an address can be diagnosed without the other partitions.
+                guard let response = try? await forwarding.local(call) else { throw problem }
+                return response
+            }
+        }
+        // Every partition knows the central servers, so one can be revoked while it is down. An
+        // inquiry is a record of its site, though.
+        let isCentral = partitions.map.partitions.contains { $0.site == site }
+        let staysHere = isCentral && route.template != "/v1/ask/{server*}"
+        return try await response(to: call, fromOwnerOf: staysHere ? nil : site)
+    }
+
+    /// The partition that planned a revocation has the lists of commits that it names. If that one
+    /// is unavailable, the revocation still has to take effect.
+    private func revoke(_ call: Call) async throws -> Response {
+        if let id = resources.node.trust.revocations.subject(of: call.request.body),
+            let server = try? await partitions.directory.locate(id), !server.isCentral,
+            let response = try? await response(to: call, fromOwnerOf: server.site)
+        {
+            return response
+        }
+        return try await forwarding.local(call)
+    }
+
+    /// This partition's response, marked as such unless all its namespaces are shared.
+    private func partial(_ call: Call, _ route: Route) async throws -> Response {
+        var response = try await forwarding.local(call)
+        let namespaces = route.template.hasSuffix("{namespace}") ? [call.name] : call.namespaces
+        guard try namespaces.isEmpty || namespaces.contains(where: partitions.directory.isPerSite)
+        else { return response }
+        let range = resources.node.certificate.ticket.servedRange ?? .all
+        response.markPartial(
+            missing: partitions.map.shares.filter { $0.owner != partitions.home }
+                .map(\.range.description),
+            "it covers only the sites of partition \(partitions.home) (\(range))")
+        return response
+    }
+}
+
+extension Response {
+    /// Says in the headers that some ranges of sites are left out.
+    mutating func markPartial(missing ranges: [String], _ reason: String) {
+        headers[FieldName("Mesh-Partial")] = ranges.joined(separator: ", ")
+        // The reason may quote another server, and a header holds only visible ASCII.
+        let text = String(reason.unicodeScalars.filter { (" "..."~").contains($0) }.prefix(1000))
+        headers[.warning] = "this response is partial: \(text)"
+    }
+}

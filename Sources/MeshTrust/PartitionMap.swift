@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Which central site is responsible for which sites, according to the known certificates.
+///
+/// Where ranges overlap, the oldest partition owns the slots. A new partition therefore owns
+/// nothing while it fills, and takes over when the last server of its predecessor has left.
+package struct PartitionMap: Equatable, Sendable {
+    /// The central servers of one site.
+    package struct Partition: Equatable, Sendable {
+        /// The site's name.
+        package let site: String
+        /// The sites that it may hold.
+        package let range: SiteRange
+        /// Its current members, ascending.
+        package let servers: [NodeID]
+    }
+
+    /// A range with one owner.
+    package struct Share: Hashable, Sendable {
+        /// The slots.
+        package let range: SiteRange
+        /// The partition's site; nil if no partition covers the range.
+        package let owner: String?
+    }
+
+    /// Oldest first.
+    package let partitions: [Partition]
+    /// All slots, ascending.
+    package let shares: [Share]
+    /// Whether any member has a range grant.
+    package let isPartitioned: Bool
+
+    /// - Parameters:
+    ///   - tickets: of all central servers, including former ones, which date their partition.
+    ///   - isMember: whether a server has neither left nor been revoked.
+    package init(_ tickets: [NodeID: Ticket], isMember: (NodeID) -> Bool) {
+        let sites = Dictionary(grouping: tickets, by: \.value.site)
+        let dated = sites.compactMap { site, all -> (serial: [UInt8], partition: Partition)? in
+            let all = all.sorted { $0.value.serial.lexicographicallyPrecedes($1.value.serial) }
+            let members = all.filter { isMember($0.key) }
+            guard let range = members.first?.value.servedRange else { return nil }
+            let partition = Partition(
+                site: site, range: range, servers: members.map(\.key).sorted())
+            return (all[0].value.serial, partition)
+        }
+        partitions = dated.sorted { $0.serial.lexicographicallyPrecedes($1.serial) }.map(
+            \.partition)
+        shares = Self.shares(of: partitions)
+        isPartitioned = tickets.contains { $0.value.partition != nil && isMember($0.key) }
+    }
+
+    private static func shares(of partitions: [Partition]) -> [Share] {
+        let ends = partitions.map(\.range.slots).flatMap {
+            [Int($0.lowerBound), Int($0.upperBound) + 1]
+        }
+        let bounds = Set(ends + [0, SiteRange.all.slots.count]).sorted()
+        var shares: [Share] = []
+        for (start, end) in zip(bounds, bounds.dropFirst()) {
+            var low = UInt16(start)
+            let owner = partitions.first { $0.range.slots.contains(low) }?.site
+            if let last = shares.last, last.owner == owner {
+                low = shares.removeLast().range.slots.lowerBound
+            }
+            shares.append(Share(range: SiteRange(low...UInt16(end - 1)), owner: owner))
+        }
+        return shares
+    }
+
+    /// The share that contains a site.
+    package func share(of site: String) -> Share {
+        let slot = SiteRange.slot(of: site)
+        return shares.first { $0.range.slots.contains(slot) } ?? Share(range: .all, owner: nil)
+    }
+
+    /// The ranges that a partition owns.
+    package func ranges(ownedBy site: String) -> [SiteRange] {
+        shares.filter { $0.owner == site }.map(\.range)
+    }
+
+    /// Whether a server of `site` has to involve other partitions to see every site.
+    package func isDivided(from site: String) -> Bool {
+        isPartitioned && shares.contains { $0.owner != site }
+    }
+}

@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Foundation
+import MeshClient
+import MeshCore
+import MeshCrypto
+import MeshIdentity
+import MeshSetup
+import MeshTrust
+
+/// Divides the sites among several central sites.
+struct PartitionCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "partition", abstract: "List and split the partitions of the centre.",
+        subcommands: [ListAll.self, Split.self, AddServer.self])
+
+    struct ListAll: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "List the partitions, and the ranges that have none.",
+            discussion: """
+                A partition is serving, filling (an older one still owns its range) or \
+                unreachable. Exits with 2 if one is unreachable or a range is uncovered.
+
+                Examples:
+                  meshctl partition list
+                  meshctl partition list --site shop1
+                """)
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var output: Output
+        @Option(help: "Show only the partitions whose range contains this site.") var site: String?
+
+        func run() async throws {
+            try Sodium.start()
+            let client = try connection.client()
+            try await output.show {
+                var view = try await client.partitions()
+                if let site {
+                    view.partitions.removeAll { SiteRange($0.range)?.contains(site: site) != true }
+                    view.uncovered.removeAll { SiteRange($0)?.contains(site: site) != true }
+                }
+                switch output.output {
+                case .json: try Console.json(view)
+                case .ndjson: for one in view.partitions { try Console.json(one) }
+                case .name: for one in view.partitions { Console.line(one.partition) }
+                case .table, .wide: show(view)
+                }
+                let isWell = view.uncovered.isEmpty && view.partitions.allSatisfy { $0.load != nil }
+                return isWell ? .success : ExitCode(2)
+            }
+        }
+
+        private func show(_ view: PartitionsView) {
+            let rows = view.partitions.map { one in
+                let load = [one.load?.sites, one.load?.links, one.load?.records]
+                let lists = [one.servers, one.addresses]
+                return [one.partition, one.range, one.state]
+                    + load.map { $0.map(String.init) ?? "?" }
+                    + lists.map { $0.isEmpty ? "-" : $0.joined(separator: ",") }
+            }
+            Console.table(
+                [
+                    "PARTITION", "RANGE", "STATE", "SITES", "LINKS", "RECORDS", "SERVERS",
+                    "ADDRESSES",
+                ],
+                rows, noHeaders: output.noHeaders)
+            for range in view.uncovered {
+                Console.line(
+                    "! no partition covers the range \(range), so its sites have no centre (run: meshctl partition add --range \(range))"
+                )
+            }
+        }
+    }
+
+    struct Split: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Issue the tickets of the partitions that replace a partition.",
+            discussion: """
+                Divides the range of PARTITION evenly among the new partitions. An unpartitioned \
+                centre is one partition, named after its site. Join and start the new servers; they \
+                fill while PARTITION keeps serving. Then run 'meshctl leave' on each server of \
+                PARTITION, which hands its sites over once nothing would be lost.
+
+                The first split is refused while any server is too old for partitions.
+
+                Example:
+                  meshctl partition split hq --into p1=p1.example:7374 \\
+                    --into p2=p2.example:7374 --seed hq.example:7374 --out-dir tickets
+                """)
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var keys: KeysOption
+        @Argument(help: "The partition to replace.") var partition: String
+        @Option(help: "A new partition, as \(NewServer.syntax). Repeatable.")
+        var into: [NewServer] = []
+        @Option(help: "The HOST:PORT of PARTITION, if its ticket has none. Repeatable.")
+        var seed: [String] = []
+        @Option(help: "The directory to write the tickets to.") var outDir: String
+
+        func validate() throws {
+            guard !into.isEmpty else { throw ValidationError("give --into for each new partition") }
+            guard Set(into.map(\.site)).count == into.count else {
+                throw ValidationError("each --into needs a name of its own")
+            }
+        }
+
+        func run() async throws {
+            let planner = try await PartitionPlanner(connection.client(), seeds: seed)
+            let (old, range) = try planner.find(partition)
+            guard old.state == "serving" else {
+                throw Failure("\(partition) is \(old.state); only a serving partition can be split")
+            }
+            try planner.requireNoSplit(of: old, range)
+            guard let ranges = range.divided(into: into.count) else {
+                throw Failure("the range \(range) has fewer than \(into.count) slots")
+            }
+            for server in into { try await planner.requireUnused(server.site) }
+            let orders = try zip(into, ranges).map { try planner.order($0, range: $1, near: old) }
+            let paths = orders.map { "\(outDir)/\($0.site).ticket" }
+            if let taken = paths.first(where: FileManager.default.fileExists) {
+                throw Failure("\(taken) already exists; use that ticket, or cancel and remove it")
+            }
+            try FileManager.default.createDirectory(
+                atPath: outDir, withIntermediateDirectories: true,
+                attributes: [.posixPermissions: 0o700])
+            let tickets = try keys.folder(for: connection).makeTickets(orders)
+            for (index, ticket) in tickets.enumerated() {
+                try DataDirectory.write(Array(ticket.text.utf8), to: paths[index], mode: 0o600)
+                Console.line("\(ticket.ticket.site)  \(ranges[index])  \(paths[index])")
+            }
+            Console.complain(
+                "on each new host, run 'meshctl join TICKET' and start meshd; then run 'meshctl leave' on each server of \(partition)"
+            )
+        }
+    }
+
+    struct AddServer: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "add",
+            abstract:
+                "Issue a ticket for another server of a partition, or for an uncovered range.",
+            discussion: """
+                A ticket for the name of an existing server replaces that server.
+
+                Examples:
+                  meshctl partition add p1/server2=p1b.example:7374 --out server2.ticket
+                  meshctl partition add p5=p5.example:7374 --range 4000-7fff --out p5.ticket
+                """)
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var keys: KeysOption
+        @Argument(help: "The server, as \(NewServer.syntax).") var server: NewServer
+        @Option(help: "The range of a new partition, such as 4000-7fff.") var range: String?
+        @Option(help: "A HOST:PORT of the centre, besides those in its tickets. Repeatable.")
+        var seed: [String] = []
+        @Option(help: "The file to write.") var out: String
+
+        func run() async throws {
+            let planner = try await PartitionPlanner(connection.client(), seeds: seed)
+            let order: TicketOrder
+            if let range {
+                guard let slots = SiteRange(range) else {
+                    throw ValidationError("--range must look like 4000-7fff, not '\(range)'")
+                }
+                try await planner.requireUnused(server.site)
+                order = try planner.order(server, range: slots, near: nil)
+            } else {
+                let (partition, slots) = try planner.find(server.site)
+                guard !partition.addresses.isEmpty else {
+                    throw Failure(
+                        "\(server.site) is not a partition (run: meshctl ticket create --central)")
+                }
+                order = try planner.order(server, range: slots, near: partition)
+            }
+            try keys.folder(for: connection).makeTicket(order, to: out, warns: true)
+        }
+    }
+}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshClient
+import MeshCore
+import MeshSetup
+import MeshTrust
+
+/// A partition's server on the command line.
+struct NewServer: ExpressibleByArgument {
+    static let syntax = "NAME[/SERVER]=HOST:PORT[,HOST:PORT]"
+
+    let site: String
+    let node: String
+    let addresses: [Address]
+
+    init?(argument: String) {
+        let halves = argument.split(separator: "=", omittingEmptySubsequences: false)
+        guard halves.count == 2 else { return nil }
+        let names = halves[0].split(separator: "/", omittingEmptySubsequences: false)
+        let texts = halves[1].split(separator: ",", omittingEmptySubsequences: false)
+        addresses = texts.compactMap { Address(String($0)) }
+        guard names.count <= 2, names.allSatisfy(Name.isValid), addresses.count == texts.count
+        else { return nil }
+        (site, node) = (String(names[0]), names.count == 2 ? String(names[1]) : "server1")
+    }
+}
+
+/// Checks new partitions against the running mesh, and describes their tickets.
+struct PartitionPlanner {
+    private let client: NodeClient
+    private let view: PartitionsView
+    private let seeds: [String]
+
+    /// - Throws: if a server could not read the certificate of a partition.
+    init(_ client: NodeClient, seeds: [String]) async throws {
+        (self.client, self.seeds) = (client, seeds)
+        do { view = try await client.partitions() } catch let problem as Problem
+            where problem.status == 404
+        {
+            let status = try await client.status()
+            throw Self.tooOld([
+                .init(server: "\(status.site)/\(status.node)", version: status.version)
+            ])
+        }
+        guard view.outdated.isEmpty else { throw Self.tooOld(view.outdated) }
+    }
+
+    private static func tooOld(_ servers: [PartitionsView.Outdated]) -> Failure {
+        let names = servers.map {
+            "\($0.server) (\($0.version ?? "has never reported its version"))"
+        }
+        return Failure(
+            "cannot partition the centre while these servers are too old: \(names.joined(separator: ", ")); upgrade or revoke them first",
+            code: 3)
+    }
+
+    func find(_ name: String) throws -> (PartitionView, SiteRange) {
+        guard let partition = view.partitions.first(where: { $0.partition == name }),
+            let range = SiteRange(partition.range)
+        else {
+            throw Failure("there is no partition '\(name)' (run: meshctl partition list)", code: 4)
+        }
+        return (partition, range)
+    }
+
+    func requireNoSplit(of partition: PartitionView, _ range: SiteRange) throws {
+        // Other unpartitioned central sites overlap too, but have no address.
+        let others = view.partitions.filter {
+            $0.partition != partition.partition && !$0.addresses.isEmpty
+                && SiteRange($0.range)?.slots.overlaps(range.slots) == true
+        }
+        guard others.isEmpty else {
+            throw Failure(
+                "\(partition.partition) is already being split into \(others.map(\.partition).joined(separator: ", ")); finish or abandon that first (run: meshctl leave)"
+            )
+        }
+    }
+
+    /// A former partition's name would make the new one look older than it is.
+    func requireUnused(_ site: String) async throws {
+        var isUsed = site == view.centre
+        do { isUsed = try await !client.peers(site: site).peers.isEmpty || isUsed } catch let
+            problem
+            as Problem where problem.code == ErrorCode.partitionUnavailable.rawValue
+        {
+            // Nobody can answer for an uncovered range, and covering it must stay possible.
+            if view.uncovered.isEmpty { throw problem }
+        }
+        if isUsed { throw Failure("'\(site)' is or was the name of a site; choose a new name") }
+    }
+
+    /// - Parameter source: the partition that the server fills from, which it dials first.
+    func order(_ server: NewServer, range: SiteRange, near source: PartitionView?) throws
+        -> TicketOrder
+    {
+        guard server.addresses.count <= PartitionRole.addressesMax else {
+            throw ValidationError(
+                "a server can have at most \(PartitionRole.addressesMax) addresses")
+        }
+        var seeds = seeds
+        let known = (source?.addresses ?? []) + view.partitions.flatMap(\.addresses)
+        for address in known where !seeds.contains(address) && seeds.count < TicketFile.seedsMax {
+            seeds.append(address)
+        }
+        guard !seeds.isEmpty else {
+            throw ValidationError("give --seed with the HOST:PORT at which the centre is reached")
+        }
+        var order = TicketOrder(site: server.site, node: server.node, isCentral: true, seeds: seeds)
+        order.partition = (range, PartitionRole(centre: view.centre, addresses: server.addresses))
+        if let fault = order.fault { throw ValidationError(fault) }
+        return order
+    }
+}

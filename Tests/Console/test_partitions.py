@@ -1,0 +1,34 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The fleet view of a partitioned centre."""
+
+import time
+
+from console import OPERATOR, ConsoleTest, token
+from harness import Sandbox, eventually
+from partitions.fleet import Fleet
+
+
+class Partitions(ConsoleTest):
+    def test_the_fleet_view_covers_all_partitions_or_says_what_it_lacks(self):
+        fleet = Fleet(self.enterContext(Sandbox()))
+        hq = fleet.centres["hq"]
+        fleet.mesh.namespace(hq, "meshbridge", "register", "site")
+        # s2 belongs to p1, and s1 to p2.
+        for site in ("s1", "s2"):
+            fleet.add_shop(site, hq).wait_for_log("meshd: ready")
+        status = {"bridge": "till", "connector": "orders", "state": "stopped", "updated_ms": int(time.time() * 1000)}
+        path = "/v1/records/meshbridge/status/till/orders?ack=central&wait=30s"
+        eventually(lambda: fleet.shops["s1"].http("PUT", path, status).status in (200, 201), "the connector's status")
+        operator = token(hq, "ops", OPERATOR)
+        fleet.begin_split("hq", ["p1", "p2"])
+        fleet.finish_split("hq")
+
+        self.open(fleet.centres["p1"], operator)
+        self.visit("#/fleet")
+        self.see("s1", "s2", "Connector fault", within="main")
+        self.assertNotIn("partial", self.text())
+        fleet.centres["p2"].stop()
+        self.see("This response is partial: partition p2 (8000-ffff) is unavailable")
+        self.look("fleet-partial")
+
+

@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshDiscovery
+@testable import MeshEngine
+import MeshLink
+import MeshMembership
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+/// `s2` has the slot 47ad, and `s1` has 8fb4.
+private let (lower, upper) = (SiteRange(0...0x7fff), SiteRange(0x8000...0xffff))
+
+extension TestMesh {
+    fileprivate func card(_ site: String, central: Bool = false) -> Certificate {
+        identity("a", site: site, central: central).certificate
+    }
+
+    fileprivate func partition(_ site: String, _ range: SiteRange) -> Certificate {
+        let role = PartitionRole(
+            centre: "hq", addresses: [Address("\(site):7374")].compactMap(\.self))
+        return identity(
+            "a", site: site, central: true,
+            grants: Grant.partition(range, site: site, centre: "hq"),
+            partition: role
+        ).certificate
+    }
+}
+
+@Suite struct `A range grant` {
+    let mesh: TestMesh
+
+    init() throws { mesh = try TestMesh() }
+
+    @Test func `uses the slots of the specification`() {
+        #expect(["shop1", "shop2"].map(SiteRange.slot) == [0x75c3, 0x0485])
+    }
+
+    @Test func `covers shared scopes, its own sites and the centre`() throws {
+        let card = try Certificate(decoding: mesh.partition("p2", upper).encoded, root: mesh.root)
+        for audience in ["@all", "@group/north", "@site/s1", "@site/hq", "@site/p2"] {
+            #expect(card.allows(.govern, try #require(Scope("a\(audience)"))))
+        }
+        #expect(!card.allows(.read, try #require(Scope("a@site/s2"))))
+    }
+
+    @Test func `includes narrower grants only`() {
+        let (half, quarter) = (
+            mesh.partition("p", upper), mesh.partition("p", SiteRange(0x8000...0xbfff))
+        )
+        let whole = mesh.card("hq", central: true)
+        for (wide, narrow) in [(whole, half), (half, quarter), (half, mesh.card("s1"))] {
+            #expect(wide.ticket.hasGrants(of: narrow.ticket))
+            #expect(!narrow.ticket.hasGrants(of: wide.ticket))
+        }
+        #expect(!half.ticket.hasGrants(of: mesh.card("s2").ticket))
+    }
+
+    @Test func `divides without gaps, and parses only its own spelling`() throws {
+        let thirds = try #require(SiteRange.all.divided(into: 3))
+        #expect(thirds.map(\.description) == ["0000-5554", "5555-aaa9", "aaaa-ffff"])
+        #expect(SiteRange.all.isCovered(by: thirds.reversed()))
+        #expect(!SiteRange.all.isCovered(by: [thirds[0], thirds[2]]))
+        #expect(SiteRange(4...5).divided(into: 3) == nil)
+        #expect(SiteRange("8000-ffff") == upper)
+        for text in ["8000-7fff", "0-7fff", "8000-FFFF", "8000--ffff", "8000"] {
+            #expect(SiteRange(text) == nil)
+        }
+    }
+}
+
+@Suite struct `Partitions` {
+    let mesh: TestMesh
+    let hq: Certificate
+    let p1: Certificate
+    let p2: Certificate
+
+    init() throws {
+        mesh = try TestMesh()
+        hq = mesh.card("hq", central: true)
+        (p1, p2) = (mesh.partition("p1", lower), mesh.partition("p2", upper))
+    }
+
+    private func referrals(_ effects: [Effect]) -> [[UInt8]] {
+        effects.sent.flatMap { if case .referral(let list) = $0.message { list } else { [] } }
+    }
+
+    @Test func `belong to the oldest member that covers a slot`() {
+        let tickets = Dictionary(uniqueKeysWithValues: [hq, p1, p2].map { ($0.node, $0.ticket) })
+        func owners(without gone: Certificate...) -> [String] {
+            PartitionMap(tickets) { !gone.map(\.node).contains($0) }.shares
+                .map { "\($0.range) \($0.owner ?? "-")" }
+        }
+        #expect(owners() == ["0000-ffff hq"])
+        #expect(owners(without: hq) == ["0000-7fff p1", "8000-ffff p2"])
+        #expect(owners(without: hq, p1) == ["0000-7fff -", "8000-ffff p2"])
+        #expect(!PartitionMap(tickets) { $0 == hq.node }.isPartitioned)
+    }
+
+    @Test func `refer a foreign site to at most eight servers`() {
+        var bench = Bench(p1)
+        _ = bench.give(.known([KnownNode(p2)]))
+        let (id, effects) = bench.link(mesh.card("s1"), dialled: false)
+        #expect(referrals(effects) == [p2.encoded] && effects.closed == [id])
+        #expect(bench.link(mesh.card("s2"), dialled: false).1.closed.isEmpty)
+        _ = bench.give(.known((3...12).map { KnownNode(mesh.partition("p\($0)", upper)) }))
+        #expect(referrals(bench.link(mesh.card("s1"), dialled: false).1).count == 8)
+    }
+
+    @Test func `are dialled after a referral, whatever mesh.networks allows`() {
+        var bench = Bench(mesh.card("s1"))
+        _ = bench.give(.mayDial([]))
+        let (id, _) = bench.link(p1, dialled: true)
+        #expect(bench.engine.peers.isEmpty)
+        #expect(bench.give(.message(id, LinkMessage.referral([p2.encoded]).encoded)).closed == [id])
+        _ = bench.give(.certificate(id, p2))
+        #expect(bench.wait(2).dialled == ["p2:7374"])
+    }
+
+    @Test func `leave a site with the oldest of them`() {
+        var bench = Bench(mesh.card("s1"))
+        _ = bench.link(hq, dialled: true)
+        _ = bench.give(.known([KnownNode(p1), KnownNode(p2)]))
+        #expect(bench.wait(2).dialled.isEmpty)
+        let (id, _) = bench.link(p2, dialled: false)
+        #expect(bench.wait(0.2).closed == [id])
+    }
+
+    @Test func `send their sites away while they drain, and take them back if they stay`() {
+        var bench = Bench(hq)
+        let shop = mesh.card("s1")
+        _ = bench.link(p2, dialled: false)
+        let (id, _) = bench.link(shop, dialled: false)
+        let effects = bench.give(.drain)
+        #expect(effects.closed == [id] && referrals(effects) == [p2.encoded])
+        #expect(!bench.link(shop, dialled: false).1.closed.isEmpty)
+        _ = bench.give(.stay)
+        #expect(bench.link(shop, dialled: false).1.closed.isEmpty)
+    }
+
+    @Test func `hear only of their own sites`() {
+        var bench = Bench(hq)
+        let shop = mesh.card("s1")
+        _ = bench.give(.known([p1, p2, shop].map { KnownNode($0) }))
+        let membership = bench.engine.membership
+        #expect(membership.mayKnow(p2.node, about: shop.node))
+        #expect(!membership.mayKnow(p1.node, about: shop.node))
+    }
+}

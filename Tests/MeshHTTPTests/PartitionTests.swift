@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshCrypto
+import MeshLink
+import MeshTrust
+import Testing
+
+@testable import Mesh
+@testable import MeshHTTP
+
+@Suite struct `The cursor of a feed of all partitions` {
+    /// `s2` is in the lower half, and `s1` in the upper.
+    let halves = [SiteRange(0...0x7fff), SiteRange(0x8000...0xffff)]
+
+    init() throws { try Sodium.start() }
+
+    @Test func `keeps only the parts of the current ranges`() throws {
+        #expect(try FleetCursor("a-b-1", ranges: [.all]).text == "a-b-1")
+        #expect(try FleetCursor("a-b-1", ranges: halves).text == "")
+        let stale = "0000-3fff=a-b-1,8000-ffff=c-d-2"
+        #expect(try FleetCursor(stale, ranges: halves).text == "8000-ffff=c-d-2")
+        #expect(throws: Problem.self) { try FleetCursor("8000=a-b-1", ranges: halves) }
+    }
+
+    @Test func `gives each scope to one range`() throws {
+        let scopes = ["a@all": ["x": "1"], "a@site/s1": ["x": "2"], "a@site/s2": ["x": "3"]]
+        let progress = FeedProgress(cursor: "8000-ffff=c-d-2", scopes: scopes)
+        let cursor = try FleetCursor(progress.cursor, ranges: halves)
+        let parts = halves.map {
+            cursor.request(FeedRequest(start: .now, progress: progress), for: $0)
+        }
+        #expect(
+            parts.map { $0.progress?.scopes.keys.sorted() } == [
+                ["a@all", "a@site/s2"], ["a@site/s1"],
+            ])
+        #expect(parts.map(\.progress?.cursor) == [nil, "c-d-2"])
+        // A range without a cursor must not skip to the end.
+        #expect(parts.allSatisfy { $0.start == nil })
+    }
+}
+
+@Suite struct `A call between partitions` {
+    @Test func `refuses data beyond its window`() {
+        let call = RelayCall { _ in }
+        let taken = (0...RelayFrame.window).map { _ in call.inlet.deliver([1], isLast: false) }
+        #expect(taken == [true, true, true, true, false])
+    }
+
+    @Test func `carries a message of 32 MiB, and no longer one`() async throws {
+        for count in [RelayCall.messageBytesMax, RelayCall.messageBytesMax + 1] {
+            let (credits, credit) = AsyncStream.makeStream(of: Void.self)
+            let receiver = RelayCall { if case .credit = $0 { credit.yield() } }
+            let sender = RelayCall { body in
+                guard case .data(let bytes, let isLast) = body else { return }
+                #expect(receiver.inlet.deliver(bytes, isLast: isLast))
+            }
+            let returning = Task { for await _ in credits { sender.inlet.credit() } }
+            defer { returning.cancel() }
+            async let received = try? receiver.expect().count
+            try await sender.send([UInt8](repeating: 7, count: count))
+            #expect(await received == (count == RelayCall.messageBytesMax ? count : nil))
+        }
+    }
+}
