@@ -30,5 +30,3 @@ class Partitions(ConsoleTest):
         fleet.centres["p2"].stop()
         self.see("This response is partial: partition p2 (8000-ffff) is unavailable")
         self.look("fleet-partial")
-
-

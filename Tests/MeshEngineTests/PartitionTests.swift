@@ -84,7 +84,10 @@ extension TestMesh {
     }
 
     private func referrals(_ effects: [Effect]) -> [[UInt8]] {
-        effects.sent.flatMap { if case .referral(let list) = $0.message { list } else { [] } }
+        effects.sent.flatMap { sent -> [[UInt8]] in
+            guard case .referral(let list) = sent.message else { return [] }
+            return list
+        }
     }
 
     @Test func `belong to the oldest member that covers a slot`() {

@@ -212,7 +212,9 @@ class OneFleet(unittest.TestCase):
             self.assertIn("did not respond within 5 s", frozen.json()["missing"][0]["reason"])
             self.assertEqual(self.p1.admin("GET", "/v1/why/prices").status, 200)
             sites = self.p1.http("GET", "/v1/sites")
-            self.assertEqual([(gap["range"], gap["partition"]) for gap in sites.json()["missing"]], [("8000-ffff", "p2")])
+            self.assertEqual(
+                [(gap["range"], gap["partition"]) for gap in sites.json()["missing"]], [("8000-ffff", "p2")]
+            )
             self.assertEqual(sites.headers["Mesh-Partial"], "8000-ffff")
             self.assertIn(LOW[0], self.sites(self.p1))
             for command in (["sites"], ["peers"], ["check", "--fleet"], ["partition", "list"]):
@@ -331,7 +333,9 @@ class LostPartition(unittest.TestCase):
 
         spare = Server(fleet.sandbox, "spare")
         spare.address = fleet.centres["p2"].address
-        p1.ctl("replace", "p2/server1", f"--seed={p1.address}", "--keys=keys", "--confirm=server1", "--out=spare.ticket")
+        p1.ctl(
+            "replace", "p2/server1", f"--seed={p1.address}", "--keys=keys", "--confirm=server1", "--out=spare.ticket"
+        )
         refill(spare)
         self.assertEqual(fleet.partitions(p1)["p2"]["range"], "8000-ffff")
 

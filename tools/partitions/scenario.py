@@ -39,7 +39,8 @@ class Scenario:
             consumer = FeedConsumer(lambda: fleet.centres.values())
             webhook = stack.enter_context(Webhook())
             stack.callback(webhook.shutdown)
-            for client in (consumer, *self.tills.values()):
+            clients: list[FeedConsumer | Till] = [consumer, *self.tills.values()]
+            for client in clients:
                 client.start()
                 stack.callback(client.stopping.set)
             bridge = self._start_bridge(webhook)
@@ -134,6 +135,8 @@ class Scenario:
 
 def held_orders(server: Server) -> Counter[Order]:
     """Every entry in one server's own store."""
-    body = server.http("GET", "/v1/changes?namespace=orders&follow=false", None, {"Accept": "application/x-ndjson"}).body
+    body = server.http(
+        "GET", "/v1/changes?namespace=orders&follow=false", None, {"Accept": "application/x-ndjson"}
+    ).body
     changes = [json.loads(line) for line in body.splitlines() if line]
     return Counter((one["scope"].rsplit("/", 1)[1], one["key"]) for one in changes if "key" in one)

@@ -226,7 +226,8 @@ extension Engine {
 
     /// This node holds a log so far: whoever asked is told.
     mutating func holds(_ log: LogName, _ end: HeldRun) {
-        guard !testimony.questions.isEmpty else { return }
+        // A server that drains has promised its heirs nothing about later records.
+        guard !testimony.questions.isEmpty, !leaving.isDraining else { return }
         let askers = testimony.questions.take(log, through: end.through)
         guard !askers.isEmpty else { return }
         let holding: Holding
