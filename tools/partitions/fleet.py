@@ -12,8 +12,8 @@ class Storage:
     """How a partition runs. This one is a single process on SQLite; subclass it for another store."""
 
     def start(self, partition: str, server: Server) -> None:
-        """Start a server that has just joined. Its store's settings and its standby go here."""
-        server.start()
+        """Start a server that has just joined, without waiting. Its store's settings and its standby go here."""
+        server.start(wait=False)
 
     def active(self, partition: str, server: Server) -> Server:
         """The process that serves the partition now."""

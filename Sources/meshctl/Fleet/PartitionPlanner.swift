@@ -34,6 +34,9 @@ struct PartitionPlanner {
 
     /// - Throws: if a server could not read the certificate of a partition.
     init(_ client: NodeClient, seeds: [String]) async throws {
+        var client = client
+        // The server warns of unknown sites, and a new partition has to be one.
+        client.onWarning = nil
         (self.client, self.seeds) = (client, seeds)
         do { view = try await client.partitions() } catch let problem as Problem
             where problem.status == 404
