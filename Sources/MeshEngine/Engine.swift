@@ -48,6 +48,7 @@ package struct Engine: ~Copyable {
     /// When they had shown that all of that has come.
     var losersShown: [NodeID: Instant] = [:]
     var leaving = Leaving()
+    var centres: Centres
     var keeping = KeyKeeping()
     /// Writes of this node's apps that wait for other nodes.
     var acknowledgements: Acknowledgements
@@ -79,6 +80,7 @@ package struct Engine: ~Copyable {
         seed: UInt64, now: Instant
     ) {
         self.own = own
+        centres = Centres(own: own)
         self.secrets = secrets
         self.seeds = SeedSelection(configured: configuredSeeds, proven: seeds)
         self.membership = membership
@@ -141,6 +143,7 @@ package struct Engine: ~Copyable {
             for id in links.keys.sorted() { links[id]?.liveness.hurry(now: now) }
             nextLook = now
         case .handOver(let scopes, let isForced): handOver(scopes, isForced, now: now)
+        case .drain: drain(now)
         case .stay: stay()
         case .leave: membership.declare(status: .left, now: now)
         case .sealed(let seal): self.seal(under: seal)
@@ -255,6 +258,7 @@ extension Engine {
             }
             return
         }
+        guard isSamePartition(id, peer.certificate, origin: origin, now: now) else { return }
         if let address = origin.dialled { dialReached(peer.certificate, at: address, now: now) }
         guard links.count < limits.links else {
             counters.add(.linkOverLimit)
@@ -305,7 +309,7 @@ extension Engine {
         return false
     }
 
-    private mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
+    mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
         calls[id] = nil
         guard let link = links.removeValue(forKey: id) else { return }
         testimony.forget(id)
@@ -331,7 +335,7 @@ extension Engine {
 
     private mutating func receive(_ id: LinkID, _ bytes: [UInt8], now: Instant) {
         guard links[id] != nil else {
-            if !hear(call: id, bytes) { counters.add(.messageLate) }
+            if !hear(call: id, bytes, now) { counters.add(.messageLate) }
             return
         }
         links[id]?.liveness.heard(now: now)
@@ -387,8 +391,9 @@ extension Engine {
             receive(id, report: bytes, age: age, isMetered: true, now)
         case .metered: links[id]?.meter()
         case .delivered(let positions): receive(id, delivered: positions)
+        case .referral(let certificates): receive(id, referral: certificates, now)
         // The root document is settled before a link is one.
-        case .root, .key, .noKey, .unknown: counters.add(.messageUnknown)
+        case .root, .key, .noKey, .relay, .unknown: counters.add(.messageUnknown)
         }
     }
 }

@@ -45,7 +45,9 @@ struct Resources: Sendable {
     var erasures: ErasureResource { ErasureResource(service: node.erasures) }
     var fleetChanges: FleetChangeResource { FleetChangeResource(registry: node.trust.fleetChanges) }
     var root: RootResource { RootResource(root: node.trust.root) }
-    var channels: ChannelResource { ChannelResource(content: node.content) }
+    var channels: ChannelResource {
+        ChannelResource(content: node.content, partitions: node.partitions)
+    }
     var releases: ReleaseResource { ReleaseResource(content: node.content) }
     var caller: CallerResource { CallerResource(node: node, configuration: configuration) }
     var servers: ServerResource { ServerResource(node: node) }

@@ -50,6 +50,7 @@ struct Main: AsyncParsableCommand {
                 subcommands: [Sync.self, Replace.self, Leave.self, SiteCommand.self, Migrate.self]),
             CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),
             CommandGroup(name: "Fleet", subcommands: [GroupCommand.self, SeedsCommand.self]),
+            CommandGroup(name: "Scaling", subcommands: [PartitionCommand.self]),
             CommandGroup(
                 name: "Security",
                 subcommands: [

@@ -6,6 +6,7 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
+internal import MeshTrust
 
 /// Selects the changes that one consumer receives.
 package struct ChangeFilter: Sendable {
@@ -17,6 +18,8 @@ package struct ChangeFilter: Sendable {
     let access: Access
     /// Selects the scopes of groups that this node's site was removed from.
     var isWithdrawn: @Sendable (Scope) -> Bool = { _ in false }
+    /// This partition's part of a feed of all partitions.
+    var share: SiteRange?
 
     package init(
         namespaces: [String], site: String?, prefix: String = "", access: Access
@@ -52,6 +55,7 @@ package struct ChangeFilter: Sendable {
 
     func includes(_ scope: Scope) -> Bool {
         if isWithdrawn(scope) { return false }
+        if let share, !share.feeds(scope) { return false }
         if case .site(let site) = scope.audience, !sites.isEmpty, !sites.contains(site) {
             return false
         }
