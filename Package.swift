@@ -30,7 +30,9 @@ let package = Package(
     ],
     traits: [
         // BoringSSL takes a third as long to build as all else.
-        .trait(name: "TLS", description: "HTTP over TLS: http.tls.*, and https:// in meshctl")
+        .trait(name: "TLS", description: "HTTP over TLS: http.tls.*, and https:// in meshctl"),
+        .trait(
+            name: "Postgres", description: "The PostgreSQL store in meshd: store.url. Needs libpq"),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
@@ -90,6 +92,12 @@ let package = Package(
                 "MeshIdentity", "MeshStore",
                 .product(name: "GRDB", package: "GRDB.swift"),
                 .product(name: "GRDBSQLite", package: "GRDB.swift"),
+            ]),
+        target(
+            "MeshPostgres",
+            [
+                "CLibPQ", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules",
+                "MeshStore",
             ]),
         target("MeshContentStore", ["MeshCore", "MeshCrypto", "MeshContent", "MeshStore"]),
         target(
@@ -187,6 +195,7 @@ let package = Package(
                 "MeshIdentity", "MeshProcess", "MeshSQLite",
                 "Mesh", "MeshHTTP", "MeshStore", "MeshCore", "MeshCrypto", "MeshTrust",
                 "MeshReplication", "MeshRules", "MeshSetup", "MeshTLS", "MeshClient",
+                .target(name: "MeshPostgres", condition: .when(traits: ["Postgres"])),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Configuration", package: "swift-configuration"),
@@ -205,7 +214,7 @@ let package = Package(
                 "MeshDiscovery",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ], swiftSettings: settings, linkerSettings: hardened),
-        // Connectors. Only meshbridge links the broker libraries.
+        // Connectors. Only meshbridge links the broker libraries; MeshPostgres also uses libpq.
         .systemLibrary(name: "CLibPQ", providers: [.apt(["libpq-dev"])]),
         .systemLibrary(name: "CNATS", providers: [.apt(["libnats-dev"])]),
         .systemLibrary(name: "CRabbitMQ", providers: [.apt(["librabbitmq-dev"])]),
@@ -301,6 +310,7 @@ let package = Package(
                 "MeshSQLite",
                 "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
                 "MeshRules", "MeshStore", "MeshOracle",
+                .target(name: "MeshPostgres", condition: .when(traits: ["Postgres"])),
             ],
             swiftSettings: settings),
         .testTarget(

@@ -43,6 +43,7 @@ FORBIDDEN = {
     "MeshIdentity": ABOVE_STORAGE | DATABASE | {"MeshStore", "MeshReplication", "MeshRules"},
     "MeshStore": ABOVE_STORAGE | DATABASE,
     "MeshSQLite": ABOVE_STORAGE,
+    "MeshPostgres": ABOVE_STORAGE | DATABASE,
     "MeshContentStore": ABOVE_STORAGE | DATABASE,
     "MeshTransport": {"GRDB", "MeshStore", "MeshReplication", "MeshEngine", "MeshDiscovery", "MeshMembership"},
     "MeshIndex": {"NIOCore", "Mesh", "MeshEngine", "Logging"},
@@ -77,7 +78,7 @@ LINE_MAX, FUNCTION_MAX, FILE_MAX = 100, 70, 400
 
 OUTSIDE = arithmetic.fields(path.read_text() for path in TOP.glob("Sources/**/*.swift"))
 # Who stores positions of the feed. For all others they are opaque.
-ADAPTERS = re.compile(r"MeshSQLite/Records/|MeshStore/MachineMemory|MeshRules/Read/FeedPosition")
+ADAPTERS = re.compile(r"MeshSQLite/Records/|MeshPostgres/Records/|MeshStore/MachineMemory|MeshRules/Read/FeedPosition")
 
 findings = []
 
@@ -102,9 +103,11 @@ def check_imports(path, target, lines):
             find(path, number, f"{target} is below the line and may not import {name}")
         if name == "MeshSQLite" and not CHOOSES_BACKEND.search(str(path)):
             find(path, number, "use the interfaces of MeshStore instead of MeshSQLite")
+        if name == "MeshPostgres" and path != TOP / "Sources/meshd/StoreChoice.swift":
+            find(path, number, "only StoreChoice may import MeshPostgres, behind the trait Postgres")
         if target == "MeshHTTPServer" and name.startswith("Mesh"):
             find(path, number, f"{target} is generic and may not import {name}")
-        if name in BROKER_LIBRARIES and target != "meshbridge":
+        if name in BROKER_LIBRARIES and target != "meshbridge" and (name, target) != ("CLibPQ", "MeshPostgres"):
             find(path, number, f"only meshbridge may import {name}")
         if name in FORBIDDEN.get(target, ()):
             find(path, number, f"{target} may not import {name}")

@@ -42,6 +42,10 @@ package enum LogCode: String, CaseIterable, Sendable {
     case retryUnverified = "retry_unverified"
     case writtenTwice = "written_twice"
     case folderUnused = "folder_unused"
+    case databaseUnavailable = "database_unavailable"
+    case databaseAvailable = "database_available"
+    case leaseLost = "lease_lost"
+    case standby
 
     // Content.
     case contentUnreadable = "content_unreadable"
@@ -78,6 +82,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .locked, .keyHanded:
             .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
+        case .databaseUnavailable, .databaseAvailable, .leaseLost, .standby: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified: .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
             .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
@@ -105,6 +110,8 @@ package enum LogCode: String, CaseIterable, Sendable {
             .error
         case .databaseRebuilt, .retryUnverified: .warning
         case .operatorAction: .notice
+        case .databaseUnavailable, .leaseLost: .error
+        case .databaseAvailable, .standby: .notice
         case .databaseCorrupt, .probeFailed: .error
         case .diskFailed, .revoked, .writesLost: .critical
         }

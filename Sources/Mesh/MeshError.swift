@@ -52,6 +52,7 @@ extension StoreError {
         case .objection: .schemaViolated
         case .repairing: .damaged
         case .busy: .busy
+        case .unavailable: .storage
         case .leaving: .leaving
         case .closed, .database, .newerSchema, .olderSchema, .otherNode, .leaseLost, .inUse,
             .unusable:

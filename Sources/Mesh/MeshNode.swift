@@ -163,6 +163,9 @@ public final class MeshNode: Sendable {
             tasks.addTask(executorPreference: store.readers) {
                 await self.fleet.inquiries.respond()
             }
+            if let lease = store.leased {
+                tasks.addTask { await LeaseMonitor(node: self, lease: lease).run() }
+            }
             if configuration.discovery { tasks.addTask { await self.refresh(beacons) } }
             if var shared = configuration.siteAddress.flatMap({ SharedAddress($0, of: self) }) {
                 tasks.addTask(executorPreference: Readers(count: 1)) { await shared.share() }

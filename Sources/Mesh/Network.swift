@@ -65,6 +65,7 @@ extension MeshNode {
     }
 
     private func established(_ connection: LinkConnection, _ peer: LinkMachine.Peer) {
+        guard store.availability.isExclusive else { return connection.close() }
         let id = LinkID(connection.number)
         connections.add(connection, as: id)
         let mayLink = certificate.isApproved && peer.certificate.isApproved

@@ -61,9 +61,11 @@ extension MeshNode {
 
     /// Reports a failure of the data directory as a storage error.
     private func changingFiles(_ change: (DataDirectory) throws -> Bool) throws -> Bool {
-        do { return try change(configuration.directory) } catch let error as DirectoryError {
-            throw StoreError(error)
-        }
+        do {
+            let hasChanged = try change(configuration.directory)
+            if hasChanged { storage.identityChanged() }
+            return hasChanged
+        } catch let error as DirectoryError { throw StoreError(error) }
     }
 
     /// A peer shows a change of the secret.
@@ -84,7 +86,7 @@ extension MeshNode {
         do {
             let approved = try Certificate(decoding: bytes, root: store.identity.root)
             try renewal.withLock { renewal in
-                guard try configuration.directory.adopt(approved, instead: certificate) else {
+                guard try changingFiles({ try $0.adopt(approved, instead: certificate) }) else {
                     return count(.approvalRefused)
                 }
                 renewal = .now

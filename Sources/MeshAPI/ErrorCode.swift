@@ -381,7 +381,9 @@ public enum ErrorCode: String, CaseIterable, Sendable {
             remains: .nothing,
             again: .same),
         .storage: Entry(
-            503, "Storage failed", meaning: "The disk failed, or the server is shutting down.",
+            503, "Storage failed",
+            meaning:
+                "The disk failed, the database is unavailable, or the server is shutting down.",
             remains: .unknown, again: .same),
         .diskFull: Entry(
             507, "Disk full",

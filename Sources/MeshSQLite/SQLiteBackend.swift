@@ -11,7 +11,13 @@ package struct SQLiteBackend: StorageBackend {
     package init() {}
 
     /// Throws if the directory holds a database of an unsupported schema version.
-    package func checkSchema(in directory: DataDirectory) throws { try directory.checkDatabase() }
+    package func checkSchema(in directory: DataDirectory) throws {
+        try directory.checkDatabase()
+        if try directory.remoteStore() != nil {
+            throw StoreError.unusable(
+                "this server's records are in PostgreSQL, but store.url is not set")
+        }
+    }
 
     /// Opens or creates the database, and rebuilds it first if it is corrupt.
     package func open(

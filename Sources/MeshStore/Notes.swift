@@ -18,6 +18,8 @@ package enum NoteKind: String, Sendable {
     case deposit
     /// How far the centre has confirmed a log of this site.
     case delivered
+    /// The identity files that change after a join, for a standby.
+    case identity
 }
 
 /// Local key-value data beside the records, such as peer addresses. It is never replicated.

@@ -75,6 +75,14 @@ package protocol NodeStorage: Sendable {
     ///
     /// - Parameter isIdle: Whether nothing was written since the previous call.
     func maintain(isIdle: Bool)
+
+    /// Called after the root document, the mesh secret or the certificate changed on disk.
+    func identityChanged()
+}
+
+extension NodeStorage {
+    /// Storage that no other host can open has nobody to pass the change to.
+    package func identityChanged() {}
 }
 
 /// What is still missing after a database was rebuilt.

@@ -33,6 +33,8 @@ package final class Store: Sendable {
     let random: @Sendable (Int) -> [UInt8]
     let wall: @Sendable () -> UInt64
     let records: any RecordStore
+    /// The records, if they are in a database server.
+    package let leased: (any LeasedStore)?
     /// What is kept beside the records.
     package let notes: any NoteStore
     /// Keys that are kept for other servers.
@@ -82,6 +84,7 @@ package final class Store: Sendable {
             }
             self.machine = machine
             self.records = records
+            leased = records as? any LeasedStore
             self.notes = notes
             deposits = Deposits(notes, seal)
             self.seal = seal
@@ -168,6 +171,7 @@ package final class Store: Sendable {
     /// Why every write would be refused now, if so.
     package var writeRefusal: StoreError? {
         waiting.withLock { $0.isClosed ? .closed : $0.isLeaving ? .leaving : nil }
+            ?? availability.error
     }
 
     /// Takes no writes of apps from now on, or takes them again. What was accepted before is done.
@@ -213,6 +217,7 @@ package final class Store: Sendable {
     }
 
     func submit(_ job: Job) {
+        if let error = availability.error { return job.fail(error) }
         enum Verdict { case start, queued, refused(StoreError) }
         let verdict: Verdict = waiting.withLock { waiting in
             if waiting.isClosed { return .refused(.closed) }
@@ -266,7 +271,7 @@ package final class Store: Sendable {
             switch result {
             case .success(let committed): self.conclude(jobs, committed)
             case .failure(let error):
-                let observers = self.stopUnlessFull(error)
+                let observers = self.stopUnlessTransient(error)
                 for job in jobs { job.fail(error) }
                 observers?.failed(error)
             }
@@ -309,16 +314,14 @@ package final class Store: Sendable {
         // The jobs are answered: what fails from here on is nobody's answer.
         do { try records.catchUp() } catch {
             let error = StoreError(error)
-            stopUnlessFull(error)?.failed(error)
+            stopUnlessTransient(error)?.failed(error)
         }
     }
 
-    /// - Returns: whom to tell that the disk failed; nil where it is only full.
-    private func stopUnlessFull(_ failure: StoreError) -> Observers? {
-        if failure == .diskFull {
-            statistics.isDiskFull.store(true, ordering: .relaxed)
-            return nil
-        }
+    /// - Returns: whom to tell that the disk failed; nil where the failure is transient.
+    private func stopUnlessTransient(_ failure: StoreError) -> Observers? {
+        if failure == .diskFull { statistics.isDiskFull.store(true, ordering: .relaxed) }
+        if failure.isTransient { return nil }
         return waiting.withLock {
             $0.isClosed = true
             $0.failure = $0.failure ?? failure

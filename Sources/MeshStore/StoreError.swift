@@ -10,6 +10,8 @@ package enum StoreError: Error, Hashable {
     case database(code: Int32, message: String)
     /// The disk is full; the transaction was rolled back, reads go on.
     case diskFull
+    /// The database server cannot be used for now, and why. A write's outcome may be unknown.
+    case unavailable(String)
     /// The files were written by a newer program.
     case newerSchema(found: Int, known: Int)
     /// The files were written in a format that cannot be migrated in place.
@@ -71,6 +73,11 @@ extension StoreError {
         }
     }
 
+    /// Whether the database itself may recover, so that the store stays open.
+    var isTransient: Bool {
+        if case .unavailable = self { true } else { self == .diskFull }
+    }
+
     /// A write that the rules refuse.
     init(_ refusal: WriteRefusal) {
         switch refusal {
@@ -98,6 +105,7 @@ extension StoreError: CustomStringConvertible {
         switch self {
         case .database(let code, let message): "database error \(code): \(message)"
         case .diskFull: "the disk is full"
+        case .unavailable(let reason): "the database is unavailable: \(reason)"
         case .newerSchema(let found, let known):
             "the data was written by a newer version (schema \(found)), but this version supports schema \(known): reinstall the newer version, or replace this server (meshctl replace)"
         case .olderSchema(4, let known):

@@ -136,6 +136,14 @@ struct Main: AsyncParsableCommand {
     var showSettings = false
     @Flag(help: "Allow a data directory on a volatile file system, such as tmpfs.")
     var storeVolatile = false
+    @Option(help: "Store records in PostgreSQL: postgresql://USER@HOST/DATABASE. Default: SQLite.")
+    var storeUrl: String?
+    @Option(help: "A file with the password for store.url.") var storePasswordFile: String?
+    @Option(help: "This server's number among those that share a PostgreSQL database. Default: 1.")
+    var storeNumber: String?
+    @Option(
+        help: "Seconds after which a standby takes over a PostgreSQL store (2 to 300). Default: 5.")
+    var storeLease: String?
     @Option(
         help:
             "The log level: trace, debug, info, notice, warning, error or critical. Default: info.")
@@ -187,6 +195,10 @@ struct Main: AsyncParsableCommand {
         flags["http.legacy"] = httpLegacy ? "true" : nil
         flags["http.plaintext"] = httpPlaintext ? "true" : nil
         flags["store.volatile"] = storeVolatile ? "true" : nil
+        flags["store.url"] = storeUrl
+        flags["store.password.file"] = storePasswordFile
+        flags["store.number"] = storeNumber
+        flags["store.lease"] = storeLease
         flags["log.level"] = logLevel
         flags["log.parts"] = logParts
         flags["log.format"] = logFormat
@@ -212,6 +224,9 @@ struct Main: AsyncParsableCommand {
             let settings: Settings = try await source.read()
             if showSettings { return print(settings.given.listing, terminator: "") }
             if dev {
+                guard !settings.explicit.contains("store.url") else {
+                    throw SettingsError(description: "store.url cannot be used with --dev")
+                }
                 return try await DevMesh(source: source, settings: settings).run(nodes: nodes)
             }
             defer { needsJoin = settings.mesh.isOfNoMesh }

@@ -53,9 +53,9 @@ struct ServerProcess {
         ) {
             StandardStream.errors.write(
                 "meshd: locked; waiting for a server that holds the encryption key\n".utf8)
-            Supervisor.tellLocked()
+            Supervisor.tellWaiting("locked: waiting for the encryption key")
         }
-        let node = try MeshNode(settings.mesh, backend: SQLiteBackend(), key: key, logger: logger)
+        let node = try await settings.store.open(settings.mesh, key: key, logger: logger)
         var configuration = settings.api
         configuration.logTail = { LogTail.all }
         let api = APIServer(node: node, configuration: configuration, logger: logger)

@@ -35,6 +35,8 @@ struct Settings {
         "http.tls.certificate": .text, "http.tls.key": .text,
         "http.loopback": .text, "metrics.listen": .text, "http.plaintext": .flag,
         "store.volatile": .flag, "join.ticket": .text, "http.legacy": .flag,
+        "store.url": .text, "store.number": .number, "store.lease": .number,
+        "store.password.file": .text,
     ]
 
     enum Kind {
@@ -55,6 +57,7 @@ struct Settings {
     var logLevels: LogLevels
     var isJSONLog: Bool
     var joinTicket: String?
+    let store: StoreChoice
     let given: GivenSettings
     /// The keys that a flag, a variable or the file sets.
     var explicit: Set<String> { Set(given.byKey.keys) }
@@ -85,6 +88,7 @@ struct Settings {
                     "data: the path must have 1 to \(Self.dataPathBytesMax) bytes, because the admin socket is created in it"
             )
         }
+        store = try StoreChoice(reader)
         joinTicket = reader.string(forKey: "join.ticket")
         mesh = MeshConfiguration(dataDirectory: data)
         mesh.credentials = environment["CREDENTIALS_DIRECTORY"]
@@ -265,7 +269,7 @@ struct Settings {
 }
 
 extension ConfigReader {
-    fileprivate func int(
+    func int(
         forKey key: String, default fallback: Int, in range: ClosedRange<Int>, unit: String = ""
     ) throws(SettingsError) -> Int {
         let value = int(forKey: ConfigKey(key), default: fallback)

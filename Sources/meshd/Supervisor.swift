@@ -13,12 +13,12 @@ enum Supervisor {
     /// Tells it that the node serves.
     static func tellReady() { tell("READY=1\nSTATUS=") }
 
-    /// Reports that the node waits for its key, which may take until an operator comes.
+    /// Reports that the node waits for its key or its lease, which may take indefinitely.
     ///
     /// The start counts as complete after `unlockGrace`, so that a locked server blocks neither the
     /// boot nor a package upgrade. That arms the watchdog, which is fed until `watch` takes over.
-    static func tellLocked() {
-        tell("STATUS=locked: waiting for the encryption key")
+    static func tellWaiting(_ status: String) {
+        tell("STATUS=\(status)")
         whileLocked.withLock { task in
             guard task == nil else { return }
             task = Task {

@@ -1,15 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Foundation
 import MeshCrypto
 import MeshSQLite
 import MeshStore
 import MeshTesting
+import MeshTrust
+
+#if Postgres
+    import MeshPostgres
+#endif
 
 /// The adapters of the port. Another one is a case here; no test changes for it.
 enum StoreKind: String, CaseIterable, Sendable {
-    case sqlite, sealed, dictionary
+    case sqlite, sealed, dictionary, postgres, sealedPostgres
 
-    private var seal: StorageSeal? { self == .sealed ? TestMesh.seal : nil }
+    private static let postgresURL = ProcessInfo.processInfo.environment["HOLDFAST_TEST_POSTGRES"]
+
+    /// Tests/Postgres runs the same tests again with the URL of a database that it has started.
+    static var allCases: [StoreKind] {
+        postgresURL == nil ? [.sqlite, .sealed, .dictionary] : [.postgres, .sealedPostgres]
+    }
+
+    private var seal: StorageSeal? {
+        [.sealed, .sealedPostgres].contains(self) ? TestMesh.seal : nil
+    }
 
     /// An empty database.
     func records(_ mesh: TestMesh, _ identity: DataDirectory.Identity) throws -> any RecordStore {
@@ -19,6 +34,16 @@ enum StoreKind: String, CaseIterable, Sendable {
             try SQLiteRecords(
                 path: mesh.path(identity),
                 trust: TrustDirectory(root: mesh.root, own: identity.certificate), seal: seal)
+        case .postgres, .sealedPostgres:
+            #if Postgres
+                try PostgresRecords(
+                    PostgresSettings(
+                        url: Self.postgresURL ?? "", passwordFile: nil,
+                        store: .random(in: 1..<Int.max), leaseSeconds: 300),
+                    identity: identity, seal: seal)
+            #else
+                throw StoreError.unusable("these tests were built without the trait Postgres")
+            #endif
         }
     }
 

@@ -23,13 +23,14 @@ import Synchronization
 /// Each has its own certificate, its own link and the real engine, and does on its link what an
 /// idle server does. They share one store, which holds what all of them would hold. DATA is a
 /// joined data directory, KEYS the folder of 'mesh create'. Says 'linked NUMBER'
-/// whenever that changes; whoever started it ends it.
+/// whenever that changes; whoever started it ends it. On SIGUSR1 every server sends orders.
 final class Crowd: Sendable {
     private enum Item: Sendable {
         case input(Int, Input)
         case up(Int, LinkConnection, LinkMachine.Peer)
         case down(Int, LinkID, reason: String)
         case tick
+        case orders
     }
 
     /// One server.
@@ -37,8 +38,10 @@ final class Crowd: Sendable {
         var engine: Engine
         var connection: LinkConnection?
         let port: LinkPort
+        var orders: OrderLog
 
-        init(engine: consuming Engine, port: LinkPort) {
+        init(engine: consuming Engine, port: LinkPort, orders: OrderLog) {
+            self.orders = orders
             self.engine = engine
             self.port = port
         }
@@ -119,7 +122,9 @@ final class Crowd: Sendable {
         let engine = Engine(
             own: identity.certificate, membership: membership, seeds: [address],
             secrets: home.secrets.changes, seed: generator.next(), now: now)
-        return Member(engine: engine, port: port)
+        let orders = OrderLog(
+            site: identity.certificate.ticket.site, key: key, mesh: home.root.meshID)
+        return Member(engine: engine, port: port, orders: orders)
     }
 
     /// Runs until it is ended.
@@ -131,6 +136,11 @@ final class Crowd: Sendable {
             }
         }
         defer { ticking.cancel() }
+        signal(SIGUSR1, SIG_IGN)
+        let requests = DispatchSource.makeSignalSource(signal: SIGUSR1, queue: .global())
+        requests.setEventHandler { @Sendable [feed] in feed.yield(.orders) }
+        requests.activate()
+        defer { requests.cancel() }
         var members: [Member] = []
         var told = 0
         for await item in inbox {
@@ -141,6 +151,7 @@ final class Crowd: Sendable {
                 if linked != told { print("linked \(linked)") }
                 fflush(nil)
                 told = linked
+            case .orders: try sendOrders(members)
             case .up(let index, let connection, let peer):
                 members[index].connection = connection
                 let origin = LinkOrigin(
@@ -162,6 +173,15 @@ final class Crowd: Sendable {
                 members.append(try member(members.count))
                 step(members[members.count - 1], members.count - 1, .tick(wall: wall))
             }
+        }
+    }
+
+    /// Signs one order per server, then pushes them all. They are not in the shared store.
+    private func sendOrders(_ members: [Member]) throws {
+        guard let policy = try store.policy(of: OrderLog.namespace) else { return }
+        let messages = try members.map { try $0.orders.next(under: policy, at: wall) }
+        for (index, message) in messages.enumerated() {
+            step(members[index], index, .committed([message]))
         }
     }
 

@@ -65,7 +65,7 @@ struct CertificateDirectory {
     /// then: who joins meanwhile may know nobody else.
     func keepSoon(_ certificate: Certificate) throws {
         do { try keep(certificate) } catch {
-            guard StoreError(error) == .diskFull else { throw error }
+            guard StoreError(error).isTransient else { throw error }
             cache.unkept.withLock { list in
                 if list.contains(certificate) { return }
                 list = (list + [certificate]).suffix(StoreLimits.certificatesUnkept)

@@ -4,7 +4,6 @@ import Foundation
 import Mesh
 import MeshCrypto
 import MeshHTTP
-import MeshSQLite
 import MeshSetup
 import MeshStore
 import MeshTLS
@@ -63,8 +62,7 @@ struct StartCheck {
             settings.mesh.credentials == nil && !ChildProcess.isChild
             && ServerClaim.exists(on: directory.path)
             && !FileManager.default.fileExists(atPath: directory.path + "/node.key")
-        try DirectoryCheck.check(
-            settings.mesh, backend: SQLiteBackend(), readsKeys: !keysAreElsewhere)
+        try settings.store.check(settings.mesh, readsKeys: !keysAreElsewhere)
         return keysAreElsewhere
             ? ["the keys are not in \(directory.path) and were not checked"] : []
     }

@@ -1,11 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
-internal import MeshCore
+package import MeshCore
 internal import MeshCrypto
-internal import MeshStore
 package import MeshTrust
 internal import Synchronization
+
+/// The stored certificates and revocations, as one transaction sees them.
+package protocol TrustRows {
+    /// The certificates of one node.
+    func certificateRows(of node: NodeID) throws -> [[UInt8]]
+
+    /// All certificates; the node is nil if its column is corrupt.
+    func certificateRows() throws -> [(node: NodeID?, bytes: [UInt8])]
+
+    /// All revocations, ordered by their hash.
+    func revocationRows() throws -> [[UInt8]]
+
+    /// Stores a certificate; nil deletes it.
+    func setCertificateRow(of node: NodeID, hash: Digest, to bytes: [UInt8]?) throws
+}
 
 /// Certificates and revocations that were verified once, kept in memory beside the database.
 ///
@@ -21,7 +34,8 @@ package final class TrustDirectory: Sendable {
 
     /// The mesh's root document.
     package let root: RootDocument
-    let inventories = InventoryCache()
+    /// The inventories of revoked nodes that were read.
+    package let inventories = InventoryCache()
     private let own: Certificate
     private let known = Mutex(Known())
 
@@ -32,12 +46,9 @@ package final class TrustDirectory: Sendable {
     }
 
     /// The certificates of a node, the newest first; one that has rotted is not there.
-    func certificates(of node: NodeID, _ db: Database) throws -> [Certificate] {
+    package func certificates(of node: NodeID, _ db: some TrustRows) throws -> [Certificate] {
         if let list = known.withLock({ $0.certificates[node] }) { return list }
-        let stored = try db.rows("SELECT bytes FROM certificate WHERE node = ?", .fixed(node)) {
-            verified($0.bytes(0))
-        }.compactMap(\.self)
-        let list = Certificate.newestFirst(node == own.node ? stored + [own] : stored)
+        let list = try storedCertificates(of: node, db)
         known.withLock {
             if $0.certificates.count >= StoreLimits.cached { $0.certificates.removeAll() }
             // What is not known may be any minute.
@@ -46,9 +57,15 @@ package final class TrustDirectory: Sendable {
         return list
     }
 
+    /// The same list, without using or filling the cache of lists.
+    package func storedCertificates(of node: NodeID, _ db: some TrustRows) throws -> [Certificate] {
+        let stored = try db.certificateRows(of: node).compactMap(verified)
+        return Certificate.newestFirst(node == own.node ? stored + [own] : stored)
+    }
+
     /// A certificate from a row, nil if it has rotted. Its three signatures are checked once: what
     /// has the same hash is the same certificate.
-    func verified(_ bytes: [UInt8]) -> Certificate? {
+    package func verified(_ bytes: [UInt8]) -> Certificate? {
         let hash: Digest = Blake2b.hash(bytes)
         if let certificate = known.withLock({ $0.verified[hash] }) { return certificate }
         guard let certificate = try? Certificate(decoding: bytes, root: root) else { return nil }
@@ -59,27 +76,23 @@ package final class TrustDirectory: Sendable {
         return certificate
     }
 
-    func keep(_ certificate: Certificate, _ db: Database) throws {
+    /// Stores a verified certificate, and drops the oldest of a node that has too many.
+    package func keep(_ certificate: Certificate, _ db: some TrustRows) throws {
         let node = certificate.node
         var list = try certificates(of: node, db)
         if list.contains(certificate), node != own.node { return }
         list = Certificate.newestFirst(list + [certificate])
         for (place, one) in list.enumerated() {
-            let key: [SQLValue] = [.fixed(node), .fixed(Blake2b.hash(one.encoded))]
-            if place < Certificate.perNodeMax {
-                // A row that is there and was not read has rotted.
-                try db.run(
-                    "INSERT OR REPLACE INTO certificate VALUES(?, ?, ?)", key[0], key[1],
-                    .bytes(one.encoded))
-            } else {
-                try db.run("DELETE FROM certificate WHERE node = ? AND hash = ?", key[0], key[1])
-            }
+            // Rewrites the rows that stay too, which repairs a corrupt one.
+            try db.setCertificateRow(
+                of: node, hash: Blake2b.hash(one.encoded),
+                to: place < Certificate.perNodeMax ? one.encoded : nil)
         }
         known.withLock { $0.certificates[node] = nil }
     }
 
     /// What stands of the logs of revoked nodes.
-    func revokedLogs(_ db: Database) throws -> RevokedLogs {
+    package func revokedLogs(_ db: some TrustRows) throws -> RevokedLogs {
         if let logs = known.withLock({ $0.revokedLogs }) { return logs }
         var logs = RevokedLogs()
         for revocation in try held(db) { logs.add(revocation) }
@@ -90,14 +103,11 @@ package final class TrustDirectory: Sendable {
 
     /// The nodes whose every certificate is by a key that was retired: they are no members, and
     /// nothing that they wrote stands.
-    func retired(_ db: Database) throws -> [NodeID] {
+    package func retired(_ db: some TrustRows) throws -> [NodeID] {
         // Without the list nobody can tell who stands.
         if root.versions.count == 1 || !root.isWhole { return [] }
         var isRetired: [NodeID: Bool] = [:]
-        let rows = try db.rows("SELECT node, bytes FROM certificate") { row in
-            (row.fixed(0) as NodeID?, row.bytes(1))
-        }
-        for (node, bytes) in rows {
+        for (node, bytes) in try db.certificateRows() {
             guard let node else { continue }
             // A row that has rotted says nothing of its node: the whole chain is verified.
             let isOne =
@@ -110,21 +120,23 @@ package final class TrustDirectory: Sendable {
 
     /// The certificates by keys that were retired, whose nodes are no members: for an operator who
     /// lets one stand after all.
-    func retiredCertificates(_ db: Database) throws -> [Certificate] {
+    package func retiredCertificates(_ db: some TrustRows) throws -> [Certificate] {
         if root.versions.count == 1 || !root.isWhole { return [] }
-        return try db.rows("SELECT bytes FROM certificate") { $0.bytes(0) }
+        return try db.certificateRows().map(\.bytes)
             .filter { Certificate.isRetired($0, root: root) }
             .compactMap { try? Certificate(decoding: $0, root: root, mayLack: .goodKey) }
     }
 
-    func forgetRevocations() { known.withLock { $0.revokedLogs = nil } }
+    /// Call when the stored revocations change, and after a rollback.
+    package func forgetRevocations() { known.withLock { $0.revokedLogs = nil } }
 
     /// Every revocation that was ever taken here and counts.
-    func revocations(_ db: Database) throws -> [Revocation] { try held(db).filter(\.stands) }
+    package func revocations(_ db: some TrustRows) throws -> [Revocation] {
+        try held(db).filter(\.stands)
+    }
 
     /// Each is verified again, since rows can rot.
-    private func held(_ db: Database) throws -> [Revocation] {
-        try db.rows("SELECT bytes FROM revocation ORDER BY name") { $0.bytes(0) }
-            .compactMap { try? Revocation(decoding: $0, root: root) }
+    private func held(_ db: some TrustRows) throws -> [Revocation] {
+        try db.revocationRows().compactMap { try? Revocation(decoding: $0, root: root) }
     }
 }

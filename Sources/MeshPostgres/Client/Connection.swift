@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLibPQ
+internal import Glibc
+internal import Synchronization
+
+/// A libpq connection in pipeline mode.
+///
+/// It keeps no session state (named statements, settings, advisory locks), so it works through a
+/// pooler in transaction mode.
+final class Connection: Sendable {
+    private struct Socket {
+        let handle: OpaquePointer
+        /// Whether the results of `post` are still to be read.
+        var hasUnread = false
+    }
+
+    /// How long the server may stay silent while a result is due.
+    private static let timeoutSeconds: Int32 = 30
+
+    private let socket: Mutex<Socket>
+
+    /// Connects with libpq's keywords.
+    init(_ options: [String: String]) throws(PostgresFailure) {
+        socket = Mutex(Socket(handle: try Self.open(options)))
+    }
+
+    private static func open(_ options: [String: String]) throws(PostgresFailure) -> OpaquePointer {
+        let keys = options.keys.map { UnsafePointer(strdup($0)) } + [nil]
+        let values = options.values.map { UnsafePointer(strdup($0)) } + [nil]
+        defer { for text in keys + values { free(UnsafeMutablePointer(mutating: text)) } }
+        guard let handle = PQconnectdbParams(keys, values, 0) else {
+            throw PostgresFailure(.disconnected, "libpq is out of memory")
+        }
+        guard PQstatus(handle) == CONNECTION_OK, PQsetnonblocking(handle, 1) == 0,
+            PQenterPipelineMode(handle) == 1
+        else {
+            defer { PQfinish(handle) }
+            throw Self.broken(handle)
+        }
+        // By default libpq prints notices to standard error, outside the log's format.
+        PQsetNoticeProcessor(handle, { _, _ in }, nil)
+        return handle
+    }
+
+    deinit { socket.withLock { PQfinish($0.handle) } }
+
+    /// Runs statements in one round trip and returns the rows of each. Stops at the first error.
+    func run(_ statements: [SQL]) throws(PostgresFailure) -> [[Row]] {
+        try socket.withLock { socket throws(PostgresFailure) in
+            if socket.hasUnread { _ = try Self.receive(socket.handle) }
+            socket.hasUnread = false
+            try Self.send(statements, socket.handle)
+            return try Self.receive(socket.handle)
+        }
+    }
+
+    /// Sends a statement without waiting for its result.
+    func post(_ statement: SQL) throws(PostgresFailure) {
+        try socket.withLock { socket throws(PostgresFailure) in
+            try Self.send([statement], socket.handle)
+            socket.hasUnread = true
+        }
+    }
+
+    private static func broken(_ handle: OpaquePointer) -> PostgresFailure {
+        PostgresFailure(.disconnected, String(cString: PQerrorMessage(handle)))
+    }
+
+    private static func send(_ statements: [SQL], _ handle: OpaquePointer) throws(PostgresFailure) {
+        for statement in statements where !enqueue(statement, handle) { throw broken(handle) }
+        guard PQpipelineSync(handle) == 1 else { throw broken(handle) }
+        while case let pending = PQflush(handle), pending != 0 {
+            guard pending == 1 else { throw broken(handle) }
+            // Also read, or both sides could block on full buffers.
+            try wait(for: POLLIN | POLLOUT, handle)
+        }
+    }
+
+    private static func enqueue(_ statement: SQL, _ handle: OpaquePointer) -> Bool {
+        let (text, parameters) = statement.rendered
+        // The first byte gives empty values an address: a null pointer would mean NULL.
+        var joined: [UInt8] = [0]
+        let offsets: [Int?] = parameters.map { parameter in
+            guard let bytes = parameter.bytes else { return nil }
+            defer { joined += bytes }
+            return joined.count
+        }
+        return joined.withUnsafeBytes { buffer in
+            let base = buffer.baseAddress?.assumingMemoryBound(to: CChar.self)
+            let values = offsets.map { offset in offset.flatMap { base?.advanced(by: $0) } }
+            return PQsendQueryParams(
+                handle, text, Int32(parameters.count), parameters.map(\.type), values,
+                parameters.map { Int32(clamping: $0.bytes?.count ?? 0) },
+                parameters.map { _ in 1 }, 1) == 1
+        }
+    }
+
+    /// Reads results up to the synchronization point.
+    private static func receive(_ handle: OpaquePointer) throws(PostgresFailure) -> [[Row]] {
+        var results: [[Row]] = []
+        var failure: PostgresFailure?
+        while true {
+            while PQisBusy(handle) == 1 { try wait(for: POLLIN, handle) }
+            guard let result = PQgetResult(handle) else {
+                guard PQstatus(handle) == CONNECTION_OK else { throw broken(handle) }
+                continue
+            }
+            defer { PQclear(result) }
+            switch PQresultStatus(result) {
+            case PGRES_PIPELINE_SYNC:
+                if let failure { throw failure }
+                return results
+            case PGRES_COMMAND_OK, PGRES_TUPLES_OK: results.append(rows(of: result))
+            case PGRES_PIPELINE_ABORTED: break
+            default:
+                let error = self.failure(in: result)
+                if error.isOfConnection { throw error }
+                failure = failure ?? error
+            }
+        }
+    }
+
+    private static func wait(for events: Int32, _ handle: OpaquePointer) throws(PostgresFailure) {
+        var descriptor = pollfd(fd: PQsocket(handle), events: Int16(events), revents: 0)
+        guard descriptor.fd >= 0 else { throw broken(handle) }
+        guard poll(&descriptor, 1, timeoutSeconds * 1000) != 0 else {
+            throw PostgresFailure(.timedOut, "no response within \(timeoutSeconds) seconds")
+        }
+        guard PQconsumeInput(handle) == 1 else { throw broken(handle) }
+    }
+
+    private static func rows(of result: OpaquePointer) -> [Row] {
+        let columns = 0..<PQnfields(result)
+        return (0..<PQntuples(result)).map { row in
+            Row(
+                cells: columns.map { column in
+                    guard PQgetisnull(result, row, column) == 0 else { return nil }
+                    let count = Int(PQgetlength(result, row, column))
+                    let start = PQgetvalue(result, row, column)
+                    return [UInt8](UnsafeRawBufferPointer(start: start, count: count))
+                })
+        }
+    }
+
+    /// Leaves out the error's detail, which can quote stored values.
+    private static func failure(in result: OpaquePointer) -> PostgresFailure {
+        func field(_ code: Unicode.Scalar) -> String? {
+            PQresultErrorField(result, Int32(code.value)).map { String(cString: $0) }
+        }
+        guard let state = field("C") else {
+            return PostgresFailure(.disconnected, String(cString: PQresultErrorMessage(result)))
+        }
+        return PostgresFailure(
+            state: state, endsSession: field("V") != "ERROR", message: field("M") ?? "")
+    }
+}

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Dispatch
+internal import MeshStore
+internal import Synchronization
+
+/// A bounded set of connections, opened on demand.
+final class ConnectionPool: Sendable {
+    private static let waitSeconds = 30
+
+    let settings: PostgresSettings
+    private let permits: DispatchSemaphore
+    /// Nil once the pool is closed.
+    private let idle = Mutex<[Connection]?>([])
+
+    init(_ settings: PostgresSettings, size: Int) {
+        self.settings = settings
+        permits = DispatchSemaphore(value: size)
+    }
+
+    /// Runs `body` while it is entitled to one connection.
+    func withPermit<T>(_ body: () throws -> T) throws -> T {
+        guard permits.wait(timeout: .now() + .seconds(Self.waitSeconds)) == .success else {
+            throw PostgresFailure(.overloaded, "all connections to the database are in use")
+        }
+        defer { permits.signal() }
+        return try body()
+    }
+
+    func takeIdle() -> Connection? { idle.withLock { $0?.popLast() } }
+
+    func connect() throws -> Connection {
+        guard idle.withLock({ $0 != nil }) else { throw StoreError.closed }
+        return try Connection(settings.connectionOptions())
+    }
+
+    func giveBack(_ connection: Connection) { idle.withLock { $0?.append(connection) } }
+
+    /// Closes the idle connections, which probably share the fate of one that broke.
+    func discardIdle() { idle.withLock { $0?.removeAll() } }
+
+    func close() { idle.withLock { $0 = nil } }
+}

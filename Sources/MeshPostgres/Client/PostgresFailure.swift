@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshStore
+
+/// An error of the database or of the connection to it, classified by what can be done about it.
+struct PostgresFailure: Error {
+    enum Kind {
+        /// No connection could be made, or it broke. A COMMIT in flight has an unknown outcome.
+        case disconnected
+        /// The server stopped responding. A COMMIT in flight has an unknown outcome.
+        case timedOut
+        /// A serialization failure or a deadlock. The transaction was rolled back.
+        case conflict
+        /// A row or an object already exists.
+        case duplicate
+        case diskFull
+        case readOnly
+        /// A lock timeout, a cancelled statement, or a shortage of memory or connections.
+        case overloaded
+        /// Anything that waiting does not cure, such as a missing privilege.
+        case permanent
+    }
+
+    let kind: Kind
+    let message: String
+
+    init(_ kind: Kind, _ message: String) {
+        self.kind = kind
+        self.message = message.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+    }
+
+    /// Classifies an error response by its SQLSTATE.
+    init(state: String, endsSession: Bool, message: String) {
+        let kind: Kind =
+            switch state {
+            case _ where endsSession || state.hasPrefix("08"): .disconnected
+            case "40003": .disconnected
+            case "40001", "40P01": .conflict
+            case "23505", "42P06", "42P07", "42710": .duplicate
+            case "53100": .diskFull
+            case "25006": .readOnly
+            case _ where ["53", "55", "57"].contains(state.prefix(2)): .overloaded
+            default: .permanent
+            }
+        self.init(kind, "\(message) (SQLSTATE \(state))")
+    }
+
+    var isOfConnection: Bool { kind == .disconnected || kind == .timedOut }
+
+    var storeError: StoreError {
+        switch kind {
+        case .diskFull: .diskFull
+        case .permanent, .duplicate: .database(code: 1, message: message)
+        case .disconnected, .timedOut, .conflict, .readOnly, .overloaded: .unavailable(message)
+        }
+    }
+
+    /// Runs `body` and rethrows a failure of the database as a `StoreError`.
+    static func translating<T>(_ body: () throws -> T) throws -> T {
+        do { return try body() } catch let failure as PostgresFailure { throw failure.storeError }
+    }
+}

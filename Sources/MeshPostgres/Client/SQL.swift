@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// A statement or a fragment of one. Interpolated values become bound parameters, never text.
+struct SQL: ExpressibleByStringInterpolation, StringInterpolationProtocol, Sendable {
+    /// A value in PostgreSQL's binary format; nil bytes are NULL.
+    struct Parameter {
+        let type: UInt32
+        let bytes: [UInt8]?
+    }
+
+    private enum Piece {
+        case text(String)
+        case parameter(Parameter)
+    }
+
+    private var pieces: [Piece] = []
+
+    init(stringLiteral text: String) { pieces = [.text(text)] }
+
+    init(stringInterpolation: SQL) { self = stringInterpolation }
+
+    init(literalCapacity: Int, interpolationCount: Int) {
+        pieces.reserveCapacity(2 * interpolationCount + 1)
+    }
+
+    mutating func appendLiteral(_ text: String) { pieces.append(.text(text)) }
+
+    mutating func appendInterpolation(_ fragment: SQL) { pieces += fragment.pieces }
+
+    mutating func appendInterpolation<Value: SQLValue>(_ value: Value) {
+        pieces.append(.parameter(Parameter(type: Value.sqlType.scalar, bytes: value.sqlBytes)))
+    }
+
+    mutating func appendInterpolation<Value: SQLValue>(nullable value: Value?) {
+        appendInterpolation(value)
+    }
+
+    /// Binds a one-dimensional array. Batches pass one array per column to `unnest`.
+    mutating func appendInterpolation<Value: SQLValue>(each values: [Value]) {
+        var writer = WireWriter()
+        // Dimensions, whether NULL may occur, element type, length, lower bound.
+        // `WireWriter` is little-endian, PostgreSQL big-endian.
+        for word in [1, 1, Value.sqlType.scalar, UInt32(values.count), 1] {
+            writer.u32(word.byteSwapped)
+        }
+        for value in values {
+            let bytes = value.sqlBytes
+            writer.u32(bytes.map { UInt32($0.count).byteSwapped } ?? .max)
+            if let bytes { writer.append(bytes) }
+        }
+        pieces.append(.parameter(Parameter(type: Value.sqlType.array, bytes: writer.bytes)))
+    }
+
+    /// The text with numbered placeholders, and their values.
+    var rendered: (text: String, parameters: [Parameter]) {
+        var (text, parameters): (String, [Parameter]) = ("", [])
+        for piece in pieces {
+            switch piece {
+            case .text(let part): text += part
+            case .parameter(let parameter):
+                parameters.append(parameter)
+                text += "$\(parameters.count)"
+            }
+        }
+        return (text, parameters)
+    }
+}
+
+/// The object IDs of a built-in type and of its array type.
+struct SQLType {
+    let scalar: UInt32
+    let array: UInt32
+
+    static let bigint = SQLType(scalar: 20, array: 1016)
+    static let bytea = SQLType(scalar: 17, array: 1001)
+    static let text = SQLType(scalar: 25, array: 1009)
+}
+
+/// A value that can be bound to a statement.
+protocol SQLValue {
+    static var sqlType: SQLType { get }
+    var sqlBytes: [UInt8]? { get }
+}
+
+extension Int64: SQLValue {
+    static var sqlType: SQLType { .bigint }
+    var sqlBytes: [UInt8]? { Swift.withUnsafeBytes(of: bigEndian) { [UInt8]($0) } }
+}
+
+extension Int: SQLValue {
+    static var sqlType: SQLType { .bigint }
+    var sqlBytes: [UInt8]? { Int64(self).sqlBytes }
+}
+
+/// Stored sequence numbers and feed positions are below 2^63, so clamping affects only the bounds
+/// of a range. Numbers that use all 64 bits are bound as `Int64(bitPattern:)`.
+extension UInt64: SQLValue {
+    static var sqlType: SQLType { .bigint }
+    var sqlBytes: [UInt8]? { Int64(clamping: self).sqlBytes }
+}
+
+extension String: SQLValue {
+    static var sqlType: SQLType { .text }
+    var sqlBytes: [UInt8]? { Array(utf8) }
+}
+
+extension [UInt8]: SQLValue {
+    static var sqlType: SQLType { .bytea }
+    var sqlBytes: [UInt8]? { self }
+}
+
+extension Optional: SQLValue where Wrapped: SQLValue {
+    static var sqlType: SQLType { Wrapped.sqlType }
+    var sqlBytes: [UInt8]? { self?.sqlBytes }
+}
+
+/// One row of a result, in binary format.
+struct Row: Sendable {
+    let cells: [[UInt8]?]
+
+    func isNull(_ column: Int) -> Bool { cells[column] == nil }
+
+    func bytes(_ column: Int) -> [UInt8] { cells[column] ?? [] }
+
+    func text(_ column: Int) -> String { String(decoding: bytes(column), as: UTF8.self) }
+
+    /// The 64 bits of a `bigint`; zero for NULL.
+    func bits(_ column: Int) -> UInt64 { bytes(column).reduce(0) { $0 << 8 | UInt64($1) } }
+
+    func int(_ column: Int) -> Int { Int(Int64(bitPattern: bits(column))) }
+
+    /// A `bigint` that is never negative.
+    func unsigned(_ column: Int) -> UInt64 { UInt64(clamping: int(column)) }
+
+    func bool(_ column: Int) -> Bool { cells[column] == [1] }
+}

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A result that is fetched when it is first needed.
+struct Deferred<Value> {
+    let get: () throws -> Value
+
+    func map<Other>(_ transform: @escaping (Value) throws -> Other) -> Deferred<Other> {
+        Deferred<Other> { try transform(get()) }
+    }
+}
+
+/// One database transaction, which pipelines its statements.
+///
+/// Statements are queued. Asking for any result sends the whole queue in one round trip, so
+/// callers queue everything that they can before they ask. After an error every call rethrows it.
+final class Transaction {
+    enum Mode { case read, write }
+
+    /// A statement that runs first, and a check of its rows that precedes every other result.
+    struct Guard {
+        let statement: SQL
+        let check: ([Row]) throws -> Void
+    }
+
+    private final class Slot { var rows: [Row]? }
+
+    /// Every statement here is an index lookup or an ordered index scan. A table that is filling
+    /// has stale statistics, and the planner would otherwise scan or sort it.
+    private static let plannerSettings: SQL = """
+        set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
+        set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true),
+        set_config('enable_sort', 'off', true), set_config('jit', 'off', true)
+        """
+
+    private let pool: ConnectionPool
+    private let mode: Mode
+    private let entry: Guard?
+    private var connection: Connection?
+    private var queued: [(statement: SQL, slot: Slot)] = []
+    private var failure: (any Error)?
+    /// Whether COMMIT was sent. If the connection failed after that, the outcome is unknown.
+    private(set) var hasSentCommit = false
+
+    private init(_ pool: ConnectionPool, mode: Mode, entry: Guard?) {
+        (self.pool, self.mode, self.entry) = (pool, mode, entry)
+    }
+
+    /// Runs `body` in a transaction. A writing one is rolled back unless `body` commits it.
+    static func run<T>(
+        _ mode: Mode, on pool: ConnectionPool, entry: Guard? = nil,
+        body: (Transaction) throws -> T
+    ) throws -> T {
+        try pool.withPermit {
+            let transaction = Transaction(pool, mode: mode, entry: entry)
+            defer { transaction.end() }
+            return try body(transaction)
+        }
+    }
+
+    /// The store's number for a comparison.
+    ///
+    /// The subquery hides the value from the planner. For a store that its statistics do not know
+    /// yet, it would expect no rows and consider all indexes that start with `store` equally good.
+    var store: SQL { "(SELECT \(pool.settings.store))" }
+
+    @discardableResult
+    func queue(_ statement: SQL) -> Deferred<[Row]> {
+        let slot = Slot()
+        queued.append((statement, slot))
+        return Deferred {
+            if slot.rows == nil { try self.flush() }
+            return slot.rows ?? []
+        }
+    }
+
+    func rows(_ statement: SQL) throws -> [Row] { try queue(statement).get() }
+
+    /// Sends what is queued together with COMMIT, but never before the guard has passed.
+    func commit() throws {
+        if connection == nil { try flush() }
+        if let failure { throw failure }
+        queue("COMMIT")
+        hasSentCommit = true
+        try flush()
+    }
+
+    private func flush() throws {
+        if let failure { throw failure }
+        let batch = queued
+        queued = []
+        do {
+            let statements = batch.map(\.statement)
+            let results = try connection?.run(statements) ?? begin(with: statements)
+            for (entry, rows) in zip(batch, results) { entry.slot.rows = rows }
+        } catch {
+            failure = error
+            throw error
+        }
+    }
+
+    private func begin(with statements: [SQL]) throws -> [[Row]] {
+        let opening = preamble + [entry?.statement].compactMap(\.self)
+        func start(on candidate: Connection) throws -> [[Row]] {
+            connection = candidate
+            let results = try candidate.run(opening + statements)
+            try entry?.check(results[opening.count - 1])
+            return Array(results.dropFirst(opening.count))
+        }
+        if let idle = pool.takeIdle() {
+            do {
+                return try start(on: idle)
+            } catch let failure as PostgresFailure where failure.kind == .disconnected {
+                // It broke while it was idle, and nothing has happened yet.
+                connection = nil
+                pool.discardIdle()
+            }
+        }
+        return try start(on: try pool.connect())
+    }
+
+    private var preamble: [SQL] {
+        switch mode {
+        case .read:
+            return [
+                "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", "SELECT \(Self.plannerSettings)",
+            ]
+        case .write:
+            // The timeout frees the lease row of a frozen process. Commits are always durable.
+            let timeout: String = "\(pool.settings.leaseSeconds)s"
+            return [
+                "BEGIN ISOLATION LEVEL READ COMMITTED",
+                """
+                SELECT \(Self.plannerSettings),
+                set_config('idle_in_transaction_session_timeout', \(timeout), true),
+                set_config('synchronous_commit',
+                    coalesce(nullif(current_setting('synchronous_commit'), 'off'), 'on'), true)
+                """,
+            ]
+        }
+    }
+
+    private func end() {
+        guard let connection = connection.take() else { return }
+        if let failure = failure as? PostgresFailure,
+            failure.isOfConnection || failure.kind == .readOnly
+        {
+            // A read-only server may be a former primary; a new connection finds the current one.
+            return pool.discardIdle()
+        }
+        if !hasSentCommit || failure != nil {
+            do { try connection.post(mode == .read ? "COMMIT" : "ROLLBACK") } catch { return }
+        }
+        pool.giveBack(connection)
+    }
+}

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshStore
+
+/// What the holder knows about its lease.
+struct LeaseState {
+    /// The random value that the lease row holds while this process has it.
+    var token: [UInt8] = []
+    /// The number of the store's transactions that are known to have committed.
+    var commits = 0
+    /// When the last successful transaction began.
+    var renewed = ContinuousClock.now
+    /// Why the last attempt to write failed, until a renewal succeeds.
+    var outage: PostgresFailure?
+    /// Why this process must never write again.
+    var loss: String?
+    var failureCount = 0
+    var isClosed = false
+
+    func availability(lease: Duration, now: ContinuousClock.Instant) -> Availability {
+        if let loss { return .lost(loss) }
+        if now - renewed > lease {
+            return .expired(outage?.message ?? "the lease was not renewed in time")
+        }
+        return outage.map { .interrupted($0.message) } ?? .available
+    }
+
+    /// Compares the lease row with what this process has committed.
+    ///
+    /// - Parameter found: The row's count, or nil if the row has another holder.
+    /// - Returns: Why the process cannot continue, or nil if `found` is acceptable.
+    static func loss(found: Int?, accepted: ClosedRange<Int>) -> String? {
+        guard let found else { return "another process has taken over the lease" }
+        if found < accepted.lowerBound {
+            return
+                "the database has lost the last \(accepted.lowerBound - found) transactions, as after a restore or the promotion of a lagging replica"
+        }
+        return found > accepted.upperBound
+            ? "a transaction that was reported as failed has committed" : nil
+    }
+}

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The lease row as another process sees it. Every transaction of the holder changes it.
+struct LeaseSighting: Equatable, Sendable {
+    static let columns: SQL = "holder, beats, lease_seconds"
+    /// A store that nobody has opened yet.
+    static let unused = LeaseSighting(Row(cells: [nil, nil, nil]))
+
+    let holder: [UInt8]?
+    let beats: Int
+    let duration: Duration
+
+    init(_ row: Row) {
+        holder = row.cells[0]
+        beats = row.int(1)
+        duration = .seconds(Int32(clamping: row.int(2)))
+    }
+}
+
+/// Decides when a standby may take the lease: once the row has not changed for the lease's
+/// duration. It uses only the standby's monotonic clock, so hosts need not agree on the time.
+struct LeaseWatch {
+    /// Lets a holder that restarts for new settings or keys take its lease back first.
+    private static let releaseGrace = Duration.seconds(2)
+
+    private var last: (sighting: LeaseSighting, since: ContinuousClock.Instant)?
+    private var hasSeenHolder = false
+
+    mutating func mayTake(_ sighting: LeaseSighting, at now: ContinuousClock.Instant) -> Bool {
+        let since = last.flatMap { $0.sighting == sighting ? $0.since : nil } ?? now
+        last = (sighting, since)
+        guard sighting.holder != nil else {
+            return !hasSeenHolder || now - since >= Self.releaseGrace
+        }
+        hasSeenHolder = true
+        return now - since >= sighting.duration
+    }
+
+    /// Starts over after an outage, during which the holder could not renew either.
+    mutating func reset() { last = nil }
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+package import MeshStore
+internal import MeshTrust
+
+/// Waits until a store's lease is free or has expired.
+package struct Standby: Sendable {
+    /// What a standby is waiting for.
+    package enum Obstacle: Equatable, Sendable {
+        case leaseHeld
+        case database(String)
+    }
+
+    private static let interval = Duration.milliseconds(250)
+
+    private let settings: PostgresSettings
+
+    /// Nothing is connected yet.
+    package init(_ settings: PostgresSettings) { self.settings = settings }
+
+    /// Migrates the schema, waits, and returns a backend that is entitled to take the lease.
+    ///
+    /// If another process is faster, opening that backend throws `StoreError.leaseLost`.
+    ///
+    /// - Parameter waiting: Called whenever the obstacle changes.
+    package func wait(
+        in directory: DataDirectory, waiting: @escaping @Sendable (Obstacle) -> Void
+    ) async throws -> PostgresBackend {
+        let node = try directory.identity().certificate.node
+        let lock = try directory.lock()
+        defer { withExtendedLifetime(lock) {} }
+        // libpq blocks, so this needs a thread outside the cooperative pool.
+        let task = Task(executorPreference: Readers(count: 1)) { try await watch(node, waiting) }
+        return PostgresBackend(settings, replacing: try await task.value)
+    }
+
+    private func watch(_ node: NodeID, _ waiting: (Obstacle) -> Void) async throws -> LeaseSighting
+    {
+        let pool = ConnectionPool(settings, size: 1)
+        var watch = LeaseWatch()
+        var reported: Obstacle?
+        while true {
+            var obstacle = Obstacle.leaseHeld
+            do {
+                if reported != .leaseHeld { try Schema.migrate(pool) }
+                let sighting = try Transaction.run(.read, on: pool) {
+                    try Self.sight(in: $0, of: node, store: settings.store)
+                }
+                if watch.mayTake(sighting, at: .now) {
+                    try evictHolder(of: sighting, pool)
+                    return sighting
+                }
+            } catch let failure as PostgresFailure {
+                if failure.kind == .permanent { throw failure.storeError }
+                watch.reset()
+                obstacle = .database(failure.message)
+            }
+            if obstacle != reported { waiting(obstacle) }
+            reported = obstacle
+            try await Task.sleep(for: obstacle == .leaseHeld ? Self.interval : .seconds(1))
+        }
+    }
+
+    /// Reads the lease row. Throws if the store belongs to another node.
+    static func sight(
+        in transaction: Transaction, of node: NodeID, store: Int, isLocking: Bool = false
+    ) throws -> LeaseSighting {
+        let lock: SQL = isLocking ? "FOR UPDATE" : ""
+        let rows = try transaction.rows(
+            """
+            SELECT \(LeaseSighting.columns), node FROM holdfast.store
+            WHERE store = \(store) \(lock)
+            """)
+        guard let row = rows.first else { return .unused }
+        guard row.bytes(3) == node.array else {
+            throw StoreError.unusable(
+                "store \(store) of this database belongs to another server; set store.number to an unused number"
+            )
+        }
+        return LeaseSighting(row)
+    }
+
+    /// Ends the session of an expired holder that still locks the lease row.
+    ///
+    /// PostgreSQL's idle timeout does not cover a client that froze in the middle of a pipeline.
+    private func evictHolder(of sighting: LeaseSighting, _ pool: ConnectionPool) throws {
+        try Transaction.run(.write, on: pool) { transaction in
+            // Fails on a read-only database, which is then reported as the obstacle.
+            transaction.queue("UPDATE holdfast.store SET beats = beats WHERE false")
+            transaction.queue(
+                """
+                SELECT pg_terminate_backend(a.pid) FROM holdfast.store s, pg_stat_activity a
+                WHERE s.store = \(settings.store) AND s.beats = \(sighting.beats)
+                AND a.backend_xid = s.xmax AND a.wait_event_type = 'Client'
+                AND a.usename = current_user
+                """)
+            try transaction.commit()
+        }
+    }
+}

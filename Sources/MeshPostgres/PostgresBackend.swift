@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshRules
+package import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Stores a node's records and notes in PostgreSQL. `Standby` returns one that can be opened.
+package struct PostgresBackend: StorageBackend {
+    private let settings: PostgresSettings
+    private let expected: LeaseSighting
+
+    /// A backend for checks. It can open only a store that was never used.
+    package init(_ settings: PostgresSettings) { self.init(settings, replacing: .unused) }
+
+    init(_ settings: PostgresSettings, replacing expected: LeaseSighting) {
+        self.settings = settings
+        self.expected = expected
+    }
+
+    /// Connects and verifies, without writing, that the directory's node can use the store.
+    package static func check(_ settings: PostgresSettings, in directory: DataDirectory) throws {
+        let node = try? directory.identity().certificate.node
+        try PostgresFailure.translating {
+            try Transaction.run(.read, on: ConnectionPool(settings, size: 1)) { transaction in
+                guard try Schema.version(in: transaction) > 0, let node else { return }
+                _ = try Standby.sight(in: transaction, of: node, store: settings.store)
+            }
+        }
+    }
+
+    /// Refuses a directory whose records are somewhere else, which would start the node empty.
+    /// `Standby` and `check` verify the schema in the database.
+    package func checkSchema(in directory: DataDirectory) throws {
+        guard !FileManager.default.fileExists(atPath: directory.database) else {
+            throw StoreError.unusable(
+                "store.url is set, but this server's records are in \(directory.database); to move to PostgreSQL, join a new server and let it replicate"
+            )
+        }
+        if let known = try directory.remoteStore(), known != settings.store {
+            throw StoreError.unusable(
+                "store.number is \(settings.store), but this server's records are in store \(known)"
+            )
+        }
+    }
+
+    /// Takes the lease, provided that it has not changed since the standby saw it.
+    package func open(
+        _ request: StorageRequest, notify: (StorageEvent) -> Void
+    ) throws -> any NodeStorage {
+        let cipher = NoteCipher(nodeKey: request.identity.nodeKey)
+        let shared = try PostgresFailure.translating {
+            try Transaction.run(.read, on: ConnectionPool(settings, size: 1)) {
+                try cipher.read(.identity, limit: StoreLimits.notesOfOne, in: $0)
+            }
+        }
+        let identity = try SharedIdentity.adopt(shared, into: request.directory)
+        let records = PostgresRecords(
+            settings, identity: identity, seal: request.seal, replacing: expected)
+        do {
+            // Without the machine's start mark, every start begins a new writer generation. The
+            // mark cannot vouch for a database on another host.
+            let store = try Store(
+                records: records, notes: PostgresNotes(records.lease, cipher: cipher),
+                identity: identity, lock: request.lock, seal: request.seal,
+                wallMilliseconds: request.wallMilliseconds)
+            try request.directory.write(remoteStore: settings.store)
+            let storage = PostgresStorage(store: store, directory: request.directory)
+            storage.identityChanged()
+            return storage
+        } catch {
+            records.close()
+            throw error
+        }
+    }
+}
+
+/// An open PostgreSQL store. The database repairs its own files, so nothing is ever rebuilt here.
+private final class PostgresStorage: NodeStorage {
+    private struct NeverRebuilt: RecoveryStatus {
+        var awaitsRefill: Bool { false }
+        var warnings: [String] { [] }
+        func awaitsRefill(of scope: Scope) -> Bool { false }
+        func dismissIfRemoved() {}
+        func finishRefill(of store: Store) -> [String] { [] }
+    }
+
+    let store: Store
+    let journal: any RecoveryStatus = NeverRebuilt()
+    private let directory: DataDirectory
+    private let isIdentityUnsaved = Mutex(false)
+
+    init(store: Store, directory: DataDirectory) {
+        (self.store, self.directory) = (store, directory)
+    }
+
+    var corruption: Corruption? { nil }
+    var needsRestart: Bool { false }
+
+    func maintain(isIdle: Bool) {
+        if isIdentityUnsaved.withLock({ $0 }) { identityChanged() }
+    }
+
+    func identityChanged() {
+        isIdentityUnsaved.withLock { isUnsaved in
+            do {
+                try store.notes.keep(.identity, SharedIdentity.notes(of: directory.identity()))
+                isUnsaved = false
+            } catch { isUnsaved = true }
+        }
+    }
+}

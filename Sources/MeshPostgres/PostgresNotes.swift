@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshStore
+internal import Synchronization
+
+/// A node's notes in its PostgreSQL store, where a standby finds them.
+///
+/// They include other servers' encryption keys and the mesh secret, so every value is encrypted
+/// with a key derived from the node key, which the database never sees.
+final class PostgresNotes: NoteStore {
+    typealias Note = (name: [UInt8], value: [UInt8])
+
+    private let lease: Lease
+    private let cipher: NoteCipher
+    /// Notes that are known to exist. A start offers one for every node, which need no writes.
+    private let existing = Mutex<[NoteKind: Set<[UInt8]>]>([:])
+
+    init(_ lease: Lease, cipher: NoteCipher) { (self.lease, self.cipher) = (lease, cipher) }
+
+    func keep(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
+        if let value { return try keep(kind, [(name, value)]) }
+        existing.withLock { _ = $0[kind]?.remove(name) }
+        try lease.write {
+            _ = $0.queue(
+                """
+                DELETE FROM holdfast.note
+                WHERE store = \($0.store) AND kind = \(kind.rawValue) AND name = \(name)
+                """)
+        }
+    }
+
+    func keep(_ kind: NoteKind, _ notes: [Note]) throws {
+        try insert(kind, notes, onConflict: "UPDATE SET value = excluded.value")
+    }
+
+    func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
+        if existing.withLock({ $0[kind]?.contains(name) }) == true { return }
+        try insert(kind, [(name, value)], onConflict: "NOTHING")
+        remember([name], of: kind)
+    }
+
+    private func insert(_ kind: NoteKind, _ notes: [Note], onConflict action: SQL) throws {
+        let latest = Dictionary(notes.map { ($0.name, $0.value) }) { $1 }
+        let values = latest.map { cipher.encrypt(($0.key, $0.value), of: kind) }
+        try lease.write {
+            _ = $0.queue(
+                """
+                INSERT INTO holdfast.note SELECT \($0.store), \(kind.rawValue), *
+                FROM unnest(\(each: Array(latest.keys)), \(each: values))
+                ON CONFLICT (store, kind, name) DO \(action)
+                """)
+        }
+    }
+
+    func all(_ kind: NoteKind) throws -> [Note] {
+        let notes = try lease.read { try cipher.read(kind, limit: StoreLimits.notes, in: $0) }
+        if kind == .ticket { remember(notes.map(\.name), of: kind) }
+        return notes
+    }
+
+    func all(_ kind: NoteKind, of prefix: [UInt8]) throws -> [Note] {
+        try lease.read {
+            try cipher.read(kind, from: prefix, limit: StoreLimits.notesOfOne, in: $0)
+        }
+        .filter { $0.name.starts(with: prefix) }
+    }
+
+    private func remember(_ names: [[UInt8]], of kind: NoteKind) {
+        existing.withLock { existing in
+            if existing[kind]?.count ?? 0 >= StoreLimits.notes { existing[kind] = nil }
+            existing[kind, default: []].formUnion(names)
+        }
+    }
+
+    /// The records own the connections.
+    func close() {}
+}
+
+/// Encrypts notes. The plaintext starts with a hash of the kind and the name, which binds a value
+/// to its row.
+struct NoteCipher: Sendable {
+    private let seal: StorageSeal
+
+    init(nodeKey: SigningKey) {
+        seal = StorageSeal(Blake2b.hash(Array("MESH1 notes".utf8) + nodeKey.seed.array).bytes)
+    }
+
+    private static func label(_ kind: NoteKind, _ name: [UInt8]) -> [UInt8] {
+        Blake2b.hash(Array(kind.rawValue.utf8) + [0] + name).array
+    }
+
+    func encrypt(_ note: PostgresNotes.Note, of kind: NoteKind) -> [UInt8] {
+        seal.seal(Self.label(kind, note.name) + note.value)
+    }
+
+    /// The readable notes of a kind, by name.
+    func read(
+        _ kind: NoteKind, from first: [UInt8] = [], limit: Int, in transaction: Transaction
+    ) throws -> [PostgresNotes.Note] {
+        try transaction.rows(
+            """
+            SELECT name, value FROM holdfast.note WHERE store = \(transaction.store)
+            AND kind = \(kind.rawValue) AND name >= \(first) ORDER BY name LIMIT \(limit)
+            """
+        ).compactMap { row in
+            let label = Self.label(kind, row.bytes(0))
+            guard let plain = seal.open(row.bytes(1)), plain.starts(with: label) else { return nil }
+            return (row.bytes(0), Array(plain.dropFirst(label.count)))
+        }
+    }
+}

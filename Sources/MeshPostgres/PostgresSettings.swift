@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CLibPQ
+internal import Foundation
+internal import MeshStore
+
+/// Where a node's store is, and how long its lease lasts.
+package struct PostgresSettings: Sendable {
+    private static let passwordBytesMax = 4096
+    private static let defaults: [String: String] = [
+        "application_name": "meshd", "target_session_attrs": "primary", "connect_timeout": "3",
+        // Notice a host that has vanished within about five seconds.
+        "keepalives_idle": "2", "keepalives_interval": "1", "keepalives_count": "3",
+        "tcp_user_timeout": "5000",
+    ]
+
+    /// Distinguishes the stores that share a database.
+    let store: Int
+    let leaseSeconds: Int
+    private let options: [String: String]
+    private let passwordFile: String?
+
+    var lease: Duration { .seconds(leaseSeconds) }
+
+    /// Validates a libpq connection URL. Errors never quote it, in case it holds a password.
+    package init(url: String, passwordFile: String?, store: Int, leaseSeconds: Int) throws {
+        // libpq reads a password with an unescaped slash as a port, and quotes that in errors.
+        let hasUserInfoPassword = url.contains(/^[^\/]*\/\/[^\/@]*:[^@?]*@/)
+        guard url.hasPrefix("postgresql://") || url.hasPrefix("postgres://"),
+            let given = hasUserInfoPassword ? [:] : Self.parse(url)
+        else {
+            throw StoreError.unusable(
+                "store.url is not a valid PostgreSQL URL, such as postgresql://USER@HOST:5432/DATABASE"
+            )
+        }
+        guard !hasUserInfoPassword, given["password"] == nil, given["sslpassword"] == nil else {
+            throw StoreError.unusable(
+                "store.url must not contain a password; put it in the file that store.password.file names"
+            )
+        }
+        var options = Self.defaults.merging(given) { $1 }
+        if given["sslmode"] == nil, !Self.isLocal(given) { options["sslmode"] = "verify-full" }
+        self.options = options
+        self.passwordFile = passwordFile
+        self.store = store
+        self.leaseSeconds = leaseSeconds
+    }
+
+    /// libpq's keywords. The password is read for each connection, so it can be rotated.
+    func connectionOptions() throws(PostgresFailure) -> [String: String] {
+        guard let passwordFile else { return options }
+        let file = FileHandle(forReadingAtPath: passwordFile)
+        let data = try? file?.read(upToCount: Self.passwordBytesMax + 1)
+        let lines = data.flatMap { String(validating: $0, as: UTF8.self) }?
+            .trimmingPrefix("\u{feff}").split(whereSeparator: \.isNewline)
+        guard let data, data.count <= Self.passwordBytesMax, !data.contains(0),
+            let lines, lines.count == 1
+        else {
+            throw PostgresFailure(
+                .disconnected,
+                "store.password.file: \(passwordFile) must be readable and hold one line of UTF-8, at most \(Self.passwordBytesMax) bytes"
+            )
+        }
+        return options.merging(["password": String(lines[0])]) { $1 }
+    }
+
+    private static func parse(_ url: String) -> [String: String]? {
+        guard let list = PQconninfoParse(url, nil) else { return nil }
+        defer { PQconninfoFree(list) }
+        var options: [String: String] = [:]
+        var option = list
+        while let keyword = option.pointee.keyword {
+            options[String(cString: keyword)] = option.pointee.val.map { String(cString: $0) }
+            option += 1
+        }
+        return options
+    }
+
+    /// Whether every host is a Unix socket or loopback, also by libpq's environment variables.
+    private static func isLocal(_ options: [String: String]) -> Bool {
+        func value(_ keyword: String) -> String? {
+            options[keyword] ?? ProcessInfo.processInfo.environment["PG" + keyword.uppercased()]
+        }
+        let hosts = ["host", "hostaddr"].compactMap(value).flatMap { $0.split(separator: ",") }
+        return value("service") == nil
+            && hosts.allSatisfy {
+                $0.hasPrefix("/") || ["localhost", "127.0.0.1", "::1"].contains($0)
+            }
+    }
+}

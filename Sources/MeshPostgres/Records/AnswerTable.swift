@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// The responses to requests with an idempotency key.
+///
+/// This server's own are numbered from 1 upwards and its neighbours' from -1 downwards, so each
+/// kind displaces only its own oldest.
+struct AnswerTable {
+    /// The last numbers that were assigned, as magnitudes.
+    struct Counters {
+        var own = 0
+        var neighbours = 0
+    }
+
+    let session: Session
+
+    private static func hash(_ name: String) -> [UInt8] { Blake2b.hash(Array(name.utf8)).array }
+
+    func counters() -> Deferred<Counters> {
+        session.queue(
+            "SELECT max(number), min(number) FROM holdfast.answer WHERE store = \(session.store)"
+        ).map { Counters(own: max(0, $0[0].int(0)), neighbours: -min(0, $0[0].int(1))) }
+    }
+
+    func answers(to names: [String]) -> Deferred<[String: StoredAnswer]> {
+        session.queue(
+            for: names,
+            """
+            SELECT u.n, (SELECT bytes FROM holdfast.answer
+                WHERE store = \(session.store) AND name = u.name)
+            FROM unnest(\(each: names.map(Self.hash))) WITH ORDINALITY u(name, n)
+            """
+        ).map { $0.reduce(into: [:]) { $0[names[$1.int(0) - 1]] = Self.decode($1.bytes(1)) } }
+    }
+
+    /// The oldest of this server's own responses, once older ones have been dropped.
+    func oldest() -> Deferred<StoredAnswer?> {
+        session.queue(
+            """
+            SELECT bytes FROM holdfast.answer WHERE store = \(session.store) AND number > (
+                SELECT max(number) - \(StoreLimits.idempotencyKeys) FROM holdfast.answer
+                WHERE store = \(session.store) HAVING max(number) > \(StoreLimits.idempotencyKeys))
+            ORDER BY number LIMIT 1
+            """
+        ).map { $0.first.flatMap { Self.decode($0.bytes(0)) } }
+    }
+
+    func add(_ answers: [(name: String, answer: StoredAnswer)], counters: inout Counters) {
+        let before = counters
+        var rows: [String: (number: Int, bytes: [UInt8])] = [:]
+        for (name, answer) in answers {
+            let isOwn = !name.hasPrefix(StoredAnswer.neighboursMark)
+            if isOwn { counters.own += 1 } else { counters.neighbours += 1 }
+            rows[name] = (isOwn ? counters.own : -counters.neighbours, Self.encode(answer))
+        }
+        session.queue(
+            for: rows,
+            """
+            INSERT INTO holdfast.answer SELECT \(session.store), * FROM unnest(
+            \(each: rows.values.map(\.number)), \(each: rows.keys.map(Self.hash)),
+            \(each: rows.values.map(\.bytes))) ON CONFLICT (store, name)
+            DO UPDATE SET number = excluded.number, bytes = excluded.bytes
+            """)
+        expire(from: before.own, to: counters.own, sign: 1)
+        expire(from: before.neighbours, to: counters.neighbours, sign: -1)
+    }
+
+    /// Deletes exactly the numbers that left the window, so as not to rescan dead index entries.
+    private func expire(from old: Int, to new: Int, sign: Int) {
+        let (first, last) = (
+            old - StoreLimits.idempotencyKeys + 1, new - StoreLimits.idempotencyKeys
+        )
+        guard last >= max(first, 1) else { return }
+        let ends = [sign * max(first, 1), sign * last].sorted()
+        session.queue(
+            """
+            DELETE FROM holdfast.answer
+            WHERE store = \(session.store) AND number BETWEEN \(ends[0]) AND \(ends[1])
+            """)
+    }
+
+    /// Receipts of a large batch repeat their author; PostgreSQL compresses such values.
+    private static func encode(_ answer: StoredAnswer) -> [UInt8] {
+        var writer = WireWriter()
+        func write(_ dots: [Dot]) {
+            writer.count(dots.count)
+            for dot in dots {
+                writer.author(dot.author)
+                writer.u64(dot.sequence)
+            }
+        }
+        writer.append(answer.request)
+        writer.u8(answer.trace == nil ? 0 : 1)
+        if let trace = answer.trace {
+            writer.u64(trace.fingerprint.bits)
+            writer.u64(trace.origin.value)
+            write(trace.marks)
+        }
+        for receipt in answer.receipts {
+            write(receipt.dot.map { [$0] } ?? [])
+            write(receipt.live)
+            writer.u8(receipt.isNew ? 1 : 0)
+            writer.u8(receipt.value == nil ? 0 : 1)
+            if let value = receipt.value { writer.signed(value) }
+            writer.short((receipt.etag == EntityTag.of(receipt.live) ? "" : receipt.etag).utf8)
+        }
+        return writer.bytes
+    }
+
+    /// An unreadable response counts as absent.
+    private static func decode(_ bytes: [UInt8]) -> StoredAnswer? {
+        var reader = WireReader(bytes)
+        func dots() throws -> [Dot] {
+            try (0..<reader.count("dots", limit: 1 << 20)).map { _ in
+                Dot(author: try reader.author(), sequence: try reader.sequence())
+            }
+        }
+        do {
+            let request: Digest = try reader.bytes32()
+            let trace: RequestTrace? =
+                try reader.u8() == 0
+                ? nil
+                : RequestTrace(
+                    fingerprint: RequestFingerprint(bits: try reader.u64()),
+                    origin: HybridTime(try reader.u64()), marks: try dots())
+            var receipts: [Receipt] = []
+            while reader.left > 0 {
+                let (own, live, isNew) = (try dots(), try dots(), try reader.u8() != 0)
+                let value = try reader.u8() == 0 ? nil : try reader.signed()
+                let tag = String(decoding: try reader.short(), as: UTF8.self)
+                receipts.append(
+                    Receipt(
+                        dot: own.first, live: live, isNew: isNew, value: value,
+                        tag: tag.isEmpty ? nil : tag))
+            }
+            return StoredAnswer(request: request, receipts: receipts, trace: trace)
+        } catch { return nil }
+    }
+}

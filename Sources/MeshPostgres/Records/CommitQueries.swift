@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Reads commits, without their records.
+struct CommitQueries {
+    private static let columns: SQL = "scope, author, first, last, header, signature, proof, parity"
+
+    let session: Session
+
+    private func rows(overlapping spans: [Span], limit: Int? = nil) -> Deferred<[Row]> {
+        // The commits of a log do not overlap, so only one can start before a span and reach it.
+        session.queue(
+            for: spans,
+            """
+            SELECT b.* FROM \(SQL.batch(spans)), LATERAL (
+                SELECT \(Self.columns) FROM holdfast.batch WHERE \(session.withinEach)
+                AND first <= u.high AND last >= u.low AND first >= coalesce((
+                    SELECT first FROM holdfast.batch WHERE \(session.withinEach)
+                    AND first <= u.low ORDER BY first DESC LIMIT 1), u.low)
+                ORDER BY first LIMIT \(nullable: limit)) b
+            """)
+    }
+
+    /// The commits that overlap spans, each once, ascending.
+    func overlapping(_ spans: [Span]) -> Deferred<[HeldCommit]> {
+        rows(overlapping: spans).map { rows in
+            var seen: Set<Place> = []
+            return try rows.filter { seen.insert(Place(try $0.log(), $0.unsigned(2))).inserted }
+                .sorted { $0.unsigned(2) < $1.unsigned(2) }.compactMap(verify)
+        }
+    }
+
+    func page(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> (commits: [HeldCommit], next: UInt64?) {
+        guard sequence < Dot.sequenceMax else { return ([], nil) }
+        let span = Span(log: log, range: (sequence + 1)...Dot.sequenceMax)
+        let rows = try rows(overlapping: [span], limit: limit).get()
+        let next = rows.count < limit ? nil : rows.last.map { max($0.unsigned(2), sequence + 1) }
+        return (try rows.compactMap(verify), next)
+    }
+
+    /// The nearest commit that starts before each place, or after it.
+    func nearest(to places: [Place], isBefore: Bool) -> Deferred<[Place: HeldCommit]> {
+        let side: SQL =
+            isBefore ? "first < u.number ORDER BY first DESC" : "first > u.number ORDER BY first"
+        return session.queue(
+            for: places,
+            """
+            SELECT b.*, u.number FROM \(SQL.batch(places)), LATERAL (
+                SELECT \(Self.columns) FROM holdfast.batch
+                WHERE \(session.withinEach) AND \(side) LIMIT 1) b
+            """
+        ).map { rows in
+            try rows.reduce(into: [:]) { $0[Place(try $1.log(), $1.unsigned(8))] = try verify($1) }
+        }
+    }
+
+    /// The next commits of a scrub. The cursor holds a log's number and a sequence number.
+    func page(
+        after cursor: ScrubCursor, limit: Int
+    ) throws -> (commits: [HeldCommit], next: ScrubCursor?) {
+        guard cursor.numbers.count == 3 else { return ([], nil) }
+        let (number, first) = (cursor.numbers[0], cursor.numbers[1])
+        let rows = try session.rows(
+            """
+            SELECT b.*, u.number FROM holdfast.log u, LATERAL (
+                SELECT \(Self.columns) FROM holdfast.batch WHERE \(session.withinEach)
+                AND first > CASE u.number WHEN \(number) THEN \(first) ELSE 0 END
+                ORDER BY first LIMIT \(limit)) b
+            WHERE u.store = \(session.store) AND u.number >= \(number)
+            ORDER BY u.number, b.first LIMIT \(limit)
+            """)
+        var commits: [HeldCommit] = []
+        var records = 0
+        for (index, row) in rows.enumerated() {
+            if let commit = try verify(row) {
+                commits.append(commit)
+                records += commit.header.count
+            }
+            if index + 1 == limit || records >= StoreLimits.recordsPerScrub {
+                return (commits, ScrubCursor(numbers: [row.unsigned(8), row.unsigned(2), 0]))
+            }
+        }
+        return (commits, nil)
+    }
+
+    private func verify(_ row: Row) throws -> HeldCommit? {
+        let (log, first, last) = (try row.log(), row.unsigned(2), row.unsigned(3))
+        var reader = WireReader(row.bytes(6))
+        guard let header = try? CommitHeader(decoding: row.bytes(4)), header.log == log,
+            (header.first, header.last) == (first, last), let signature = Signature(row.bytes(5)),
+            let proof = try? CommitProof(from: &reader, count: header.count),
+            let parity = LeafParity(stored: row.bytes(7), count: header.count)
+        else {
+            let furthest = first &+ UInt64(CommitHeader.recordsMax - 1)
+            session.damage.insert(.commit(log, first...max(first, min(last, furthest))))
+            return nil
+        }
+        return HeldCommit(
+            header: header, signature: signature, proof: proof, parity: parity, rows: [:])
+    }
+}

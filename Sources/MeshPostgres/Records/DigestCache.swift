@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import Synchronization
+
+/// The roots of all logs, in memory, and which scopes have changed since they were computed.
+final class DigestCache: Sendable {
+    private struct State {
+        var logs: [Scope: ComparedLogs] = [:]
+        var dirty: [Scope: Set<Place>] = [:]
+        var dirtyLeaves = 0
+        /// Every anti-entropy round lists the scopes.
+        var sorted: [Scope]?
+    }
+
+    private let state = Mutex(State())
+
+    var scopes: [Scope] {
+        state.withLock { state in
+            let sorted = state.sorted ?? Set(state.dirty.keys).union(state.logs.keys).sorted()
+            state.sorted = sorted
+            return sorted
+        }
+    }
+
+    var staleScopes: [Scope] { state.withLock { Array($0.dirty.keys) } }
+    var dirtyLeaves: Int { state.withLock(\.dirtyLeaves) }
+
+    func isStale(_ scope: Scope) -> Bool { state.withLock { $0.dirty[scope] != nil } }
+
+    func trie(of scope: Scope) -> AuthorTrie {
+        state.withLock { $0.logs[scope]?.trie } ?? AuthorTrie()
+    }
+
+    func reset() { state.withLock { $0 = State() } }
+
+    func markDirty(_ leaves: some Sequence<Place>) {
+        state.withLock { state in
+            for leaf in leaves {
+                let scope = leaf.log.scope
+                if state.logs[scope] == nil, state.dirty[scope] == nil { state.sorted = nil }
+                if state.dirty[scope, default: []].insert(leaf).inserted { state.dirtyLeaves += 1 }
+            }
+        }
+    }
+
+    /// Records the outcome of refreshing `scopes`.
+    func update(_ summaries: [DigestTables.Summary], of scopes: [Scope]) {
+        state.withLock { state in
+            var shrunk: Set<Scope> = []
+            for summary in summaries {
+                switch summary {
+                case .log(let scope, let log): state.logs[scope, default: ComparedLogs()].set(log)
+                case .seal(let seal):
+                    state.logs[seal.scope, default: ComparedLogs()].set(seal: seal)
+                case .removed(let log):
+                    state.logs[log.scope]?.remove(log.author)
+                    shrunk.insert(log.scope)
+                }
+            }
+            for scope in shrunk where state.logs[scope]?.trie.states.isEmpty ?? true {
+                state.logs[scope] = nil
+                state.sorted = nil
+            }
+            for scope in scopes {
+                state.dirtyLeaves -= state.dirty.removeValue(forKey: scope)?.count ?? 0
+            }
+        }
+    }
+}

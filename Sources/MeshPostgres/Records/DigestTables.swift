@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+
+/// The stored digest trees. A write only marks its leaf dirty; `refresh` computes the hashes.
+struct DigestTables {
+    struct Node: Hashable {
+        let log: LogName
+        let level: Int
+        let index: UInt64
+
+        init(_ log: LogName, _ level: Int, at index: UInt64) {
+            (self.log, self.level, self.index) = (log, level, index)
+        }
+
+        var children: [Node] {
+            (0..<DigestTree.fanOut).map {
+                Node(log, level - 1, at: index &* DigestTree.fanOut &+ $0)
+            }
+        }
+    }
+
+    /// A log as anti-entropy compares it.
+    enum Summary: Sendable {
+        case log(Scope, LogState)
+        case seal(CommitHeader)
+        case removed(LogName)
+    }
+
+    let session: Session
+
+    /// Every log with its stored root, which is stale if the log has dirty leaves.
+    func summaries() -> Deferred<[Summary]> {
+        session.queue(
+            """
+            SELECT scope, author, frontier, root, CASE WHEN \(LogQueries.isSeal) THEN header END
+            FROM holdfast.log WHERE store = \(session.store)
+            """
+        ).map { rows in
+            try rows.map { row in
+                let log = try row.log()
+                if let seal = try? CommitHeader(decoding: row.bytes(4)) { return .seal(seal) }
+                let state = LogState(
+                    author: log.author, frontier: row.unsigned(2), root: row.digest(3))
+                return log.author.life.isSeal ? .removed(log) : .log(log.scope, state)
+            }
+        }
+    }
+
+    func dirtyLeaves() -> Deferred<[Place]> {
+        session.queue(
+            "SELECT scope, author, leaf FROM holdfast.dirty WHERE store = \(session.store)"
+        ).map { try $0.map { Place(try $0.log(), $0.unsigned(2)) } }
+    }
+
+    /// The live records of leaves, without holes, ascending.
+    func records(in leaves: [Place]) -> Deferred<[Place: [(offset: UInt8, id: Digest)]]> {
+        let span = DigestTree.leafSpan
+        // Bounded: PostgreSQL does this arithmetic, on the leaves of valid sequence numbers.
+        let inLeaf: SQL = """
+            \(session.withinEach) AND sequence BETWEEN u.number * \(span) + 1
+            AND u.number * \(span) + \(span)
+            """
+        return session.queue(
+            for: leaves,
+            """
+            SELECT u.*, (SELECT string_agg(int8send(sequence) || id, '' ORDER BY sequence)
+                FROM holdfast.record WHERE \(inLeaf) AND share IS NULL
+                AND sequence NOT IN (SELECT sequence FROM holdfast.hole WHERE \(inLeaf)))
+            FROM \(SQL.batch(leaves))
+            """
+        ).map { rows in
+            try rows.reduce(into: [:]) { all, row in
+                var reader = WireReader(row.bytes(3))
+                var records: [(offset: UInt8, id: Digest)] = []
+                while let sequence = try? reader.u64().byteSwapped,
+                    let id: Digest = try? reader.bytes32()
+                {
+                    records.append((UInt8((sequence &- 1) % span), id))
+                }
+                all[Place(try row.log(), row.unsigned(2))] = records
+            }
+        }
+    }
+
+    /// The stored children of nodes. Empty subtrees are absent.
+    func children(of parents: [Node]) -> Deferred<[Node: Digest]> {
+        session.queue(
+            for: parents,
+            """
+            SELECT d.* FROM unnest(\(Self.columns(of: parents))) u(level, place, scope, author),
+            LATERAL (SELECT scope, author, level, place, hash FROM holdfast.digest
+                WHERE \(session.withinEach) AND level = u.level - 1
+                AND place >= u.place * \(DigestTree.fanOut)
+                AND place < (u.place + 1) * \(DigestTree.fanOut) OFFSET 0) d
+            """
+        ).map { rows in
+            try rows.reduce(into: [:]) {
+                $0[Node(try $1.log(), $1.int(2), at: $1.unsigned(3))] = $1.digest(4)
+            }
+        }
+    }
+
+    /// Recomputes the trees above the dirty leaves of scopes.
+    func refresh(_ scopes: [Scope]) throws -> [Summary] {
+        let leaves = try session.rows(
+            """
+            DELETE FROM holdfast.dirty WHERE store = \(session.store)
+            AND scope = ANY(\(each: scopes)) RETURNING scope, author, leaf
+            """
+        ).map { Place(try $0.log(), $0.unsigned(2)) }
+        let byLog = Dictionary(grouping: leaves, by: \.log)
+        let contents = records(in: leaves)
+        let ends = try LogQueries(session: session).ends(of: Array(byLog.keys)).get()
+        let frontiers = Dictionary(ends.map { ($0.log, $0.head.frontier) }) { first, _ in first }
+        let parents = byLog.flatMap { log, leaves in
+            Self.ancestors(of: leaves.map(\.number), in: log, frontier: frontiers[log] ?? 0)
+        }
+        let stored = try children(of: parents).get()
+        var computed: [Node: Digest] = [:]
+        for (leaf, records) in try contents.get() {
+            computed[Node(leaf.log, 0, at: leaf.number)] =
+                DigestTree.hash(leaf: leaf.number, records: records)
+        }
+        func hash(_ node: Node) -> Digest { computed[node] ?? stored[node] ?? .zero }
+        for parent in parents {
+            let children = parent.children.map(hash)
+            computed[parent] = DigestTree.hash(index: parent.index, children: children)
+        }
+        let roots = ends.map { hash(Node($0.log, DigestTree.height(of: $0.head.frontier), at: 0)) }
+        save(computed, roots: roots, of: ends.map(\.log))
+        let present: [Summary] = zip(ends, roots).map { end, root in
+            let state = LogState(author: end.log.author, frontier: end.head.frontier, root: root)
+            return end.log.author.life.isSeal
+                ? .seal(end.signed.header) : .log(end.log.scope, state)
+        }
+        let removed = byLog.keys.filter { frontiers[$0] == nil }.map(Summary.removed)
+        return removed + present
+    }
+
+    /// The inner nodes to recompute, lowest first.
+    ///
+    /// They include the leftmost node of each level, which a lower tree did not have, and reach
+    /// above leaves beyond the frontier, which nothing marks again when the frontier gets there.
+    private static func ancestors(of leaves: [UInt64], in log: LogName, frontier: UInt64) -> [Node]
+    {
+        let end = max(frontier, ((leaves.max() ?? 0) &+ 1) &* DigestTree.leafSpan)
+        var indexes = Set(leaves + [0])
+        return (1...max(1, DigestTree.height(of: end))).flatMap { level in
+            indexes = Set(indexes.map { $0 / DigestTree.fanOut })
+            return indexes.map { Node(log, level, at: $0) }
+        }
+    }
+
+    private func save(_ hashes: [Node: Digest], roots: [Digest], of logs: [LogName]) {
+        let empty = hashes.filter { $0.value == .zero }.map(\.key)
+        session.queue(
+            for: empty,
+            """
+            DELETE FROM holdfast.digest d
+            USING unnest(\(Self.columns(of: empty))) u(level, place, scope, author)
+            WHERE d.store = \(session.store) AND d.scope = u.scope AND d.author = u.author
+            AND d.level = u.level AND d.place = u.place
+            """)
+        let others = hashes.filter { $0.value != .zero }
+        session.queue(
+            for: others,
+            """
+            INSERT INTO holdfast.digest AS d SELECT \(session.store), * FROM unnest(
+            \(Self.columns(of: Array(others.keys))), \(each: others.values.map(\.array)))
+            ON CONFLICT (store, scope, author, level, place)
+            DO UPDATE SET hash = excluded.hash WHERE d.hash <> excluded.hash
+            """)
+        session.queue(
+            for: logs,
+            """
+            UPDATE holdfast.log l SET root = u.root
+            FROM unnest(\(SQL.columns(of: logs)), \(each: roots.map(\.array))) u(scope, author, root)
+            WHERE l.store = \(session.store) AND l.scope = u.scope AND l.author = u.author
+            """)
+    }
+
+    private static func columns(of nodes: [Node]) -> SQL {
+        """
+        \(each: nodes.map(\.level)), \(each: nodes.map(\.index)),
+        \(SQL.columns(of: nodes.map(\.log)))
+        """
+    }
+}

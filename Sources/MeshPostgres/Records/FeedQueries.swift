@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Reads the change feed.
+struct FeedQueries {
+    let session: Session
+
+    func page(
+        after position: FeedPosition, limit: Int
+    ) throws -> [(key: KeyName, entry: FeedEntry)] {
+        let records = RecordQueries(session: session)
+        let next: SQL = "arrival > \(position.column) ORDER BY arrival LIMIT \(limit)"
+        let pending = records.matching("store = \(session.store) AND share IS NULL AND \(next)")
+        let notices = try session.rows(
+            "SELECT scope, key, arrival FROM holdfast.notice WHERE store = \(session.store) AND \(next)"
+        )
+        let rows = try pending.get()
+        var entries: [(key: KeyName, entry: FeedEntry)] = try rows.compactMap(records.verify).map {
+            (
+                KeyName(scope: $0.log.scope, key: $0.held.record.key),
+                .came($0.log.scope, $0.held, at: $0.position)
+            )
+        }
+        for row in notices {
+            guard let scope = Scope(row.text(0)), let key = try? RecordKey(validating: row.bytes(1))
+            else { continue }
+            let name = KeyName(scope: scope, key: key)
+            entries.append((name, .went(name, at: FeedPosition(column: row.unsigned(2)))))
+        }
+        // Past the end of a full list, entries of the other list would overtake unread ones.
+        let end = min(
+            rows.count == limit ? rows.last?.unsigned(7) ?? 0 : .max,
+            notices.count == limit ? notices.last?.unsigned(2) ?? 0 : .max)
+        entries.removeAll { $0.entry.position.column > end }
+        return Array(entries.sorted { $0.entry.position < $1.entry.position }.prefix(limit))
+    }
+
+    /// Whether a cursor lies in this store's history. See `RecordSnapshot.resume`.
+    func canResume(at position: FeedPosition, of epoch: [UInt8]) throws -> Bool {
+        let (store, number): (SQL, UInt64) = (session.store, position.column)
+        let pending = session.queue(
+            "SELECT name, start FROM holdfast.epoch WHERE store = \(store) ORDER BY start, term")
+        let state = try session.rows(
+            """
+            SELECT s.arrival,
+            EXISTS (SELECT FROM holdfast.record WHERE store = \(store) AND arrival = \(number))
+            OR EXISTS (SELECT FROM holdfast.record WHERE store = \(store) AND gone = \(number))
+            OR EXISTS (SELECT FROM holdfast.notice WHERE store = \(store) AND arrival = \(number))
+            FROM holdfast.store s WHERE s.store = \(store)
+            """)[0]
+        let epochs = try pending.get()
+        guard let index = epochs.firstIndex(where: { $0.bytes(0) == epoch }) else { return false }
+        let end = epochs.dropFirst(index + 1).first?.unsigned(1) ?? state.unsigned(0)
+        let boundaries = [0, end] + epochs.map { $0.unsigned(1) }
+        return number <= end && (state.bool(1) || boundaries.contains(number))
+    }
+}

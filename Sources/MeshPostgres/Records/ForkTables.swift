@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+
+/// What forks leave behind: headers as evidence, and the commits that lost.
+struct ForkTables {
+    let session: Session
+
+    func addEvidence(_ headers: [SignedHeader], of log: LogName) throws {
+        var all =
+            try LogQueries(session: session).evidence(where: session.within(log)).get()[log] ?? []
+        for one in headers where !all.contains(where: { $0.header == one.header }) {
+            all.append(one)
+        }
+        let wanted = RecordTransaction.evidence(all.map(\.header), in: session.mesh)
+        let kept = all.filter { wanted.contains($0.header) }
+            .sorted { $0.header.first < $1.header.first }
+        removeEvidence(of: log)
+        session.queue(
+            for: kept,
+            """
+            INSERT INTO holdfast.evidence
+            SELECT \(session.store), u.rank, \(log.scope), \(log.author), u.header, u.signature
+            FROM unnest(\(each: kept.map(\.header.encoded)), \(each: kept.map(\.signature.bytes)))
+            WITH ORDINALITY u(header, signature, rank)
+            """)
+    }
+
+    func removeEvidence(of log: LogName) {
+        session.queue("DELETE FROM holdfast.evidence WHERE \(session.within(log))")
+    }
+
+    /// The known names among `names`, each with its commit if that is stored.
+    func losers(named names: [Digest]) -> Deferred<[Digest: CommitsMessage?]> {
+        session.queue(
+            for: names,
+            """
+            SELECT name, bytes FROM holdfast.loser
+            WHERE store = \(session.store) AND name = ANY(\(each: names.map(\.array)))
+            """
+        ).map { $0.reduce(into: [:]) { $0[$1.digest(0)] = .some(message(in: $1)) } }
+    }
+
+    func losers(
+        of node: NodeID, after number: UInt64, limit: Int
+    ) throws -> [(number: UInt64, message: CommitsMessage?)] {
+        try session.rows(
+            """
+            SELECT number, bytes FROM holdfast.loser WHERE store = \(session.store)
+            AND node = \(node.array) AND number > \(number) AND bytes IS NOT NULL
+            ORDER BY number LIMIT \(limit)
+            """
+        ).map { ($0.unsigned(0), message(in: $0)) }
+    }
+
+    /// Returns how many older commits of the node were dropped to make room.
+    func addLoser(_ name: Digest, of node: NodeID, message: CommitsMessage?) throws -> Int {
+        let known = try losers(named: [name]).get()[name]
+        if known != nil, message == nil { return 0 }
+        let united = message.map { known??.uniting($0) ?? $0 }
+        let ofNode: SQL = "store = \(session.store) AND node = \(node.array)"
+        session.queue(
+            """
+            INSERT INTO holdfast.loser SELECT \(session.store), coalesce(max(number), 0) + 1,
+            \(name.array), \(node.array), \(nullable: united.map { session.encrypted($0.encoded) })
+            FROM holdfast.loser WHERE \(ofNode) ON CONFLICT (store, name)
+            DO UPDATE SET number = excluded.number, node = excluded.node, bytes = excluded.bytes
+            """)
+        let limit = message == nil ? RuleLimits.savedLosers : RuleLimits.losers
+        let dropped = session.queue(
+            """
+            DELETE FROM holdfast.loser WHERE \(ofNode) AND number <= (
+                SELECT number FROM holdfast.loser WHERE \(ofNode)
+                ORDER BY number DESC LIMIT 1 OFFSET \(limit)) RETURNING 1
+            """)
+        return message == nil ? 0 : try dropped.get().count
+    }
+
+    private func message(in row: Row) -> CommitsMessage? {
+        row.cells[1].flatMap { try? CommitsMessage(decoding: session.decrypted($0)) }
+    }
+}

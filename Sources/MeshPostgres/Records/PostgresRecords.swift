@@ -1,0 +1,216 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Dispatch
+internal import MeshCore
+package import MeshCrypto
+package import MeshReplication
+package import MeshRules
+package import MeshStore
+package import MeshTrust
+internal import Synchronization
+
+/// Records in PostgreSQL. An ordinary transaction takes two round trips: facts, then changes.
+package final class PostgresRecords: RecordStore, LeasedStore {
+    private struct Writer {
+        /// The number of the current `WriterLease`.
+        var term: UInt64?
+        var state: WriterState?
+    }
+
+    private struct Outcome {
+        let committed: Committed
+        let state: WriterState
+        let revoked: RevokedLogs
+        let dirty: Set<Place>
+    }
+
+    /// Above this, digests are refreshed without waiting for anti-entropy to ask.
+    private static let dirtyLeavesMax = 4096
+
+    /// Only the lease holder serves, so every commit passes through this process.
+    package let news = CommitNews()
+    package let readers = Readers(count: 8)
+    let lease: Lease
+    let digests = DigestCache()
+    private let node: NodeID
+    private let trust: TrustDirectory
+    private let seal: StorageSeal?
+    private let expected: LeaseSighting?
+    private let queue = DispatchQueue(label: "mesh.store.writer")
+    private let writer = Mutex(Writer())
+    /// As of the last commit, for readers.
+    private let revoked = Mutex(RevokedLogs())
+
+    init(
+        _ settings: PostgresSettings, identity: DataDirectory.Identity, seal: StorageSeal?,
+        replacing expected: LeaseSighting?
+    ) {
+        lease = Lease(settings)
+        node = identity.certificate.node
+        trust = TrustDirectory(root: identity.root, own: identity.certificate)
+        self.seal = seal
+        self.expected = expected
+    }
+
+    /// Migrates the schema. `lease` then takes the lease at once, whoever holds it.
+    package convenience init(
+        _ settings: PostgresSettings, identity: DataDirectory.Identity, seal: StorageSeal?
+    ) throws {
+        try PostgresFailure.translating { try Schema.migrate(ConnectionPool(settings, size: 1)) }
+        self.init(settings, identity: identity, seal: seal, replacing: nil)
+    }
+
+    package var availability: Availability { lease.availability }
+    package var failureCount: Int { lease.failureCount }
+
+    private func session(_ transaction: Transaction) -> Session {
+        Session(transaction, trust: trust, seal: seal)
+    }
+
+    package func lease(
+        _ start: @escaping @Sendable (StoredStart?) -> StartDecision
+    ) throws -> WriterLease {
+        try writer.withLock { writer in
+            let (granted, summaries, dirty, revoked) = try PostgresFailure.translating {
+                try lease.acquire { transaction in
+                    let session = session(transaction)
+                    let granted = try Takeover(
+                        session: session, node: node, settings: lease.settings, keyID: seal?.name
+                    ).run(replacing: expected, start: start)
+                    let tables = DigestTables(session: session)
+                    let (summaries, dirty) = (tables.summaries(), tables.dirtyLeaves())
+                    let revoked = try trust.revokedLogs(TrustTables(session: session))
+                    return (granted, try summaries.get(), try dirty.get(), revoked)
+                }
+            }
+            writer = Writer(term: granted.number)
+            self.revoked.withLock { $0 = revoked }
+            digests.reset()
+            digests.update(summaries, of: [])
+            digests.markDirty(dirty)
+            return granted
+        }
+    }
+
+    package func perform(
+        _ transaction: RecordTransaction, under lease: WriterLease,
+        done: @escaping @Sendable (Result<Committed, StoreError>) -> Void
+    ) {
+        queue.async {
+            let result = Result { try self.commit(transaction, term: lease.number) }
+            if case .success(let committed) = result { self.news.tell(committed, under: lease) }
+            done(result.mapError { StoreError($0) })
+        }
+    }
+
+    private func commit(_ rules: RecordTransaction, term: UInt64) throws -> Committed {
+        try writer.withLock { writer in
+            guard writer.term == term else { throw StoreError.leaseLost }
+            var state = writer.state.take()
+            var attempts = 0
+            do {
+                let outcome = try lease.write { transaction in
+                    attempts += 1
+                    if attempts > 1 { trust.forgetRevocations() }
+                    let session = session(transaction)
+                    let changes = ChangeWriter(
+                        session, state: try state.take() ?? WriterState(loading: session),
+                        wall: rules.input.wall, expectsLeftovers: attempts > 1)
+                    return try run(rules, changes, in: session)
+                }
+                writer.state = outcome.state
+                revoked.withLock { $0 = outcome.revoked }
+                digests.markDirty(outcome.dirty)
+                return outcome.committed
+            } catch {
+                trust.forgetRevocations()
+                throw error
+            }
+        }
+    }
+
+    private func run(
+        _ rules: RecordTransaction, _ changes: ChangeWriter, in session: Session
+    ) throws -> Outcome {
+        var rules = rules
+        var needs = rules.begin()
+        var damage: Set<Damage> = []
+        let start = changes.state.position
+        while true {
+            let facts = try facts(needs, state: &changes.state, in: session)
+            damage.formUnion(facts.damage)
+            switch rules.resume(facts) {
+            case .more(let list, let more):
+                try changes.apply(list)
+                needs = more
+            case .done(let list, var conclusion):
+                try changes.apply(list)
+                changes.finish(from: start)
+                conclusion.counts.recordsRevoked = changes.recordsCut
+                conclusion.counts.losersDropped = changes.losersDropped
+                let end = changes.state.position
+                return Outcome(
+                    committed: Committed(
+                        conclusion: conclusion, feed: end,
+                        hasChanged: end != start || conclusion.epoch != nil, damage: damage),
+                    state: changes.state,
+                    revoked: try trust.revokedLogs(TrustTables(session: session)),
+                    dirty: changes.dirty)
+            }
+        }
+    }
+
+    private func facts(
+        _ needs: Needs, state: inout WriterState, in session: Session
+    ) throws -> Facts {
+        let rows = TrustTables(session: session)
+        session.damage = []
+        var facts = try FactLoader(session).load(needs, families: &state.families)
+        facts.revoked = try trust.revokedLogs(rows)
+        for node in needs.certificates {
+            facts.certificates[node] = try trust.certificates(of: node, rows)
+        }
+        facts.undoUsage = state.undo.classes
+        if needs.undoShares { facts.undoShares = state.undo.shares }
+        try PostgresSnapshot(session, revoked: facts.revoked, digests: digests)
+            .addInventories(needs, &facts)
+        facts.damage = session.damage
+        return facts
+    }
+
+    package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
+        let revoked = revoked.withLock { $0 }
+        return try lease.read {
+            try body(PostgresSnapshot(session($0), revoked: revoked, digests: digests))
+        }
+    }
+
+    package func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
+        if let error = availability.error { throw error }
+        return try body(DigestIndex(self))
+    }
+
+    func refreshDigests(of scopes: [Scope]) throws {
+        try writer.withLock { _ in
+            let summaries = try lease.write {
+                try DigestTables(session: session($0)).refresh(scopes)
+            }
+            digests.update(summaries, of: scopes)
+        }
+    }
+
+    package func catchUp() throws {
+        if digests.dirtyLeaves > Self.dirtyLeavesMax { try refreshDigests(of: digests.staleScopes) }
+    }
+
+    package func keep(_ certificate: Certificate) throws {
+        try writer.withLock { _ in
+            try lease.write { try trust.keep(certificate, TrustTables(session: session($0))) }
+        }
+    }
+
+    package func close() {
+        queue.sync {}
+        lease.release()
+    }
+}

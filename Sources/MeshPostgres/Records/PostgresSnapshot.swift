@@ -1,0 +1,292 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// A store as one transaction sees it.
+final class PostgresSnapshot: RecordSnapshot {
+    private let session: Session
+    private let revoked: RevokedLogs
+    private let digests: DigestCache
+    private let records: RecordQueries
+    private let logs: LogQueries
+    private let trustRows: TrustTables
+    private var readAhead: ReadAhead
+
+    init(_ session: Session, revoked: RevokedLogs, digests: DigestCache) {
+        self.session = session
+        self.revoked = revoked
+        self.digests = digests
+        records = RecordQueries(session: session)
+        logs = LogQueries(session: session)
+        trustRows = TrustTables(session: session)
+        readAhead = ReadAhead(records)
+    }
+
+    var mesh: MeshID { session.mesh }
+    var inventories: InventoryCache { session.trust.inventories }
+    var damage: Set<Damage> { session.damage }
+    private var store: SQL { session.store }
+
+    private func within(_ scope: Scope?) -> SQL {
+        scope.map { "store = \(store) AND scope = \($0)" } ?? "store = \(store)"
+    }
+
+    func facts(_ needs: Needs) throws -> Facts {
+        var families: [FamilyName: Family] = [:]
+        var facts = try FactLoader(session).load(needs, families: &families)
+        facts.revoked = revoked
+        // Uncached: an old snapshot must not fill the cache that the writer relies on.
+        for node in needs.certificates {
+            facts.certificates[node] = try session.trust.storedCertificates(of: node, trustRows)
+        }
+        if needs.undoShares { facts.undoShares = try UndoLedger.load(session).get().shares }
+        try addInventories(needs, &facts)
+        facts.damage = damage
+        return facts
+    }
+
+    // MARK: Keys
+
+    func versions(of key: KeyName) throws -> [(held: HeldVersion, position: FeedPosition)] {
+        try readAhead.versions(of: key).map(\.positioned)
+    }
+
+    func keys(
+        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+    ) throws -> [[UInt8]] {
+        let bound: SQL = including ? "key >= \(start)" : "key > \(start)"
+        let keys = try session.rows(
+            """
+            SELECT DISTINCT key FROM holdfast.record WHERE \(within(scope)) AND gone IS NULL
+            AND \(bound) ORDER BY key LIMIT \(limit)
+            """
+        ).map { $0.bytes(0) }
+        expect(keys, in: scope)
+        return keys
+    }
+
+    func contested(
+        in scope: Scope, after start: [UInt8], limit: Int
+    ) throws -> (keys: [[UInt8]], next: [UInt8]?) {
+        let rows = try session.rows(
+            """
+            SELECT key, count(*) FROM holdfast.record WHERE \(within(scope)) AND gone IS NULL
+            AND key > \(start) GROUP BY key ORDER BY key LIMIT \(limit + 1)
+            """)
+        let page = rows.prefix(limit)
+        let keys = page.filter { $0.int(1) > 1 }.map { $0.bytes(0) }
+        expect(keys, in: scope)
+        return (keys, rows.count > limit ? page.last?.bytes(0) : nil)
+    }
+
+    private func expect(_ keys: [[UInt8]], in scope: Scope) {
+        readAhead.expect(
+            keys.compactMap { try? KeyName(scope: scope, key: RecordKey(validating: $0)) })
+    }
+
+    // MARK: Logs
+
+    func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
+        let pending = logs.evidence(where: within(scope))
+        let ends = try logs.ends(where: "\(within(scope)) ORDER BY number + 0 DESC").get()
+        let sealed = ScopeLives(seals: ends.filter(\.log.author.life.isSeal).map(\.signed.header))
+        let listed = ends.filter { sealed.isSealed($0.log.author, through: $0.head.frontier) }
+        let spent = try records.empty(among: listed.map(\.log), liveOnly: true).get()
+        let evidence = try pending.get()
+        return ends.filter { !$0.log.author.life.isSeal && !spent.contains($0.log) }.prefix(limit)
+            .map { end in
+                var head = end.head
+                head.shown = logs.shown(by: evidence[end.log])
+                return (end.log, head)
+            }
+    }
+
+    func head(of log: LogName) throws -> LogHead {
+        let evidence = logs.evidence(where: session.within(log))
+        guard var head = try logs.ends(where: session.within(log)).get().first?.head else {
+            return .none
+        }
+        head.shown = logs.shown(by: try evidence.get()[log])
+        return head
+    }
+
+    func end(
+        of log: LogName
+    ) throws -> (frontier: UInt64, header: CommitHeader, signature: Signature)? {
+        try logs.ends(where: session.within(log)).get().first
+            .map { ($0.head.frontier, $0.signed.header, $0.signed.signature) }
+    }
+
+    private func seals(in scope: Scope?) -> Deferred<[CommitHeader]> {
+        logs.ends(where: "\(within(scope)) AND \(LogQueries.isSeal)").map {
+            $0.map(\.signed.header)
+        }
+    }
+
+    func sealedLogs(in scope: Scope) throws -> [Author: UInt64] {
+        let listed = try seals(in: scope).get().flatMap(\.inheritedEnds)
+        return Dictionary(listed.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
+    }
+
+    func knownCounts() throws -> [Scope: UInt64] {
+        let pending = seals(in: nil)
+        var ends: [Scope: [Dot]] = [:]
+        for row in try session.rows(
+            "SELECT scope, author, frontier FROM holdfast.log WHERE store = \(store)")
+        {
+            let log = try row.log()
+            ends[log.scope, default: []].append(Dot(author: log.author, sequence: row.unsigned(2)))
+        }
+        let seals = Dictionary(grouping: try pending.get(), by: \.scope)
+        return ends.reduce(into: [:]) { known, entry in
+            let count = ComparedLogs.knownCount(ends: entry.value, seals: seals[entry.key] ?? [])
+            if count > 0 { known[entry.key] = count }
+        }
+    }
+
+    // MARK: Records and commits
+
+    func liveRecords(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> [(held: HeldVersion, position: FeedPosition)] {
+        let rows = try records.verified(where: live(in: log, after: sequence, limit: limit)).get()
+        readAhead.expect(rows.map { KeyName(scope: log.scope, key: $0.held.record.key) })
+        return rows.map(\.positioned)
+    }
+
+    func firstTold(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> (position: FeedPosition?, count: Int) {
+        let row = try session.rows(
+            """
+            SELECT min(arrival), count(*) FROM (SELECT arrival FROM holdfast.record
+            WHERE \(live(in: log, after: sequence, limit: limit))) r
+            """)[0]
+        return (row.isNull(0) ? nil : FeedPosition(column: row.unsigned(0)), row.int(1))
+    }
+
+    private func live(in log: LogName, after sequence: UInt64, limit: Int) -> SQL {
+        """
+        \(session.within(log)) AND sequence > \(sequence) AND share IS NULL
+        ORDER BY sequence LIMIT \(limit)
+        """
+    }
+
+    func rows(of log: LogName, in range: ClosedRange<UInt64>) throws -> [StoredRow] {
+        try readAhead.records(of: log, in: range).map {
+            StoredRow(
+                sequence: $0.held.dot.sequence, id: $0.held.id, bytes: $0.bytes,
+                isLive: $0.share == nil)
+        }
+    }
+
+    func commits(
+        of log: LogName, after sequence: UInt64, limit: Int
+    ) throws -> (commits: [HeldCommit], next: UInt64?) {
+        try CommitQueries(session: session).page(of: log, after: sequence, limit: limit)
+    }
+
+    func commit(of log: LogName, holding sequence: UInt64) throws -> HeldCommit? {
+        let span = Span(log: log, range: sequence...sequence)
+        return try CommitQueries(session: session).overlapping([span]).get().first
+    }
+
+    func commits(
+        afterScrub cursor: ScrubCursor, limit: Int
+    ) throws -> (commits: [HeldCommit], next: ScrubCursor?) {
+        try CommitQueries(session: session).page(after: cursor, limit: limit)
+    }
+
+    // MARK: Feed
+
+    func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry] {
+        let page = try FeedQueries(session: session).page(after: position, limit: limit)
+        readAhead.expect(page.map(\.key))
+        return page.map(\.entry)
+    }
+
+    func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
+        try FeedQueries(session: session).canResume(at: position, of: epoch) ? position : nil
+    }
+
+    // MARK: Counts
+
+    func liveCount(in scope: Scope) throws -> Int {
+        try session.rows("SELECT live FROM holdfast.tally WHERE \(within(scope))").first?.int(0)
+            ?? 0
+    }
+
+    func holeCount(in scope: Scope?) throws -> Int {
+        try session.rows("SELECT count(*) FROM holdfast.hole WHERE \(within(scope))")[0].int(0)
+    }
+
+    /// The size of the tables, which all stores of the database share.
+    func byteCount() throws -> Int {
+        try session.rows(
+            """
+            SELECT sum(pg_total_relation_size(oid))::bigint FROM pg_class
+            WHERE relnamespace = 'holdfast'::regnamespace AND relkind = 'r'
+            """)[0].int(0)
+    }
+
+    // MARK: Forks and trust
+
+    func logsWithEvidence(in scope: Scope?) throws -> [LogName] {
+        try session.rows(
+            "SELECT DISTINCT scope, author FROM holdfast.evidence WHERE \(within(scope))"
+        ).map { try $0.log() }
+    }
+
+    func evidence(of log: LogName) throws -> [(header: CommitHeader, signature: Signature)] {
+        try logs.evidence(where: session.within(log)).get()[log]?.map { ($0.header, $0.signature) }
+            ?? []
+    }
+
+    func nodesWithLosers() throws -> [NodeID] {
+        try session.rows(
+            "SELECT DISTINCT node FROM holdfast.loser WHERE store = \(store) AND bytes IS NOT NULL"
+        ).compactMap { NodeID($0.bytes(0)) }
+    }
+
+    func losers(
+        of node: NodeID, after number: UInt64, limit: Int
+    ) throws -> [(number: UInt64, message: CommitsMessage?)] {
+        try ForkTables(session: session).losers(of: node, after: number, limit: limit)
+    }
+
+    func certificates() throws -> [Certificate] {
+        try trustRows.certificateRows().compactMap { session.trust.verified($0.bytes) }
+    }
+
+    func revocations() throws -> [Revocation] { try session.trust.revocations(trustRows) }
+
+    func retired() throws -> [NodeID] { try session.trust.retired(trustRows) }
+
+    func retiredCertificates() throws -> [Certificate] {
+        try session.trust.retiredCertificates(trustRows)
+    }
+
+    // MARK: Digests, as last computed. `DigestIndex` brings them up to date.
+
+    func scopes() -> [Scope] { digests.scopes }
+
+    func trie(of scope: Scope) -> AuthorTrie { digests.trie(of: scope) }
+
+    func children(of author: Author, in scope: Scope, level: Int, index: UInt64) throws -> [Digest]
+    {
+        let parent = DigestTables.Node(LogName(scope: scope, author: author), level, at: index)
+        let stored = try DigestTables(session: session).children(of: [parent]).get()
+        return parent.children.map { stored[$0] ?? .zero }
+    }
+
+    func liveBits(of author: Author, in scope: Scope, leaf: UInt64) throws -> LeafBits {
+        let place = Place(LogName(scope: scope, author: author), leaf)
+        let records = try DigestTables(session: session).records(in: [place]).get()[place] ?? []
+        return LeafBits(records.reduce(0) { $0 | 1 << UInt64($1.offset) })
+    }
+}

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// A transaction on one store, with what is needed to decode and verify its rows.
+final class Session {
+    let transaction: Transaction
+    let trust: TrustDirectory
+    let mesh: MeshID
+    private let seal: StorageSeal?
+    /// Corrupt rows that were read.
+    var damage: Set<Damage> = []
+
+    init(_ transaction: Transaction, trust: TrustDirectory, seal: StorageSeal?) {
+        self.transaction = transaction
+        self.trust = trust
+        self.seal = seal
+        mesh = trust.root.meshID
+    }
+
+    var store: SQL { transaction.store }
+
+    @discardableResult
+    func queue(_ statement: SQL) -> Deferred<[Row]> { transaction.queue(statement) }
+
+    /// Queues a statement about a batch, unless the batch is empty.
+    @discardableResult
+    func queue(for batch: some Collection, _ statement: @autoclosure () -> SQL) -> Deferred<[Row]> {
+        batch.isEmpty ? Deferred { [] } : queue(statement())
+    }
+
+    func rows(_ statement: SQL) throws -> [Row] { try transaction.rows(statement) }
+
+    /// The condition for the rows of one log.
+    func within(_ log: LogName) -> SQL {
+        "store = \(store) AND scope = \(log.scope) AND author = \(log.author)"
+    }
+
+    /// The condition for the rows of the log that a batch `u` names.
+    var withinEach: SQL { "store = \(store) AND scope = u.scope AND author = u.author" }
+
+    func encrypted(_ bytes: [UInt8]) -> [UInt8] { seal?.seal(bytes) ?? bytes }
+
+    /// Returns no bytes for a corrupt ciphertext, which then fails verification.
+    func decrypted(_ bytes: [UInt8]) -> [UInt8] { seal.map { $0.open(bytes) ?? [] } ?? bytes }
+}
+
+/// A range of sequence numbers, or of other indexes, in one log.
+struct Span {
+    let log: LogName
+    let range: ClosedRange<UInt64>
+
+    static func all(_ ranges: [LogName: [ClosedRange<UInt64>]]) -> [Span] {
+        ranges.flatMap { log, ranges in ranges.map { Span(log: log, range: $0) } }
+    }
+}
+
+/// One sequence number, or another index, in one log.
+struct Place: Hashable {
+    let log: LogName
+    let number: UInt64
+
+    init(_ log: LogName, _ number: UInt64) { (self.log, self.number) = (log, number) }
+}
+
+/// Batches, as a table `u`.
+extension SQL {
+    static func columns(of logs: [LogName]) -> SQL {
+        "\(each: logs.map(\.scope)), \(each: logs.map(\.author))"
+    }
+
+    static func batch(_ logs: [LogName]) -> SQL { "unnest(\(columns(of: logs))) u(scope, author)" }
+
+    static func batch(_ places: [Place]) -> SQL {
+        """
+        unnest(\(columns(of: places.map(\.log))), \(each: places.map(\.number)))
+        u(scope, author, number)
+        """
+    }
+
+    static func batch(_ spans: [Span]) -> SQL {
+        """
+        unnest(\(columns(of: spans.map(\.log))), \(each: spans.map(\.range.lowerBound)),
+        \(each: spans.map(\.range.upperBound))) u(scope, author, low, high)
+        """
+    }
+
+    /// The authors of a family lie between `low` and `high`.
+    static func batch(_ families: [FamilyName]) -> SQL {
+        """
+        unnest(\(each: families.map(\.scope)),
+        \(each: families.map { Author(node: $0.node, life: Life(0)) }),
+        \(each: families.map { Author(node: $0.node, life: Life(.max)) })) u(scope, low, high)
+        """
+    }
+}
+
+extension Scope: SQLValue {
+    static var sqlType: SQLType { .text }
+    var sqlBytes: [UInt8]? { Array(description.utf8) }
+}
+
+extension Author: SQLValue {
+    static var sqlType: SQLType { .bytea }
+    var sqlBytes: [UInt8]? {
+        var writer = WireWriter(reserving: Self.byteCount)
+        writer.author(self)
+        return writer.bytes
+    }
+}
+
+extension Row {
+    /// The log that the first two columns name. PostgreSQL's page checksums protect these.
+    func log() throws -> LogName {
+        var reader = WireReader(bytes(1))
+        guard let scope = Scope(text(0)), let author = try? reader.author() else {
+            throw PostgresFailure(.permanent, "a row has an invalid scope or author")
+        }
+        return LogName(scope: scope, author: author)
+    }
+
+    func digest(_ column: Int) -> Digest { Digest(bytes(column)) ?? .zero }
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// The part of the transaction that takes the lease which concerns the store's own state.
+struct Takeover {
+    let session: Session
+    let node: NodeID
+    let settings: PostgresSettings
+    /// The ID of the key that encrypts the records.
+    let keyID: Digest?
+
+    /// Creates the store if needed, locks its row, and records the start of a new process.
+    ///
+    /// - Parameter expected: The state in which the lease must still be; nil takes it regardless.
+    func run(
+        replacing expected: LeaseSighting?, start: (StoredStart?) -> StartDecision
+    ) throws -> WriterLease {
+        let store = session.store
+        session.queue(
+            """
+            INSERT INTO holdfast.store(store, node, seal)
+            VALUES(\(store), \(node.array), \(nullable: keyID?.array)) ON CONFLICT DO NOTHING
+            """)
+        let sighting = try Standby.sight(
+            in: session.transaction, of: node, store: settings.store, isLocking: true)
+        guard expected == nil || expected == sighting else { throw StoreError.leaseLost }
+        let frontiers = LogQueries(session: session).frontiers(of: node)
+        let row = try session.rows(
+            """
+            SELECT seal, term, life, incarnation, epoch, arrival FROM holdfast.store
+            WHERE store = \(store)
+            """)[0]
+        guard row.cells[0] == keyID?.array else {
+            throw StoreError.unusable(
+                "the records of store \(settings.store) are encrypted with a different key")
+        }
+        let (life, position) = (Life(row.bits(2)), FeedPosition(column: row.unsigned(5)))
+        let stored = StoredStart(
+            node: node, life: life, incarnation: Incarnation(row.bits(3)), epoch: row.bytes(4),
+            position: position,
+            written: try frontiers.get().filter { $0.key.author.life == life }.values.reduce(0, &+))
+        let lease = WriterLease(
+            number: row.unsigned(1) + 1, start: start(row.isNull(2) ? nil : stored), feed: position)
+        save(lease)
+        return lease
+    }
+
+    private func save(_ lease: WriterLease) {
+        let (store, start) = (session.store, lease.start)
+        session.queue(
+            """
+            UPDATE holdfast.store SET term = \(lease.number), epoch = \(start.epoch),
+            life = \(Int64(bitPattern: start.life.value)),
+            incarnation = \(Int64(bitPattern: start.incarnation.value)) WHERE store = \(store)
+            """)
+        session.queue(
+            """
+            INSERT INTO holdfast.epoch
+            VALUES(\(store), \(start.epoch), \(lease.feed.column), \(lease.number))
+            ON CONFLICT DO NOTHING
+            """)
+        session.queue(
+            """
+            DELETE FROM holdfast.epoch WHERE store = \(store) AND term <= (
+                SELECT term FROM holdfast.epoch WHERE store = \(store)
+                ORDER BY term DESC LIMIT 1 OFFSET \(StoreLimits.epochs))
+            """)
+    }
+}

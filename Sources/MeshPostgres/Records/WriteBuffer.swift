@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+
+/// Collects the frequent writes beside the records, and sends one statement per table.
+struct WriteBuffer {
+    struct Notice: Hashable {
+        let scope: Scope
+        let key: [UInt8]
+    }
+
+    /// By their first sequence number; a nil value deletes the commit.
+    var commits: [Place: HeldCommit?] = [:]
+    var heads: [LogName: (head: LogHead, signed: SignedHeader)] = [:]
+    var notices: [Notice: FeedPosition] = [:]
+    /// By how much the number of live records changes.
+    var tallies: [Scope: Int] = [:]
+    var answers: [(name: String, answer: StoredAnswer)] = []
+
+    mutating func flush(to session: Session, state: inout WriterState) {
+        defer { self = WriteBuffer() }
+        writeCommits(session)
+        writeHeads(session, lastNumber: &state.logNumber)
+        AnswerTable(session: session).add(answers, counters: &state.answers)
+        session.queue(
+            for: notices,
+            """
+            INSERT INTO holdfast.notice SELECT \(session.store), * FROM unnest(
+            \(each: notices.values.map(\.column)), \(each: notices.keys.map(\.scope)),
+            \(each: notices.keys.map(\.key)))
+            ON CONFLICT (store, scope, key) DO UPDATE SET arrival = excluded.arrival
+            """)
+        let changed = tallies.filter { $0.value != 0 }
+        session.queue(
+            for: changed,
+            """
+            INSERT INTO holdfast.tally AS t SELECT \(session.store), *
+            FROM unnest(\(each: Array(changed.values)), \(each: Array(changed.keys)))
+            ON CONFLICT (store, scope) DO UPDATE SET live = t.live + excluded.live
+            """)
+    }
+
+    private func writeCommits(_ session: Session) {
+        let deleted = commits.filter { $0.value == nil }.map(\.key)
+        session.queue(
+            for: deleted,
+            """
+            DELETE FROM holdfast.batch b USING \(SQL.batch(deleted)) WHERE b.store = \(session.store)
+            AND b.scope = u.scope AND b.author = u.author AND b.first = u.number
+            """)
+        let all = commits.values.compactMap(\.self).sorted { $0.header.first < $1.header.first }
+        session.queue(
+            for: all,
+            """
+            INSERT INTO holdfast.batch SELECT \(session.store), * FROM unnest(
+            \(each: all.map(\.header.first)), \(each: all.map(\.header.last)),
+            \(SQL.columns(of: all.map(\.header.log))), \(each: all.map(\.header.encoded)),
+            \(each: all.map(\.signature.bytes)), \(each: all.map(\.proof.encoded)),
+            \(each: all.map(\.parity.stored))) ON CONFLICT (store, scope, author, first)
+            DO UPDATE SET last = excluded.last, header = excluded.header,
+            signature = excluded.signature, proof = excluded.proof, parity = excluded.parity
+            """)
+    }
+
+    /// Every row is offered a new number, which only a new log takes.
+    private func writeHeads(_ session: Session, lastNumber: inout Int) {
+        let numbers = (0..<heads.count).map { [lastNumber] in lastNumber + 1 + $0 }
+        lastNumber += heads.count
+        session.queue(
+            for: heads,
+            """
+            INSERT INTO holdfast.log SELECT \(session.store), * FROM unnest(\(each: numbers),
+            \(each: heads.values.map(\.head.frontier)), \(SQL.columns(of: Array(heads.keys))),
+            \(each: heads.values.map(\.signed.header.encoded)),
+            \(each: heads.values.map(\.signed.signature.bytes)),
+            \(each: heads.values.map(\.head.id.array))) ON CONFLICT (store, scope, author)
+            DO UPDATE SET frontier = excluded.frontier, header = excluded.header,
+            signature = excluded.signature, head = excluded.head
+            """)
+    }
+}

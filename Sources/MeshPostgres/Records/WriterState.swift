@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshRules
+internal import MeshStore
+
+/// What the writer keeps in memory between transactions.
+///
+/// A transaction takes the state and hands it back only if it commits. After a failure the next
+/// transaction loads it again, so nothing has to be undone.
+struct WriterState: Sendable {
+    /// The end of the feed.
+    var position: FeedPosition
+    /// The highest number that a log was given.
+    var logNumber: Int
+    var answers: AnswerTable.Counters
+    var undo: UndoLedger
+    var families: [FamilyName: Family] = [:]
+
+    init(loading session: Session) throws {
+        let (answers, undo) = (AnswerTable(session: session).counters(), UndoLedger.load(session))
+        let row = try session.rows(
+            """
+            SELECT arrival, (SELECT max(number) FROM holdfast.log WHERE store = \(session.store))
+            FROM holdfast.store WHERE store = \(session.store)
+            """)[0]
+        position = FeedPosition(column: row.unsigned(0))
+        logNumber = row.int(1)
+        self.answers = try answers.get()
+        self.undo = try undo.get()
+    }
+}
+
+/// How many superseded records are retained, by share and by class.
+struct UndoLedger: Sendable {
+    private(set) var shares: [UndoShare: UndoUsage] = [:]
+    private(set) var classes: [UndoClass: UndoUsage] = [:]
+
+    static func load(_ session: Session) -> Deferred<UndoLedger> {
+        session.queue(
+            """
+            SELECT share, count(*), sum(length(bytes)) FROM holdfast.record
+            WHERE store = \(session.store) AND share IS NOT NULL GROUP BY share
+            """
+        ).map { rows in
+            rows.reduce(into: UndoLedger()) {
+                $0.add(rows: $1.int(1), bytes: $1.int(2), to: UndoShare(number: Int64($1.int(0))))
+            }
+        }
+    }
+
+    mutating func add(rows: Int, bytes: Int, to share: UndoShare) {
+        func adding(_ usage: UndoUsage?) -> UndoUsage {
+            UndoUsage(rows: (usage?.rows ?? 0) + rows, bytes: (usage?.bytes ?? 0) + bytes)
+        }
+        let usage = adding(shares[share])
+        shares[share] = usage.rows == 0 ? nil : usage
+        classes[share.undo] = adding(classes[share.undo])
+    }
+}

@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshStore
+
+/// The tables, in the schema `holdfast`, and their migrations.
+///
+/// `store` leads every key and no transaction spans two stores. An `author` is a node ID followed
+/// by the writer generation, little-endian. `arrival` and `gone` are feed positions.
+enum Schema {
+    /// Each step raises the version by one. Append new steps; never change a released one.
+    static let migrations: [[SQL]] = [initial]
+
+    private static let initial: [SQL] = [
+        // The lease: `beats` counts all of the holder's transactions, `commits` those with data.
+        """
+        CREATE TABLE holdfast.store(store bigint PRIMARY KEY, node bytea NOT NULL, seal bytea,
+            holder bytea, lease_seconds bigint NOT NULL DEFAULT 0, term bigint NOT NULL DEFAULT 0,
+            beats bigint NOT NULL DEFAULT 0, commits bigint NOT NULL DEFAULT 0, life bigint,
+            incarnation bigint, epoch bytea, arrival bigint NOT NULL DEFAULT 0)
+            WITH (fillfactor = 10)
+        """,
+        """
+        CREATE TABLE holdfast.epoch(store bigint, name bytea, start bigint NOT NULL,
+            term bigint NOT NULL, PRIMARY KEY(store, name))
+        """,
+        // A superseded record has `gone`, `share`, `by_author` and `by_sequence`; a live one none.
+        // Each partial index tests another of them, so a query chooses its index by its condition.
+        """
+        CREATE TABLE holdfast.record(store bigint, sequence bigint, arrival bigint NOT NULL,
+            merge bigint NOT NULL, gone bigint, share bigint, by_sequence bigint, author bytea,
+            scope text COLLATE "C", by_author bytea, key bytea NOT NULL, id bytea NOT NULL,
+            bytes bytea NOT NULL, PRIMARY KEY(store, author, scope, sequence))
+        """,
+        "CREATE INDEX record_feed ON holdfast.record(store, arrival)",
+        "CREATE INDEX record_key ON holdfast.record(store, scope, key) WHERE gone IS NULL",
+        "CREATE INDEX record_gone ON holdfast.record(store, gone) WHERE gone IS NOT NULL",
+        "CREATE INDEX record_share ON holdfast.record(store, share, gone) WHERE share IS NOT NULL",
+        """
+        CREATE INDEX record_by ON holdfast.record(store, by_author, scope, by_sequence)
+            WHERE by_author IS NOT NULL
+        """,
+        """
+        CREATE TABLE holdfast.batch(store bigint, first bigint, last bigint NOT NULL,
+            scope text COLLATE "C", author bytea, header bytea NOT NULL, signature bytea NOT NULL,
+            proof bytea NOT NULL, parity bytea NOT NULL, PRIMARY KEY(store, scope, author, first))
+        """,
+        """
+        CREATE TABLE holdfast.log(store bigint, number bigint NOT NULL, frontier bigint NOT NULL,
+            scope text COLLATE "C", author bytea, header bytea NOT NULL, signature bytea NOT NULL,
+            head bytea NOT NULL, root bytea, PRIMARY KEY(store, scope, author))
+            WITH (fillfactor = 50)
+        """,
+        "CREATE INDEX log_number ON holdfast.log(store, number)",
+        """
+        CREATE TABLE holdfast.tally(store bigint, live bigint NOT NULL, scope text COLLATE "C",
+            PRIMARY KEY(store, scope)) WITH (fillfactor = 50)
+        """,
+        // Feed entries of keys whose records were removed.
+        """
+        CREATE TABLE holdfast.notice(store bigint, arrival bigint NOT NULL, scope text COLLATE "C",
+            key bytea, PRIMARY KEY(store, scope, key))
+        """,
+        "CREATE INDEX notice_feed ON holdfast.notice(store, arrival)",
+        // The digest trees, and the leaves that changed since they were computed.
+        """
+        CREATE TABLE holdfast.digest(store bigint, level bigint, place bigint,
+            scope text COLLATE "C", author bytea, hash bytea NOT NULL,
+            PRIMARY KEY(store, scope, author, level, place)) WITH (fillfactor = 80)
+        """,
+        """
+        CREATE TABLE holdfast.dirty(store bigint, leaf bigint, scope text COLLATE "C", author bytea,
+            PRIMARY KEY(store, scope, author, leaf))
+        """,
+        """
+        CREATE TABLE holdfast.hole(store bigint, sequence bigint, scope text COLLATE "C",
+            author bytea, PRIMARY KEY(store, scope, author, sequence))
+        """,
+        """
+        CREATE TABLE holdfast.evidence(store bigint, rank bigint, scope text COLLATE "C",
+            author bytea, header bytea NOT NULL, signature bytea NOT NULL,
+            PRIMARY KEY(store, scope, author, rank))
+        """,
+        """
+        CREATE TABLE holdfast.loser(store bigint, number bigint NOT NULL, name bytea,
+            node bytea NOT NULL, bytes bytea, PRIMARY KEY(store, name))
+        """,
+        "CREATE INDEX loser_node ON holdfast.loser(store, node, number)",
+        """
+        CREATE TABLE holdfast.certificate(store bigint, node bytea, hash bytea,
+            bytes bytea NOT NULL, PRIMARY KEY(store, node, hash))
+        """,
+        """
+        CREATE TABLE holdfast.revocation(store bigint, hash bytea, bytes bytea NOT NULL,
+            PRIMARY KEY(store, hash))
+        """,
+        // Responses by the hash of their idempotency key. Those of neighbours count downwards.
+        """
+        CREATE TABLE holdfast.answer(store bigint, number bigint NOT NULL, name bytea,
+            bytes bytea NOT NULL, PRIMARY KEY(store, name))
+        """,
+        "CREATE INDEX answer_number ON holdfast.answer(store, number)",
+        """
+        CREATE TABLE holdfast.note(store bigint, kind text COLLATE "C", name bytea,
+            value bytea NOT NULL, PRIMARY KEY(store, kind, name))
+        """,
+    ]
+
+    /// The version in the database, 0 if it has no tables yet. Throws if it is too new.
+    static func version(in transaction: Transaction) throws -> Int {
+        let table = try transaction.rows("SELECT to_regclass('holdfast.version')::text")
+        guard table.first?.isNull(0) == false else { return 0 }
+        let found = try transaction.rows("SELECT max(version) FROM holdfast.version")[0].int(0)
+        guard (0...migrations.count).contains(found) else {
+            throw StoreError.newerSchema(found: found, known: migrations.count)
+        }
+        return found
+    }
+
+    /// Applies the missing steps in one transaction. Several processes may try at once.
+    static func migrate(_ pool: ConnectionPool) throws {
+        for attemptsLeft in (0..<3).reversed() {
+            do {
+                return try Transaction.run(.write, on: pool, body: migrate)
+            } catch let failure as PostgresFailure
+                where attemptsLeft > 0 && [.duplicate, .conflict].contains(failure.kind)
+            {
+                // Another process created the same objects first.
+            }
+        }
+    }
+
+    private static func migrate(in transaction: Transaction) throws {
+        let seen = try version(in: transaction)
+        if seen == migrations.count { return }
+        if seen == 0 {
+            // An administrator may have created the schema for a role that is not allowed to.
+            if try transaction.rows("SELECT to_regnamespace('holdfast')::text")[0].isNull(0) {
+                transaction.queue("CREATE SCHEMA holdfast")
+            }
+            transaction.queue(
+                "CREATE TABLE IF NOT EXISTS holdfast.version(version bigint PRIMARY KEY)")
+        }
+        transaction.queue("LOCK TABLE holdfast.version IN EXCLUSIVE MODE")
+        for index in try version(in: transaction)..<migrations.count {
+            for statement in migrations[index] { transaction.queue(statement) }
+            transaction.queue("INSERT INTO holdfast.version VALUES(\(index + 1))")
+        }
+        try transaction.commit()
+    }
+}

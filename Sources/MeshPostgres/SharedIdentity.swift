@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshStore
+internal import MeshTrust
+
+/// Carries the identity files that change after a join to a standby's data directory: the root
+/// document, the rotated mesh secrets and an approved certificate.
+///
+/// Each is verified and adopted as if a peer had sent it, so nothing is ever downgraded.
+enum SharedIdentity {
+    private static let rootName = Array("root".utf8)
+    private static let certificateName = Array("certificate".utf8)
+    private static let secretsName = Array("secrets".utf8)
+
+    static func notes(of identity: DataDirectory.Identity) -> [PostgresNotes.Note] {
+        var secrets = WireWriter()
+        for change in identity.secrets.changes { secrets.medium(change.encoded) }
+        return [
+            (rootName, identity.root.carried), (certificateName, identity.certificate.encoded),
+            (secretsName, secrets.bytes),
+        ]
+    }
+
+    /// Updates the files with whatever is newer in `notes`, and returns the resulting identity.
+    static func adopt(
+        _ notes: [PostgresNotes.Note], into directory: DataDirectory
+    ) throws -> DataDirectory.Identity {
+        func value(_ name: [UInt8]) -> [UInt8] { notes.first { $0.name == name }?.value ?? [] }
+        let old = try directory.identity()
+        var root = old.root
+        if let next = try? RootDocument(carried: value(rootName), of: root.meshID),
+            try directory.adopt(next)
+        {
+            root = next
+        }
+        var secrets = WireReader(value(secretsName))
+        while let bytes = try? secrets.medium("mesh secret", limit: SecretDocument.byteCount) {
+            guard let change = try? SecretDocument(decoding: bytes, root: root) else { continue }
+            _ = try directory.adopt(change, root: root)
+        }
+        if let approved = try? Certificate(decoding: value(certificateName), root: root) {
+            _ = try directory.adopt(approved, instead: old.certificate)
+        }
+        return try directory.identity()
+    }
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// A record store in a database server, which can be unreachable or pass to another process.
+package protocol LeasedStore: Sendable {
+    /// The state of the lease. Never blocks.
+    var availability: Availability { get }
+
+    /// How many operations have failed since the lease was taken.
+    var failureCount: Int { get }
+}
+
+/// Whether a leased store can be written, and if not, why.
+package enum Availability: Equatable, Sendable {
+    case available
+    /// Writes fail, but no other process can have taken over yet.
+    case interrupted(String)
+    /// The lease could not be renewed in time, so a standby may have taken over.
+    case expired(String)
+    /// The process must restart: its memory no longer matches the database.
+    case lost(String)
+
+    /// The error with which writes fail.
+    package var error: StoreError? {
+        switch self {
+        case .available: nil
+        case .interrupted(let reason), .expired(let reason), .lost(let reason): .unavailable(reason)
+        }
+    }
+
+    /// Whether this process is certainly the only one that acts as the node.
+    package var isExclusive: Bool {
+        switch self {
+        case .available, .interrupted: true
+        case .expired, .lost: false
+        }
+    }
+}
+
+extension Store {
+    /// A store that owns its database files is always available.
+    package var availability: Availability { leased?.availability ?? .available }
+
+    /// Makes reads go to the database, so that none is answered without it.
+    package func dropCaches() { caches.invalidateAll() }
+}

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+
+/// The orders of one server of a `Crowd`: 300 bytes each, in a commit of their own.
+struct OrderLog {
+    static let namespace = "orders"
+
+    private let site: String
+    private let key: SigningKey
+    private let mesh: MeshID
+    private var last: CommitHeader?
+
+    init(site: String, key: SigningKey, mesh: MeshID) {
+        (self.site, self.key, self.mesh) = (site, key, mesh)
+    }
+
+    mutating func next(under policy: NamespacePolicy, at wall: UInt64) throws -> CommitsMessage {
+        let scope = policy.scope(of: Self.namespace, site: site)
+        let author = Author(node: key.publicKey.node, life: Life(1))
+        let sequence = (last?.last ?? 0) + 1
+        let record = Record(
+            kind: .put, stamp: HybridTime(0).next(wall: wall), key: try RecordKey("o\(sequence)"),
+            context: Context([]), contentType: "text/plain",
+            body: Array(Hex.encode(Sodium.random(150)).utf8)
+        ).encoded
+        let commit = Commit(
+            signing: [record], ids: [Record.id(of: record, in: mesh)], scope: scope, author: author,
+            first: sequence, previous: last?.id(in: mesh) ?? .zero,
+            policy: policy.id(for: Self.namespace, in: mesh), inherits: [], key: key, mesh: mesh)
+        last = commit.header
+        return CommitsMessage(
+            scope: scope, author: author, after: sequence - 1, through: sequence, commits: [commit])
+    }
+}
