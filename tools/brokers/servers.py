@@ -44,10 +44,10 @@ class Daemon:
 
     process: subprocess.Popen[bytes]
 
-    def __init__(self, sandbox: Sandbox, tls: Certificates | None = None) -> None:
+    def __init__(self, sandbox: Sandbox, tls: Certificates | None = None, name: str = "") -> None:
         self.sandbox, self.tls = sandbox, tls
         self.port, self.tls_port = free_port(), free_port()
-        self.folder = sandbox.path / type(self).__name__.lower()
+        self.folder = sandbox.path / (name or type(self).__name__.lower())
         self.folder.mkdir(mode=0o700)
         self.log = self.folder.with_suffix(".log")
 
