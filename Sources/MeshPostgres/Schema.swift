@@ -6,6 +6,9 @@ internal import MeshStore
 ///
 /// `store` leads every key and no transaction spans two stores. An `author` is a node ID followed
 /// by the writer generation, little-endian. `arrival` and `gone` are feed positions.
+///
+/// Every secondary index is partial, even where its condition always holds, so only a query on
+/// that column can use it. With stale statistics the planner would pick any index for `store`.
 enum Schema {
     /// Each step raises the version by one. Append new steps; never change a released one.
     static let migrations: [[SQL]] = [initial]
@@ -24,14 +27,13 @@ enum Schema {
             term bigint NOT NULL, PRIMARY KEY(store, name))
         """,
         // A superseded record has `gone`, `share`, `by_author` and `by_sequence`; a live one none.
-        // Each partial index tests another of them, so a query chooses its index by its condition.
         """
         CREATE TABLE holdfast.record(store bigint, sequence bigint, arrival bigint NOT NULL,
             merge bigint NOT NULL, gone bigint, share bigint, by_sequence bigint, author bytea,
             scope text COLLATE "C", by_author bytea, key bytea NOT NULL, id bytea NOT NULL,
             bytes bytea NOT NULL, PRIMARY KEY(store, author, scope, sequence))
         """,
-        "CREATE INDEX record_feed ON holdfast.record(store, arrival)",
+        "CREATE INDEX record_feed ON holdfast.record(store, arrival) WHERE arrival IS NOT NULL",
         "CREATE INDEX record_key ON holdfast.record(store, scope, key) WHERE gone IS NULL",
         "CREATE INDEX record_gone ON holdfast.record(store, gone) WHERE gone IS NOT NULL",
         "CREATE INDEX record_share ON holdfast.record(store, share, gone) WHERE share IS NOT NULL",
@@ -50,7 +52,7 @@ enum Schema {
             head bytea NOT NULL, root bytea, PRIMARY KEY(store, scope, author))
             WITH (fillfactor = 50)
         """,
-        "CREATE INDEX log_number ON holdfast.log(store, number)",
+        "CREATE INDEX log_number ON holdfast.log(store, number) WHERE number IS NOT NULL",
         """
         CREATE TABLE holdfast.tally(store bigint, live bigint NOT NULL, scope text COLLATE "C",
             PRIMARY KEY(store, scope)) WITH (fillfactor = 50)
@@ -60,7 +62,7 @@ enum Schema {
         CREATE TABLE holdfast.notice(store bigint, arrival bigint NOT NULL, scope text COLLATE "C",
             key bytea, PRIMARY KEY(store, scope, key))
         """,
-        "CREATE INDEX notice_feed ON holdfast.notice(store, arrival)",
+        "CREATE INDEX notice_feed ON holdfast.notice(store, arrival) WHERE arrival IS NOT NULL",
         // The digest trees, and the leaves that changed since they were computed.
         """
         CREATE TABLE holdfast.digest(store bigint, level bigint, place bigint,
@@ -84,7 +86,7 @@ enum Schema {
         CREATE TABLE holdfast.loser(store bigint, number bigint NOT NULL, name bytea,
             node bytea NOT NULL, bytes bytea, PRIMARY KEY(store, name))
         """,
-        "CREATE INDEX loser_node ON holdfast.loser(store, node, number)",
+        "CREATE INDEX loser_node ON holdfast.loser(store, node, number) WHERE node IS NOT NULL",
         """
         CREATE TABLE holdfast.certificate(store bigint, node bytea, hash bytea,
             bytes bytea NOT NULL, PRIMARY KEY(store, node, hash))
@@ -98,7 +100,7 @@ enum Schema {
         CREATE TABLE holdfast.answer(store bigint, number bigint NOT NULL, name bytea,
             bytes bytea NOT NULL, PRIMARY KEY(store, name))
         """,
-        "CREATE INDEX answer_number ON holdfast.answer(store, number)",
+        "CREATE INDEX answer_number ON holdfast.answer(store, number) WHERE number IS NOT NULL",
         """
         CREATE TABLE holdfast.note(store bigint, kind text COLLATE "C", name bytea,
             value bytea NOT NULL, PRIMARY KEY(store, kind, name))

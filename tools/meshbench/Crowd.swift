@@ -178,7 +178,12 @@ final class Crowd: Sendable {
 
     /// Signs one order per server, then pushes them all. They are not in the shared store.
     private func sendOrders(_ members: [Member]) throws {
-        guard let policy = try store.policy(of: OrderLog.namespace) else { return }
+        guard let policy = try store.policy(of: OrderLog.namespace) else {
+            // The policy is still on its way from the centre.
+            return DispatchQueue.global().asyncAfter(deadline: .now() + 0.1) { [feed] in
+                feed.yield(.orders)
+            }
+        }
         let messages = try members.map { try $0.orders.next(under: policy, at: wall) }
         for (index, message) in messages.enumerated() {
             step(members[index], index, .committed([message]))

@@ -23,7 +23,10 @@ struct AnswerTable {
 
     func counters() -> Deferred<Counters> {
         session.queue(
-            "SELECT max(number), min(number) FROM holdfast.answer WHERE store = \(session.store)"
+            """
+            SELECT max(number), min(number) FROM holdfast.answer
+            WHERE store = \(session.store) AND number <> 0
+            """
         ).map { Counters(own: max(0, $0[0].int(0)), neighbours: -min(0, $0[0].int(1))) }
     }
 
@@ -44,7 +47,7 @@ struct AnswerTable {
             """
             SELECT bytes FROM holdfast.answer WHERE store = \(session.store) AND number > (
                 SELECT max(number) - \(StoreLimits.idempotencyKeys) FROM holdfast.answer
-                WHERE store = \(session.store) HAVING max(number) > \(StoreLimits.idempotencyKeys))
+                WHERE store = \(session.store) AND number > \(StoreLimits.idempotencyKeys))
             ORDER BY number LIMIT 1
             """
         ).map { $0.first.flatMap { Self.decode($0.bytes(0)) } }

@@ -20,7 +20,8 @@ struct WriterState: Sendable {
         let (answers, undo) = (AnswerTable(session: session).counters(), UndoLedger.load(session))
         let row = try session.rows(
             """
-            SELECT arrival, (SELECT max(number) FROM holdfast.log WHERE store = \(session.store))
+            SELECT arrival, (SELECT max(number) FROM holdfast.log
+                WHERE store = \(session.store) AND number > 0)
             FROM holdfast.store WHERE store = \(session.store)
             """)[0]
         position = FeedPosition(column: row.unsigned(0))
