@@ -5,7 +5,7 @@ package protocol LeasedStore: Sendable {
     /// The state of the lease. Never blocks.
     var availability: Availability { get }
 
-    /// How many operations have failed since the lease was taken.
+    /// How many operations have failed since the lease was taken, other than for lack of space.
     var failureCount: Int { get }
 }
 

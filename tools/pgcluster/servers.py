@@ -8,7 +8,7 @@ from typing import Protocol
 
 from brokers import Certificates, Postgres
 from brokers.servers import PASSWORD, USER, Daemon
-from harness import Sandbox, eventually
+from harness import eventually
 
 NAME = "holdfast"
 

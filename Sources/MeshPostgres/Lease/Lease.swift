@@ -178,7 +178,7 @@ final class Lease: Sendable {
 
     private func note(_ failure: PostgresFailure, isOutage: Bool) -> StoreError {
         state.withLock { state in
-            state.failureCount += 1
+            if failure.kind != .diskFull { state.failureCount += 1 }
             if isOutage { state.outage = failure }
         }
         return failure.storeError

@@ -93,7 +93,7 @@ final class PostgresSnapshot: RecordSnapshot {
 
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {
         let pending = logs.evidence(where: within(scope))
-        let ends = try logs.ends(where: "\(within(scope)) ORDER BY number + 0 DESC").get()
+        let ends = try logs.ends(where: "\(within(scope)) ORDER BY number DESC").get()
         let sealed = ScopeLives(seals: ends.filter(\.log.author.life.isSeal).map(\.signed.header))
         let listed = ends.filter { sealed.isSealed($0.log.author, through: $0.head.frontier) }
         let spent = try records.empty(among: listed.map(\.log), liveOnly: true).get()
