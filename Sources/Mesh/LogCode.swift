@@ -49,6 +49,10 @@ package enum LogCode: String, CaseIterable, Sendable {
     case erasureDelayed = "erasure_delayed"
     case backupSent = "backup_sent"
     case backupFailed = "backup_failed"
+    case databaseUnavailable = "database_unavailable"
+    case databaseAvailable = "database_available"
+    case leaseLost = "lease_lost"
+    case standby
 
     // Content.
     case contentUnreadable = "content_unreadable"
@@ -91,6 +95,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .records
         case .erasureDone, .erasureDelayed: .records
         case .backupSent, .backupFailed: .records
+        case .databaseUnavailable, .databaseAvailable, .leaseLost, .standby: .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
             .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
             .content
@@ -123,6 +128,8 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .operatorAction: .notice
         case .erasureDone: .notice
         case .erasureDelayed: .warning
+        case .databaseUnavailable, .leaseLost: .error
+        case .databaseAvailable, .standby: .notice
         case .databaseCorrupt, .probeFailed: .error
         case .diskFailed, .revoked, .writesLost: .critical
         }
