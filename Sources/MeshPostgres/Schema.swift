@@ -102,6 +102,10 @@ enum Schema {
         """,
         "CREATE INDEX answer_number ON holdfast.answer(store, number) WHERE number IS NOT NULL",
         """
+        CREATE TABLE holdfast.mark(store bigint, name bytea, value bytea NOT NULL,
+            PRIMARY KEY(store, name))
+        """,
+        """
         CREATE TABLE holdfast.note(store bigint, kind text COLLATE "C", name bytea,
             value bytea NOT NULL, PRIMARY KEY(store, kind, name))
         """,

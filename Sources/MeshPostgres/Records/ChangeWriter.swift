@@ -55,7 +55,7 @@ final class ChangeWriter {
         case .insert(let record): expectsLeftovers ? Place(record.log, record.sequence) : nil
         case .removePast, .commit, .removeCommit, .head, .removeLog, .mend, .hole, .doubt, .filled,
             .discard, .notice, .evidence, .forgetEvidence, .loser, .revocation, .answer, .life,
-            .epoch:
+            .epoch, .forgetLoser, .forgetNotices, .mark:
             nil
         }
     }
@@ -113,6 +113,11 @@ final class ChangeWriter {
             forgetFamily(of: log)
         case .loser(let name, let node, let message):
             losersDropped += try forks.addLoser(name, of: node, message: message)
+        case .forgetLoser(let name): forks.removeLoser(name)
+        case .forgetNotices(let last):
+            flush()
+            FeedQueries(session: session).removeNotices(through: last)
+        case .mark(let name, let value): MarkTable(session: session).set(name, to: value)
         case .revocation(let revocation): add(revocation)
         case .answer(let name, let answer): buffer.answers.append((name, answer))
         case .life(let life): setColumn("life = \(Int64(bitPattern: life.value))")

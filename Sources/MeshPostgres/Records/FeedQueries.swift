@@ -39,6 +39,21 @@ struct FeedQueries {
         return Array(entries.sorted { $0.entry.position < $1.entry.position }.prefix(limit))
     }
 
+    private func notices(through position: FeedPosition) -> SQL {
+        "holdfast.notice WHERE store = \(session.store) AND arrival <= \(position.column)"
+    }
+
+    func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
+        let oldest: SQL =
+            "SELECT arrival FROM \(notices(through: position)) ORDER BY arrival LIMIT \(limit)"
+        let row = try session.rows("SELECT max(arrival) FROM (\(oldest)) n")[0]
+        return row.isNull(0) ? nil : FeedPosition(column: row.unsigned(0))
+    }
+
+    func removeNotices(through position: FeedPosition) {
+        session.queue("DELETE FROM \(notices(through: position))")
+    }
+
     /// Whether a cursor lies in this store's history. See `RecordSnapshot.resume`.
     func canResume(at position: FeedPosition, of epoch: [UInt8]) throws -> Bool {
         let (store, number): (SQL, UInt64) = (session.store, position.column)

@@ -79,6 +79,11 @@ struct ForkTables {
         return message == nil ? 0 : try dropped.get().count
     }
 
+    func removeLoser(_ name: Digest) {
+        session.queue(
+            "DELETE FROM holdfast.loser WHERE store = \(session.store) AND name = \(name.array)")
+    }
+
     private func message(in row: Row) -> CommitsMessage? {
         row.cells[1].flatMap { try? CommitsMessage(decoding: session.decrypted($0)) }
     }

@@ -180,9 +180,15 @@ final class PostgresSnapshot: RecordSnapshot {
     func rows(of log: LogName, in range: ClosedRange<UInt64>) throws -> [StoredRow] {
         try readAhead.records(of: log, in: range).map {
             StoredRow(
-                sequence: $0.held.dot.sequence, id: $0.held.id, bytes: $0.bytes,
-                isLive: $0.share == nil)
+                $0.held, bytes: $0.bytes, isLive: $0.share == nil,
+                position: $0.supersededAt ?? $0.position)
         }
+    }
+
+    func mark(_ name: String) throws -> [UInt8]? { try MarkTable(session: session).value(of: name) }
+
+    func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
+        try FeedQueries(session: session).lastNotice(through: position, limit: limit)
     }
 
     func commits(

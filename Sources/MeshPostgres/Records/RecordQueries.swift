@@ -14,6 +14,8 @@ struct RecordRow {
     let position: FeedPosition
     /// Nil if the record is live.
     let share: UndoShare?
+    /// Nil if the record is live.
+    let supersededAt: FeedPosition?
 
     var positioned: (held: HeldVersion, position: FeedPosition) { (held, position) }
     var kept: KeptVersion { KeptVersion(scope: log.scope, held: held) }
@@ -22,7 +24,7 @@ struct RecordRow {
 /// Reads records. `OFFSET 0` in a lateral subquery keeps it one index lookup per batch entry.
 struct RecordQueries {
     private static let columns: SQL =
-        "scope, author, sequence, id, bytes, key, merge, arrival, share"
+        "scope, author, sequence, id, bytes, key, merge, arrival, share, gone"
 
     let session: Session
 
@@ -174,6 +176,7 @@ struct RecordQueries {
             log: log, held: HeldVersion(dot: dot, id: id, record: record, merge: merge),
             bytes: bytes, storedByteCount: row.bytes(4).count,
             position: FeedPosition(column: row.unsigned(7)),
-            share: row.isNull(8) ? nil : UndoShare(number: Int64(row.int(8))))
+            share: row.isNull(8) ? nil : UndoShare(number: Int64(row.int(8))),
+            supersededAt: row.isNull(9) ? nil : FeedPosition(column: row.unsigned(9)))
     }
 }
