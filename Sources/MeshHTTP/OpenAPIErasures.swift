@@ -3,7 +3,7 @@
 extension OpenAPI {
     /// The routes of erasures.
     static var ofErasures: [String: Description] {
-        func success(_ status: Int, _ text: String, _ schema: String) -> Success {
+        func success(_ status: Int, _ text: String, of schema: String) -> Success {
             Success(status: status, text: text, content: ["application/json": reference(schema)])
         }
         func body(_ type: String, _ schema: Object) -> Object {
@@ -13,18 +13,18 @@ extension OpenAPI {
             "POST /v1/erasure-previews": Description(
                 summary: "Find what an erasure would remove.",
                 body: body("application/json", reference("ErasureSelection")),
-                answers: [success(200, "The matches.", "ErasurePreview")]),
+                answers: [success(200, "The matches.", of: "ErasurePreview")]),
             "POST /v1/erasures": Description(
                 summary: "Submit a signed erasure.", body: body("application/octet-stream", [:]),
                 answers: [
-                    success(200, "The erasure was already known.", "Erasure"),
-                    success(201, "The erasure was accepted.", "Erasure"),
+                    success(200, "The erasure was already known.", of: "Erasure"),
+                    success(201, "The erasure was accepted.", of: "Erasure"),
                 ]),
             "GET /v1/erasures": Description(
-                summary: "List erasures.", answers: [success(200, "The erasures.", "Erasures")]),
+                summary: "List erasures.", answers: [success(200, "The erasures.", of: "Erasures")]),
             "GET /v1/erasures/{erasure}": Description(
                 summary: "Show which servers have carried out an erasure.",
-                answers: [success(200, "The erasure.", "Erasure")]),
+                answers: [success(200, "The erasure.", of: "Erasure")]),
         ]
     }
 }

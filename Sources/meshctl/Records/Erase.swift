@@ -94,7 +94,9 @@ struct Erase: AsyncParsableCommand {
                 namespace: namespace, site: site, keys: batch, prefix: prefix)
             let preview = try await client.previewErasure(of: selection)
             let before = try Self.time(checkedAgainst: preview.timeMs)
-            drafts += preview.scopes.map { Draft(selection: selection, matches: $0, before: before) }
+            drafts += preview.scopes.map {
+                Draft(selection: selection, matches: $0, before: before)
+            }
             unmatched += preview.unmatched
         }
         guard !drafts.isEmpty else {
@@ -114,7 +116,9 @@ struct Erase: AsyncParsableCommand {
         }
         Console.table(
             ["SCOPE", "SERVERS", "KEYS", "MATCHES"],
-            scopes.map { [$0.scope, "\($0.holders)", "\($0.keys)", some($0.examples, of: $0.keys)] },
+            scopes.map {
+                [$0.scope, "\($0.holders)", "\($0.keys)", some($0.examples, of: $0.keys)]
+            },
             noHeaders: false)
         if !unmatched.isEmpty {
             Console.complain("no match on this server: \(some(unmatched, of: unmatched.count))")

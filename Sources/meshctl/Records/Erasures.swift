@@ -57,7 +57,9 @@ struct Erasures: AsyncParsableCommand {
     }
 
     static func show(_ view: ErasureView, noHeaders: Bool) {
-        let rows = (view.servers ?? []).map { [view.scope, $0.name, $0.state, notes[$0.state] ?? ""] }
+        let rows = (view.servers ?? []).map {
+            [view.scope, $0.name, $0.state, notes[$0.state] ?? ""]
+        }
         Console.table(["SCOPE", "SERVER", "STATE", "NOTE"], rows, noHeaders: noHeaders)
     }
 
