@@ -43,6 +43,8 @@ package enum LogCode: String, CaseIterable, Sendable {
     case retryUnverified = "retry_unverified"
     case writtenTwice = "written_twice"
     case folderUnused = "folder_unused"
+    case erasureDone = "erasure_done"
+    case erasureDelayed = "erasure_delayed"
 
     // Content.
     case contentUnreadable = "content_unreadable"
@@ -82,6 +84,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
             .retentionFailed:
             .records
+        case .erasureDone, .erasureDelayed: .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
             .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
             .content
@@ -108,6 +111,8 @@ package enum LogCode: String, CaseIterable, Sendable {
             .error
         case .databaseRebuilt, .retryUnverified, .retentionFailed: .warning
         case .operatorAction: .notice
+        case .erasureDone: .notice
+        case .erasureDelayed: .warning
         case .databaseCorrupt, .probeFailed: .error
         case .diskFailed, .revoked, .writesLost: .critical
         }

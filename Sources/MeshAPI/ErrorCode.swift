@@ -77,6 +77,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case patchTypeRefused = "patch_type_refused"
     case idempotencyMismatch = "idempotency_mismatch"
     case policyRefused = "policy_refused"
+    case erasureRefused = "erasure_refused"
     case approvalRefused = "approval_refused"
     case revocationRefused = "revocation_refused"
     case rootRefused = "root_refused"
@@ -315,6 +316,9 @@ public enum ErrorCode: String, CaseIterable, Sendable {
             meaning: "The `Idempotency-Key` was already used for a different request."),
         .policyRefused: Entry(
             422, "Policy refused", meaning: "The server could not verify the signed policy."),
+        .erasureRefused: Entry(
+            422, "Erasure refused",
+            meaning: "The erasure's signature, time or selection of keys is invalid."),
         .approvalRefused: Entry(
             422, "Approval refused", meaning: "The server could not verify the signed approval."),
         .revocationRefused: Entry(

@@ -25,6 +25,8 @@ package struct DataDirectory: Sendable {
 
     /// The database's file.
     package var database: String { file("mesh.sqlite") }
+    /// The old database that `meshctl migrate` keeps until the operator removes it.
+    package var migrationBackup: String { file("mesh-schema4.sqlite") }
     /// The admin socket.
     package var adminSocket: String { file("admin.sock") }
     private var lockFile: String { file("lock") }

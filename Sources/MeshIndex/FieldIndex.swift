@@ -103,7 +103,7 @@ package final class FieldIndex: Sendable {
     }
 
     /// Takes in what has changed since the last time.
-    func catchUp() throws {
+    package func catchUp() throws {
         let (position, epoch, isUsed) = state.withLock {
             ($0.position, $0.epoch, !$0.indexes.isEmpty)
         }

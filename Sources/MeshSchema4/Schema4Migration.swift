@@ -45,7 +45,7 @@ package struct Schema4Migration {
     private var staging: DataDirectory { DataDirectory(directory.path + "/migrating") }
 
     /// Where the old database is kept.
-    package var backup: String { directory.path + "/mesh-schema4.sqlite" }
+    package var backup: String { directory.migrationBackup }
 
     /// Locks the directory; fails if a server is running there.
     package init(directory path: String) throws {

@@ -3,6 +3,7 @@
 internal import Foundation
 internal import Logging
 internal import MeshAPI
+internal import MeshCore
 internal import NIOCore
 internal import Synchronization
 
@@ -37,6 +38,24 @@ final class ActivityLog: Sendable {
             changes.withLock { $0.append(event, keeping: Self.eventsMax) }
         } else {
             notices.withLock { $0.append(event, keeping: Self.eventsMax) }
+        }
+    }
+
+    /// Removes erased keys from the audited requests.
+    func redactKeys(in namespace: String, where isErased: (RecordKey) -> Bool) {
+        let route = " /v1/records/\(namespace)/"
+        func names(_ path: Substring) -> Bool {
+            path.removingPercentEncoding.flatMap { try? RecordKey($0) }.map(isErased) ?? false
+        }
+        changes.withLock { events in
+            for index in events.indices {
+                let message = events[index].message
+                guard let end = message.firstRange(of: route)?.upperBound else { continue }
+                let path = message[end...].prefix { $0 != "?" }
+                let action = message.hasPrefix("POST ") ? "/increment" : ""
+                guard names(path.dropLast(action.count)) else { continue }
+                events[index].message = message[..<end] + "(erased)" + action
+            }
         }
     }
 

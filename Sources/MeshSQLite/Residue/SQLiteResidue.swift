@@ -9,7 +9,7 @@ internal import MeshStore
 /// `secure_delete` has zeroed the cells and the free pages. That leaves the gaps of B-tree pages
 /// and the old page images in the log.
 struct SQLiteResidue: ResidueRemoval {
-    /// One step reads at most 8 MiB without a lock, and rewrites at most 512 KiB with writes paused.
+    /// A step reads up to 8 MiB without a lock, and rewrites up to 512 KiB with writes paused.
     private static let (pagesScanned, pagesRewritten) = (2048, 128)
     /// How long a step pauses writes to let readers of older snapshots finish.
     private static let readerTimeoutMilliseconds: Int32 = 100

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshContent
+internal import MeshCore
+internal import MeshEngine
+internal import MeshHealth
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// The known servers, and what their receipts say about erasures.
+struct ErasureHolders {
+    struct Server {
+        let certificate: Certificate
+        /// False once it has left, or was replaced or revoked.
+        let isMember: Bool
+        let isTooOld: Bool
+
+        var name: String { "\(certificate.ticket.site)/\(certificate.ticket.node)" }
+    }
+
+    enum State: String {
+        case done, pending, unknown, former
+        case rowsDeleted = "rows_deleted"
+        case backupRemains = "backup_remains"
+        case tooOld = "too_old"
+
+        init(_ outcome: ErasureReceipt.Outcome) {
+            switch outcome {
+            case .scrubbed: self = .done
+            case .rowsDeleted: self = .rowsDeleted
+            case .backupRemains: self = .backupRemains
+            }
+        }
+    }
+
+    /// The holders' progress with the erasures of one scope.
+    struct Progress {
+        fileprivate struct Entry {
+            let server: Server
+            let confirmed: Set<String>
+            let stateIfConfirmed: State
+            let stateOtherwise: State
+        }
+
+        fileprivate let entries: [Entry]
+
+        func view(of erasure: Erasure, listsServers: Bool) -> ErasureView {
+            let id = erasure.id
+            var view = ErasureView(
+                id: id, scope: erasure.scope.description, beforeMs: erasure.before)
+            view.keys = erasure.targets.count { $0.prefixLength == nil }
+            view.prefixes = erasure.targets.count - view.keys
+            view.servers = listsServers ? [] : nil
+            for entry in entries {
+                let state =
+                    entry.confirmed.contains(id) ? entry.stateIfConfirmed : entry.stateOtherwise
+                view.servers?.append(.init(name: entry.server.name, state: state.rawValue))
+                guard entry.server.isMember else { continue }
+                view.holders += 1
+                if state == .done || state == .rowsDeleted { view.confirmed += 1 }
+            }
+            return view
+        }
+    }
+
+    /// The first wire version that replicates erasures.
+    private static let wireVersion: UInt8 = 3
+
+    private let node: MeshNode
+    private let servers: [Server]
+
+    init(_ node: MeshNode) async throws {
+        self.node = node
+        let survey = try await FleetSurvey(node)
+        servers = survey.servers.map { server in
+            let report = survey.snapshot.reports.all[server.facts.id]?.report
+            // A report without a version comes from an older program.
+            let version = server.link?.wireVersion ?? report.map { $0.content.wireVersion ?? 1 }
+            return Server(
+                certificate: server.certificate, isMember: server.facts.isMember,
+                isTooOld: version ?? Self.wireVersion < Self.wireVersion)
+        }
+    }
+
+    func current(of scope: Scope) -> [Server] {
+        servers.filter { $0.isMember && $0.certificate.allows(.read, scope) }
+    }
+
+    /// - Parameter erasures: All erasures of one scope.
+    func progress(of erasures: [Erasure]) throws -> Progress {
+        guard let scope = erasures.first?.scope else { return Progress(entries: []) }
+        let ids = ErasureSet(erasures, of: scope, mesh: node.store.identity.root.meshID).ids
+        // Most servers have the same receipt.
+        var confirmed: [ErasureReceipt?: Set<String>] = [nil: []]
+        let entries = try servers.filter { $0.certificate.allows(.read, scope) }.map { server in
+            let receipts = ErasureReceipts(of: server.certificate, in: node.store)
+            let receipt = try receipts.receipt(for: scope)
+            if confirmed[receipt] == nil { confirmed[receipt] = receipt?.confirmed(among: ids) }
+            let waiting: State =
+                if !server.isMember { .former } else if server.isTooOld { .tooOld } else {
+                    node.certificate.allows(.read, receipts.home) ? .pending : .unknown
+                }
+            return Progress.Entry(
+                server: server, confirmed: confirmed[receipt] ?? [],
+                stateIfConfirmed: State(receipt?.outcome ?? .scrubbed), stateOtherwise: waiting)
+        }
+        return Progress(entries: entries)
+    }
+}
+
+/// The receipts of one server.
+struct ErasureReceipts {
+    private let author: NodeID
+    private let store: Store
+    let home: Scope
+
+    init(of server: Certificate, in store: Store) {
+        (author, self.store) = (server.node, store)
+        home = Scope(
+            namespace: ContentSpecification.statusNamespace, audience: .site(server.ticket.site))
+    }
+
+    /// Only what a server says of itself counts.
+    func receipt(for scope: Scope) throws -> ErasureReceipt? {
+        let versions = try store.get(ErasureReceipt.key(of: author, for: scope), in: home)?.versions
+        return versions?.filter { $0.dot.author.node == author }
+            .max { $0.record.stamp < $1.record.stamp }
+            .flatMap { try? ErasureReceipt(decoding: $0.record.body) }
+    }
+
+    /// Writes this server's own receipt, unless it is unchanged.
+    func publish(_ receipt: ErasureReceipt, for scope: Scope) async throws {
+        guard try self.receipt(for: scope) != receipt else { return }
+        let write = Write(
+            .put, try ErasureReceipt.key(of: author, for: scope),
+            contentType: ErasureReceipt.contentType, body: receipt.encoded)
+        _ = try await store.write(WriteRequest(scope: home, writes: [write]))
+    }
+}

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import MeshCore
+internal import MeshIdentity
+internal import MeshIndex
+internal import MeshReplication
+internal import MeshStore
+
+/// Removes what erased rows have left in a server's files, once the rows themselves are deleted.
+struct FileScrub {
+    /// The pause after a long read has blocked a step.
+    private static let blockedPause = Duration.seconds(2)
+
+    let node: MeshNode
+
+    /// What a completed scrub achieves on this server.
+    var outcome: ErasureReceipt.Outcome {
+        if access(node.configuration.directory.migrationBackup, F_OK) == 0 { return .backupRemains }
+        return node.storage.residueRemoval == nil ? .rowsDeleted : .scrubbed
+    }
+
+    func run(for erased: [(scope: Scope, erasures: ErasureSet)]) async throws {
+        for (scope, erasures) in erased {
+            node.activityLog.redactKeys(in: scope.namespace) { erasures.firstStamp(of: $0) != nil }
+        }
+        for namespace in Set(erased.map(\.scope.namespace)).sorted() {
+            try await IndexRebuild(of: namespace, in: node.queryEngine.index).run()
+        }
+        guard let removal = node.storage.residueRemoval else { return }
+        var step = ResidueStep.start
+        while step != .finished {
+            let began = ContinuousClock.now
+            let next = try removal.removeResidue(step)
+            step = next ?? step
+            // Clients keep at least half of the disk's time.
+            try await Task.sleep(for: next == nil ? Self.blockedPause : .now - began)
+        }
+    }
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+
+/// A server's statement of which erasures of one scope it has carried out.
+///
+/// Layout: the article `SiteRecords`.
+package struct ErasureReceipt: Hashable, Sendable {
+    /// How far the server could go.
+    package enum Outcome: UInt8, Sendable {
+        /// The bytes have left its files.
+        case scrubbed = 1
+        /// The rows are deleted, but the files belong to a database server.
+        case rowsDeleted
+        /// Its own files are clean, but its data directory holds a backup from a migration.
+        case backupRemains
+    }
+
+    /// The most erasures that are named. A hash stands for the older ones.
+    package static let namedMax = 16
+    private static let idByteCount = 16
+    /// The media type of its record.
+    package static let contentType = "application/vnd.mesh.erasure-receipt"
+
+    /// How far the server could go.
+    package let outcome: Outcome
+    private let olderHash: Digest
+    private let newest: [String]
+
+    /// - Parameter erasures: The IDs of the completed erasures, newest first.
+    package init(_ outcome: Outcome, for erasures: [String]) {
+        self.outcome = outcome
+        olderHash = Self.hash(erasures.dropFirst(Self.namedMax))
+        newest = Array(erasures.prefix(Self.namedMax))
+    }
+
+    /// Its key in the `_status` scope of the server's site.
+    package static func key(of node: NodeID, for scope: Scope) throws(KeyError) -> RecordKey {
+        try RecordKey("erased/\(node)/\(scope)")
+    }
+
+    /// Which of a scope's erasures, given newest first, the server has certainly completed.
+    package func confirmed(among erasures: [String]) -> Set<String> {
+        let older = erasures.drop { $0 != newest.last }.dropFirst()
+        let named = Set(newest).intersection(erasures)
+        return Self.hash(older) == olderHash ? named.union(older) : named
+    }
+
+    private static func hash(_ erasures: ArraySlice<String>) -> Digest {
+        Blake2b.hash(erasures.flatMap { Hex.decode($0) ?? [] })
+    }
+
+    /// The body of its record.
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.u8(1)
+        writer.u8(outcome.rawValue)
+        writer.append(olderHash)
+        writer.count(newest.count)
+        for id in newest { writer.append(Hex.decode(id) ?? []) }
+        return writer.bytes
+    }
+
+    /// Decodes the body of a record.
+    package init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        guard try reader.u8() == 1 else { throw .invalid("receipt version") }
+        guard let outcome = Outcome(rawValue: try reader.u8()) else { throw .invalid("outcome") }
+        self.outcome = outcome
+        olderHash = try reader.bytes32()
+        var newest: [String] = []
+        for _ in 0..<(try reader.count("erasures", limit: Self.namedMax)) {
+            newest.append(Hex.encode(try reader.take(Self.idByteCount)))
+        }
+        try reader.finish()
+        self.newest = newest
+    }
+}
