@@ -71,6 +71,8 @@ struct Vector {
             return message.encoded
         case "policy": return try NamespacePolicy(decoding: bytes).encoded
         case "policy-document": return try PolicyDocument(decoding: bytes, root: mesh.root).encoded
+        case "erasure": return try Erasure(decoding: bytes, root: mesh.root).encoded
+        case "erasure-receipt": return try ErasureReceipt(decoding: bytes).encoded
         case "turn": return try SyncTurn(decoding: bytes).encoded
         case "probe": return try ProbeMessage(decoding: bytes).encoded
         case "counter": return try CounterCell(decoding: bytes).encoded
@@ -108,7 +110,7 @@ struct Vector {
 
     @Test func `are accepted and written again as the same bytes, or refused as they say`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
-        #expect(Set(vectors.map(\.format)).count == 30)
+        #expect(Set(vectors.map(\.format)).count == 32)
         for vector in vectors {
             do {
                 let bytes = try again(vector)
@@ -133,6 +135,7 @@ struct Vector {
         try CounterVectors.write()
         try CheckpointVectors.write(author)
         try SiteVectors.write()
+        try ErasureVectors.write(mesh, author)
         try HoldingVectors.write(
             author, identity.nodeKey, enrol: mesh.enrol, in: mesh.root.meshID)
         try ReportVectors.write(identity.nodeKey, in: mesh.root.meshID)

@@ -81,6 +81,10 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         if let list = try? PurgeList(decoding: bytes) { check(list.encoded, bytes) }
         if let document = try? PolicyDocument(verified: bytes) { check(document.encoded, bytes) }
     },
+    "erasure": { fuzzErasure($0) },
+    "erasure-receipt": { bytes in
+        if let receipt = try? ErasureReceipt(decoding: bytes) { check(receipt.encoded, bytes) }
+    },
     "turn": { bytes in
         if let turn = try? SyncTurn(decoding: bytes) { check(turn.encoded, bytes) }
     },
@@ -135,6 +139,17 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         _ = try? session.answer(turn, Fixed())
     },
 ]
+
+/// Admission verifies the signature, so everything behind it is tried without one.
+private func fuzzErasure(_ bytes: [UInt8]) {
+    _ = try? Erasure(decoding: bytes, root: Fixed.root)
+    guard let erasure = try? Erasure(verified: bytes) else { return }
+    let signed = try? Erasure(
+        of: erasure.targets, in: erasure.scope, before: erasure.before, places: erasure.places,
+        key: Fixed.key, mesh: .zero)
+    check(signed?.body ?? [], erasure.body)
+    _ = ErasureSet([erasure], of: erasure.scope, mesh: .zero).firstStamp(of: erasure.key)
+}
 
 private func check(_ written: [UInt8], _ read: [UInt8]) {
     precondition(written == read, "what was accepted is written as other bytes")

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshTesting
+import MeshTrust
+import Testing
+
+/// Erasures and their receipts, valid and invalid.
+enum ErasureVectors {
+    static func write(_ mesh: TestMesh, _ author: Author) throws {
+        let (scope, id) = (try #require(Scope("orders@site/s1")), mesh.root.meshID)
+        let targets = [
+            Erasure.Target(key: try RecordKey("c-1042"), in: scope, mesh: id),
+            Erasure.Target(prefix: Array("c-1042/".utf8)[...], in: scope, mesh: id),
+        ]
+        func signed(by key: SigningKey) throws -> Erasure {
+            try Erasure(
+                of: targets, in: scope, before: 1_700_000_000_000,
+                places: Context([Dot(author: author, sequence: 41)]), key: key, mesh: id)
+        }
+        let erasure = try signed(by: mesh.enrol)
+        try `The vectors`().good(
+            "erasure", erasure.encoded, "The key c-1042 and the prefix c-1042/, with one place.")
+        func bad(_ format: String, _ fault: String, _ bytes: [UInt8], _ text: String) throws {
+            try RecordVectors.refused(format, fault, bytes, text)
+        }
+        try bad("erasure", "unknown-key", signed(by: mesh.revoke).encoded, "Not an enrol key.")
+        for (fault, name, text) in [
+            ("bad-signature", "others", "Another namespace than was signed."),
+            ("built-in", "_order", "A built-in namespace."),
+        ] {
+            let bytes = RecordVectors.replacing(
+                erasure.encoded, Array("orders".utf8), Array(name.utf8))
+            try bad("erasure", fault, bytes, text)
+        }
+        let older = (1...17).map { Hex.encode([UInt8](repeating: $0, count: 16)) }
+        let receipt = ErasureReceipt(.scrubbed, for: [erasure.id] + older).encoded
+        try `The vectors`().good("erasure-receipt", receipt, "18 erasures, of which 16 are named.")
+        try bad("erasure-receipt", "outcome", [1, 4] + receipt.dropFirst(2), "An unknown outcome.")
+        try bad("erasure-receipt", "count", receipt.prefix(34) + [17], "Too many are named.")
+    }
+}
