@@ -101,6 +101,7 @@ enum OpenAPI {
                 "The hash that identifies the manifest.",
                 ["type": "string", "pattern": "^[0-9a-f]{64}$"]
             ),
+            "erasure": ("The erasure's ID.", ["type": "string", "pattern": "^[0-9a-f]{32}$"]),
             "release": (
                 "`EPOCH.VERSION`.",
                 ["type": "string", "pattern": "^[0-9]{1,9}\\.[0-9]{1,9}$"]

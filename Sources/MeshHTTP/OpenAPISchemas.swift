@@ -15,6 +15,7 @@ extension OpenAPI {
             "Servers": servers,
         ].merging(ofQueries) { $1 }.merging(OperatorSchemas.all) { $1 }
             .merging(feedSchemas) { $1 }
+            .merging(OperatorSchemas.ofErasures) { $1 }
     }
 
     static func text(_ description: String) -> Object {

@@ -77,7 +77,7 @@ extension OpenAPI {
     private static var done: Success { Success(status: 204, text: "Done.") }
 
     static var descriptions: [String: Description] {
-        [ofServers, ofApps, ofTrust, ofContent, ofFeed].reduce(ofRecords) { all, more in
+        [ofServers, ofApps, ofTrust, ofContent, ofFeed, ofErasures].reduce(ofRecords) { all, more in
             all.merging(more) { $1 }
         }
     }

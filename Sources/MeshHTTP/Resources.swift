@@ -41,6 +41,7 @@ struct Resources: Sendable {
     var tokens: TokenResource { TokenResource(tokens: node.trust.tokens) }
     var enrolments: EnrolmentResource { EnrolmentResource(enrolments: node.trust.enrolments) }
     var revocations: RevocationResource { RevocationResource(revocations: node.trust.revocations) }
+    var erasures: ErasureResource { ErasureResource(service: node.erasures) }
     var root: RootResource { RootResource(root: node.trust.root) }
     var channels: ChannelResource { ChannelResource(content: node.content) }
     var releases: ReleaseResource { ReleaseResource(content: node.content) }

@@ -197,6 +197,12 @@ enum RouteTable {
         .later(.GET, "/v1/enrolments", for: enrolment) { api, _ in try await api.enrolments.list()
         },
         .later(.POST, "/v1/enrolments", for: enrolment) { try $0.enrolments.post($1) },
+        .later(.POST, "/v1/erasure-previews", for: .operators, body: .batch) {
+            try await $0.erasures.preview($1)
+        },
+        .later(.POST, "/v1/erasures", for: .operators) { try await $0.erasures.post($1) },
+        .later(.GET, "/v1/erasures", for: viewing) { api, _ in try await api.erasures.list() },
+        .later(.GET, "/v1/erasures/{erasure}", for: viewing) { try await $0.erasures.get($1) },
         .later(.GET, "/v1/root", for: mesh) { api, _ in try api.root.get() },
         .later(.PUT, "/v1/root", for: enrolment) { try $0.root.put($1) },
         .later(.PUT, "/v1/secret", for: .operators) { try $0.root.putSecret($1) },

@@ -32,6 +32,7 @@ struct Main: AsyncParsableCommand {
                     NamespaceCommand.self, Put.self, Get.self, Delete.self, IncrementCommand.self,
                     PatchCommand.self, List.self, Watch.self, Conflicts.self, Import.self,
                     Export.self, ContentCommand.self,
+                    Erase.self, Erasures.self,
                 ]),
             CommandGroup(
                 name: "Query",

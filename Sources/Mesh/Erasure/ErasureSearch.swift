@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Finds the stored versions that a selection matches, tombstones included.
+struct ErasureSearch {
+    private static let examplesMax = 10
+    private static let keysPerRead = 500
+    /// The most places that are listed only as a precaution.
+    private static let optionalPlacesMax = 64
+
+    private let store: Store
+    private let keys: [RecordKey]
+    private let prefix: [UInt8]?
+    private let scopes: [Scope]
+    /// Listed even without a match, since a match may be on a server that is offline.
+    private let forced: Scope?
+
+    /// Error messages never quote a key, since they may be logged.
+    init(_ selection: ErasureSelection, on node: MeshNode) throws {
+        store = node.store
+        prefix = selection.prefix.map { Array($0.utf8) }
+        keys = try Set((selection.keys ?? []).map { try RecordKey($0) }).sorted()
+        guard (prefix == nil) != keys.isEmpty else {
+            throw Problem(.erasureRefused, "give either keys or a prefix")
+        }
+        guard keys.count <= Erasure.targetsMax else {
+            throw Problem(.limit, "an erasure can name at most \(Erasure.targetsMax) keys")
+        }
+        guard (1...RecordKey.byteCountMax).contains(prefix?.count ?? 1) else {
+            throw Problem(.badKey, "a prefix must have 1 to \(RecordKey.byteCountMax) bytes")
+        }
+        let (name, resolver) = (selection.namespace, ScopeResolver(node: node))
+        let isPerSite = try resolver.applicationPolicy(of: name).audience == .site
+        let own = try resolver.scope(of: name, site: selection.site)
+        // An earlier policy may have left records under another audience.
+        let stored = try store.scopes().filter { $0.namespace == name }
+        guard let site = selection.site else {
+            (scopes, forced) = (stored, isPerSite ? nil : own)
+            return
+        }
+        let scope = Scope(namespace: name, audience: .site(site))
+        guard isPerSite || stored.contains(scope) else {
+            throw Problem(.badSite, "'\(name)' does not keep its records per site; omit the site")
+        }
+        (scopes, forced) = ([scope], scope)
+    }
+
+    func run() throws -> ErasurePreview {
+        var (found, unmatched) = ([ErasurePreview.Matches](), Set(keys))
+        let start = ActivityLog.nowMilliseconds
+        for scope in Set(scopes + [forced].compactMap(\.self)).sorted() {
+            var matches = ErasurePreview.Matches(scope: scope.description)
+            var places = Places(lateAfter: start - min(start, ErasurePreview.clockSkewMsMax))
+            try forEachMatch(in: scope) { key, versions in
+                unmatched.remove(key)
+                matches.keys += 1
+                if matches.keys <= Self.examplesMax { matches.examples.append(key.description) }
+                for version in versions { places.add(version) }
+            }
+            guard matches.keys > 0 || scope == forced else { continue }
+            let heads = try store.read { try $0.heads(in: scope, limit: Erasure.placesMax) }
+            matches.places = try places.list(heads).map {
+                ErasurePreview.Place(
+                    node: $0.author.node.description, life: String($0.author.life.value, radix: 16),
+                    sequence: $0.sequence)
+            }
+            found.append(matches)
+        }
+        return ErasurePreview(
+            timeMs: ActivityLog.nowMilliseconds, scopes: found,
+            unmatched: unmatched.sorted().map(\.description))
+    }
+
+    private func forEachMatch(in scope: Scope, _ visit: (RecordKey, [HeldVersion]) -> Void) throws {
+        guard let prefix else {
+            return try store.read { snapshot in
+                for key in keys {
+                    let versions = try snapshot.versions(of: KeyName(scope: scope, key: key))
+                    if !versions.isEmpty { visit(key, versions.map(\.held)) }
+                }
+            }
+        }
+        var last: [UInt8]?
+        while true {
+            try Task.checkCancellation()
+            let page = try store.read {
+                try $0.states(
+                    in: scope, from: last ?? prefix, including: last == nil, limit: Self.keysPerRead
+                )
+            }
+            for (bytes, versions) in page {
+                guard bytes.starts(with: prefix) else { return }
+                if let key = versions.first?.held.record.key { visit(key, versions.map(\.held)) }
+            }
+            guard page.count == Self.keysPerRead else { return }
+            last = page.last?.key
+        }
+    }
+
+    /// The log positions that make an erasure independent of the writers' clocks.
+    private struct Places {
+        /// A later timestamp may lie past the erasure's time.
+        let lateAfter: UInt64
+        private var required: [Author: UInt64] = [:]
+        /// Logs that may hold superseded versions, whose timestamps are not at hand.
+        private var related: [Author: UInt64] = [:]
+
+        init(lateAfter: UInt64) { self.lateAfter = lateAfter }
+
+        mutating func add(_ version: HeldVersion) {
+            for dot in version.record.context.dots + [version.dot] {
+                related[dot.author] = max(related[dot.author] ?? 0, dot.sequence)
+            }
+            guard version.record.stamp.milliseconds > lateAfter else { return }
+            required[version.dot.author] = related[version.dot.author]
+        }
+
+        /// - Parameter heads: Adds the writers' other generations, which no version vector names.
+        func list(_ heads: [(log: LogName, head: LogHead)]) throws -> [Dot] {
+            guard required.count <= Erasure.placesMax else {
+                throw Problem(
+                    .limit,
+                    "more than \(Erasure.placesMax) writers have matching versions from the last minute or the future; select fewer keys"
+                )
+            }
+            let nodes = Set(related.keys.map(\.node))
+            let generations = heads.filter {
+                nodes.contains($0.log.author.node) && $0.head.frontier > 0
+            }
+            let optional =
+                related.map { Dot(author: $0, sequence: $1) }.sorted()
+                + generations.map { Dot(author: $0.log.author, sequence: $0.head.frontier) }
+            let room = min(ErasureSearch.optionalPlacesMax, Erasure.placesMax - required.count)
+            return Context(required.map { Dot(author: $0, sequence: $1) } + optional.prefix(room))
+                .dots
+        }
+    }
+}

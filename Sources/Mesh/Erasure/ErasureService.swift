@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+extension MeshNode {
+    /// Previews, accepts and tracks erasures.
+    package var erasures: ErasureService { ErasureService(node: self) }
+}
+
+/// The operator's side of erasure. The methods read the database, so call them on the store's
+/// reader threads.
+package struct ErasureService: Sendable {
+    private static let listedMax = 1000
+
+    let node: MeshNode
+    private var store: Store { node.store }
+
+    /// Finds the scopes and versions that a selection would erase.
+    package func preview(_ selection: ErasureSelection) async throws -> ErasurePreview {
+        guard node.certificate.ticket.isCentral else {
+            throw Problem(.notGranted, "only a central server accepts erasures; connect to one")
+        }
+        var preview = try ErasureSearch(selection, on: node).run()
+        let holders = try await ErasureHolders(node)
+        for index in preview.scopes.indices {
+            let current = Scope(preview.scopes[index].scope).map(holders.current) ?? []
+            preview.scopes[index].holders = current.count
+            preview.scopes[index].tooOld = current.filter(\.isTooOld).map(\.name)
+        }
+        return preview
+    }
+
+    /// Stores a signed erasure. The signature is the authorisation; the keys are never here.
+    package func submit(_ bytes: [UInt8]) async throws -> (view: ErasureView, isNew: Bool) {
+        let root = store.identity.root
+        let erasure: Erasure
+        do throws(TrustError) { erasure = try Erasure(decoding: bytes, root: root) } catch {
+            throw Problem(
+                .erasureRefused, "the erasure is not signed by an operator of this mesh: \(error)")
+        }
+        guard erasure.stands(under: root) else {
+            throw Problem(.erasureRefused, "the erasure is signed by a retired key")
+        }
+        // It would also erase what is written until then.
+        guard erasure.before <= ActivityLog.nowMilliseconds else {
+            throw Problem(
+                .erasureRefused, "the erasure's time is ahead of this server's; check both clocks")
+        }
+        _ = try ScopeResolver(node: node).applicationPolicy(of: erasure.scope.namespace)
+        let home = Erasure.scope(for: erasure.scope)
+        let isNew = try store.get(erasure.key, in: home) == nil
+        if isNew {
+            let write = Write(
+                .put, erasure.key, contentType: Erasure.contentType, body: erasure.encoded)
+            _ = try await store.write(WriteRequest(scope: home, writes: [write]))
+        }
+        return (try await status(of: erasure.id), isNew)
+    }
+
+    /// The incomplete erasures, followed by the newest complete ones.
+    package func list() async throws -> ErasuresView {
+        let holders = try await ErasureHolders(node)
+        var views: [ErasureView] = []
+        for erasures in Dictionary(grouping: try all(), by: \.scope).values {
+            let progress = try holders.progress(of: erasures)
+            views += erasures.map { progress.view(of: $0, listsServers: false) }
+        }
+        func rank(_ view: ErasureView) -> (Int, UInt64, String) {
+            (view.isComplete ? 0 : 1, view.beforeMs, view.id)
+        }
+        views.sort { rank($0) > rank($1) }
+        return ErasuresView(erasures: Array(views.prefix(Self.listedMax)), total: views.count)
+    }
+
+    /// One erasure with the state of each holder.
+    package func status(of id: String) async throws -> ErasureView {
+        let all = try all()
+        guard let erasure = all.first(where: { $0.id == id }) else {
+            throw Problem(.notFound, "no erasure has this ID (run: meshctl erasures)")
+        }
+        return try await ErasureHolders(node).progress(of: all.filter { $0.scope == erasure.scope })
+            .view(of: erasure, listsServers: true)
+    }
+
+    private func all() throws -> [Erasure] {
+        try store.scopes().filter { $0.namespace == Erasure.namespace }.flatMap { home in
+            try store.list(home, prefix: [], after: nil, limit: .max).compactMap { state in
+                state.value.flatMap { try? Erasure(verified: $0.record.body) }
+            }
+        }
+        .filter { $0.stands(under: store.identity.root) }
+    }
+}

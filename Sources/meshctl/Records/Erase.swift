@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Foundation
+import Glibc
+import MeshAPI
+import MeshClient
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshTrust
+
+/// Signs and submits erasures.
+struct Erase: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Remove every version of some keys from the files of all servers.",
+        discussion: """
+            Shows what matches, asks for confirmation, and signs one erasure per scope with the \
+            mesh's enrol key. It works for all merge kinds and cannot be undone. Run it against a \
+            central server; offline servers erase when they return. Backups, exports and the \
+            targets of connectors are not reached. The keys can be written again afterwards.
+
+            Examples:
+              meshctl erase customers c-1042
+              meshctl erase orders --prefix c-1042/ --yes --wait 300
+            """)
+
+    @OptionGroup var connection: Connection
+    @Argument(help: "The namespace.") var namespace: String
+    @Argument(help: ArgumentHelp("The keys to erase.", valueName: "key")) var targets: [String] = []
+    @Option(help: "Erase all keys with this prefix instead.") var prefix: String?
+    @Option(help: "Only this site, even without a match. Default: every site that has a match.")
+    var site: String?
+    @OptionGroup var keys: KeysOption
+    @Flag(help: "Show what matches, and erase nothing.") var dryRun = false
+    @Flag(help: "Do not ask for confirmation.") var yes = false
+    @OptionGroup var waiting: ErasureWait
+
+    /// One erasure to sign.
+    private struct Draft {
+        let selection: ErasureSelection
+        let matches: ErasurePreview.Matches
+        let before: UInt64
+    }
+
+    func validate() throws {
+        guard (prefix == nil) != targets.isEmpty else {
+            throw ValidationError("give either keys or --prefix")
+        }
+        guard prefix != "" else {
+            throw ValidationError("the prefix is empty, which would match the whole namespace")
+        }
+    }
+
+    func run() async throws {
+        let client = try connection.client()
+        let drafts = try await preview(client)
+        if dryRun { return }
+        guard yes || isatty(STDIN_FILENO) == 1 else {
+            throw Failure("no terminal to confirm on; give --yes. Nothing was erased", code: 64)
+        }
+        try Sodium.start()
+        let folder = try keys.folder(for: connection)
+        let root = try folder.root()
+        let key = try folder.enrolKey(of: root)
+        let erasures = try drafts.map { try sign($0, with: key, mesh: root.meshID) }
+        if !yes { try Console.demand(namespace, given: nil, to: "erase these keys for good") }
+        for erasure in erasures {
+            _ = try await client.erase(erasure.encoded)
+            Console.line("erasure \(erasure.id) accepted for \(erasure.scope)")
+        }
+        guard waiting.wait != nil else {
+            return Console.complain("to see which servers have erased, run: meshctl erasures")
+        }
+        let ids = erasures.map(\.id)
+        let open = try await waiting.incomplete(of: ids, client)
+        guard open.isEmpty else {
+            for view in open { Erasures.show(view, noHeaders: false) }
+            throw Failure("some servers have not erased yet; they will when they can", code: 2)
+        }
+        Console.line("all servers have erased")
+    }
+
+    private func preview(_ client: NodeClient) async throws -> [Draft] {
+        let batches: [[String]?] =
+            prefix != nil
+            ? [nil]
+            : stride(from: 0, to: targets.count, by: Erasure.targetsMax).map {
+                Array(targets[$0...].prefix(Erasure.targetsMax))
+            }
+        var (drafts, unmatched) = ([Draft](), [String]())
+        for batch in batches {
+            let selection = ErasureSelection(
+                namespace: namespace, site: site, keys: batch, prefix: prefix)
+            let preview = try await client.previewErasure(of: selection)
+            let before = try Self.time(checkedAgainst: preview.timeMs)
+            drafts += preview.scopes.map {
+                Draft(selection: selection, matches: $0, before: before)
+            }
+            unmatched += preview.unmatched
+        }
+        guard !drafts.isEmpty else {
+            throw Failure(
+                "no site has a match; to erase records that may not have arrived yet, give --site",
+                code: 4)
+        }
+        show(drafts.map(\.matches), unmatched: unmatched)
+        return drafts
+    }
+
+    private func show(_ scopes: [ErasurePreview.Matches], unmatched: [String]) {
+        func some(_ names: [String], of count: Int) -> String {
+            let shown = names.prefix(10)
+            return shown.joined(separator: ", ")
+                + (count > shown.count ? " and \(count - shown.count) more" : "")
+        }
+        Console.table(
+            ["SCOPE", "SERVERS", "KEYS", "MATCHES"],
+            scopes.map {
+                [$0.scope, "\($0.holders)", "\($0.keys)", some($0.examples, of: $0.keys)]
+            },
+            noHeaders: false)
+        if !unmatched.isEmpty {
+            Console.complain("no match on this server: \(some(unmatched, of: unmatched.count))")
+        }
+        let tooOld = Set(scopes.flatMap(\.tooOld)).sorted()
+        if !tooOld.isEmpty {
+            Console.complain(
+                "these servers erase only after an upgrade: \(some(tooOld, of: tooOld.count))")
+        }
+    }
+
+    /// The earlier of the two clocks, so that neither alone can erase future writes.
+    private static func time(checkedAgainst server: UInt64) throws -> UInt64 {
+        let own = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
+        let skew = max(own, server) - min(own, server)
+        guard skew <= ErasurePreview.clockSkewMsMax else {
+            throw Failure(
+                "this machine's clock is \(Console.age(Double(skew) / 1000)) \(own > server ? "ahead of" : "behind") the server's; correct the wrong one. Nothing was erased"
+            )
+        }
+        return min(own, server)
+    }
+
+    private func sign(_ draft: Draft, with key: SigningKey, mesh: MeshID) throws -> Erasure {
+        // A server must not obtain a signature for something that was not selected.
+        guard let scope = Scope(draft.matches.scope), scope.namespace == namespace,
+            site.map({ scope.audience == .site($0) }) ?? true
+        else { throw Failure("the server's preview names an unexpected scope") }
+        let places = try draft.matches.places.map { place in
+            guard let node = Hex.decode(place.node).flatMap({ NodeID($0) }),
+                let life = UInt64(place.life, radix: 16)
+            else { throw Failure("the server's preview is malformed") }
+            return Dot(author: Author(node: node, life: Life(life)), sequence: place.sequence)
+        }
+        let targets =
+            try prefix.map { [Erasure.Target(prefix: Array($0.utf8)[...], in: scope, mesh: mesh)] }
+            ?? Set((draft.selection.keys ?? []).map { try RecordKey($0) }).sorted().map {
+                Erasure.Target(key: $0, in: scope, mesh: mesh)
+            }
+        do {
+            return try Erasure(
+                of: targets, in: scope, before: draft.before, places: Context(places), key: key,
+                mesh: mesh)
+        } catch {
+            throw Failure("cannot sign the erasure for \(scope): \(error)")
+        }
+    }
+}

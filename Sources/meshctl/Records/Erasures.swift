@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshAPI
+import MeshClient
+
+/// Shows the progress of erasures.
+struct Erasures: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Show which servers have carried out erasures.",
+        discussion: """
+            Lists the erasures, or with an ID the state of each server. Exits with 2 while a server \
+            has not confirmed. Run it against a central server, which receives all receipts.
+            """)
+
+    @OptionGroup var connection: Connection
+    @Argument(help: "The ID of one erasure.") var id: String?
+    @OptionGroup var waiting: ErasureWait
+    @OptionGroup var output: Output
+
+    func run() async throws {
+        let client = try connection.client()
+        if waiting.wait != nil {
+            _ = try await waiting.incomplete(of: id.map { [$0] }, client)
+        }
+        try await output.show {
+            guard let id else { return try show(try await client.erasures()) }
+            let view = try await client.erasure(id)
+            switch output.output {
+            case .table, .wide: Self.show(view, noHeaders: output.noHeaders)
+            case .json, .ndjson: try Console.json(view)
+            case .name: for server in view.servers ?? [] { Console.line(server.name) }
+            }
+            return view.isComplete ? .success : ExitCode(2)
+        }
+    }
+
+    private func show(_ list: ErasuresView) throws -> ExitCode {
+        switch output.output {
+        case .json: try Console.json(list)
+        case .ndjson: for view in list.erasures { try Console.json(view) }
+        case .name: for view in list.erasures { Console.line(view.id) }
+        case .table, .wide:
+            let rows = list.erasures.map {
+                [
+                    $0.id, $0.scope, Console.date($0.beforeMs),
+                    $0.prefixes > 0 ? "prefix" : "\($0.keys)", "\($0.confirmed)/\($0.holders)",
+                ]
+            }
+            Console.table(
+                ["ID", "SCOPE", "TIME", "KEYS", "CONFIRMED"], rows, noHeaders: output.noHeaders)
+        }
+        if list.total > list.erasures.count {
+            Console.complain("showing \(list.erasures.count) of \(list.total) erasures")
+        }
+        return list.erasures.allSatisfy(\.isComplete) ? .success : ExitCode(2)
+    }
+
+    static func show(_ view: ErasureView, noHeaders: Bool) {
+        let rows = (view.servers ?? []).map {
+            [view.scope, $0.name, $0.state, notes[$0.state] ?? ""]
+        }
+        Console.table(["SCOPE", "SERVER", "STATE", "NOTE"], rows, noHeaders: noHeaders)
+    }
+
+    private static let notes = [
+        "rows_deleted": "its database server may keep the bytes until it is vacuumed",
+        "backup_remains": "remove mesh-schema4.sqlite from its data directory",
+        "too_old": "upgrade it",
+        "unknown": "its receipts do not reach this server",
+        "former": "it is no longer a member; wipe its disk",
+    ]
+}
+
+/// Waiting for the servers' receipts.
+struct ErasureWait: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "Wait up to this long for all servers to confirm, or exit with 2.", valueName: "seconds"
+        ))
+    var wait: UInt32?
+
+    /// Polls until the erasures are complete or the time is up.
+    ///
+    /// - Parameter ids: Nil for all erasures.
+    func incomplete(of ids: [String]?, _ client: NodeClient) async throws -> [ErasureView] {
+        let deadline = ContinuousClock.now + .seconds(wait ?? 0)
+        var (remaining, pause) = (ids, Duration.milliseconds(250))
+        while true {
+            var open = remaining == nil ? try await client.erasures().erasures : []
+            for id in remaining ?? [] { open.append(try await client.erasure(id)) }
+            open.removeAll(where: \.isComplete)
+            if open.isEmpty || .now >= deadline { return open }
+            if remaining != nil { remaining = open.map(\.id) }
+            try await Task.sleep(until: min(deadline, .now + pause))
+            pause = min(pause * 1.25, .seconds(5))
+        }
+    }
+}
