@@ -7,7 +7,7 @@
 package protocol ResidueRemoval: Sendable {
     /// Performs one step. At `.finished`, no row that was deleted before `.start` is in any file.
     ///
-    /// - Returns: The next step; nil if a long read, such as a backup, blocks this one.
+    /// - Returns: The next step; nil if a long read blocks this one.
     func removeResidue(_ step: ResidueStep) throws -> ResidueStep?
 }
 
