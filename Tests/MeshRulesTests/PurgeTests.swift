@@ -95,6 +95,21 @@ private struct Fleet {
         #expect(try fleet.shop.root(of: orders) == fleet.centre.root(of: orders))
     }
 
+    @Test func anEntryFromAClockFarAheadExpiresOnTime() async throws {
+        let fleet = try await Fleet()
+        fleet.clocks[2].advance(days: 10_000)
+        _ = try await fleet.other.put(orders, "1", "x")
+        try await fleet.sync(fleet.other, fleet.shop)
+        fleet.pass(days: 99)
+        try fleet.purge(fleet.centre)
+        #expect(try fleet.centre.text(orders, "1") == "x")
+        fleet.pass(days: 8)
+        try fleet.purge(fleet.centre)
+        try await fleet.sync(fleet.shop)
+        try fleet.purge(fleet.shop)
+        for store in [fleet.centre, fleet.shop] { #expect(try store.text(orders, "1") == nil) }
+    }
+
     @Test func aListCannotRemoveAYoungEntry() async throws {
         let fleet = try await Fleet()
         let receipt = try await fleet.shop.put(orders, "1", "x")

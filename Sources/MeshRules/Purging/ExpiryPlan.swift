@@ -31,7 +31,7 @@ package struct ExpiryPlan: PurgePlan {
 
     package mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) -> Bool {
         guard rule.age(of: row) >= period else { return false }
-        if row.held.merge == .log, rule.age(of: row.held.record) >= period {
+        if row.held.merge == .log, rule.stamp(of: row.held.record, allows: period) {
             additions[row.held.dot.author, default: SequenceSet()]
                 .append(row.sequence...row.sequence)
         }

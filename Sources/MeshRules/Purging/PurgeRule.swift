@@ -50,7 +50,7 @@ package struct PurgeRule: Sendable {
     package func purges(_ record: Record, _ merge: MergeKind) -> Bool {
         if retention == .dropped { return true }
         switch merge {
-        case .log: return retention.period.map { age(of: record) >= $0.duration } ?? false
+        case .log: return retention.period.map { stamp(of: record, allows: $0.duration) } ?? false
         case .register, .fields: return isEnabled
         case .counter: return false
         }
@@ -69,6 +69,14 @@ package struct PurgeRule: Sendable {
         retention != .dropped && knownCount < list.knownCount
             && arrived <= FeedPosition(at: now + 60_000)
             && arrived.age(at: now) < min(grace, Self.day)
+    }
+
+    /// Whether a record's stamp lets it expire after a period.
+    ///
+    /// A stamp in the future says nothing about its age: one of the two clocks is wrong.
+    package func stamp(of record: Record, allows period: Duration) -> Bool {
+        age(of: record) >= period
+            || .milliseconds(max(now, record.stamp.milliseconds) - now) > Self.day
     }
 
     /// The time since a record was written, by its writer's clock.
