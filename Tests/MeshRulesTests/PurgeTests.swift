@@ -110,6 +110,29 @@ private struct Fleet {
         for store in [fleet.centre, fleet.shop] { #expect(try store.text(orders, "1") == nil) }
     }
 
+    @Test func periodsAreStillMeasuredAfterTheCentresClockWasFarAhead() async throws {
+        let fleet = try await Fleet()
+        _ = try await fleet.other.put(carts, "k", "x")
+        fleet.clocks[0].advance(days: 10_000)
+        try await fleet.sync(fleet.other)
+        fleet.clocks[0].milliseconds.store(fleet.clocks[1].now, ordering: .relaxed)
+        _ = try await fleet.shop.put(orders, "1", "x")
+        fleet.pass(days: 500)
+        try await fleet.sync(fleet.shop)
+        for (days, value) in [(0, "x"), (99, "x"), (8, nil)] as [(UInt64, String?)] {
+            fleet.pass(days: days)
+            try fleet.purge(fleet.centre)
+            #expect(try fleet.centre.text(orders, "1") == value)
+        }
+        func notice() throws -> FeedPosition? {
+            try fleet.centre.read { try $0.lastNotice(through: .end, limit: 1) }
+        }
+        #expect(try notice() != nil)
+        fleet.pass(days: 31)
+        try fleet.purge(fleet.centre)
+        #expect(try notice() == nil)
+    }
+
     @Test func aListCannotRemoveAYoungEntry() async throws {
         let fleet = try await Fleet()
         let receipt = try await fleet.shop.put(orders, "1", "x")

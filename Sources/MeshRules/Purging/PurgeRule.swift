@@ -24,6 +24,8 @@ package struct PurgeRule: Sendable {
     package let isEnabled: Bool
     /// Milliseconds since 1970 on this server's clock.
     package let now: UInt64
+    /// Dates positions that are ahead of the clock. Without it, the record's stamp does.
+    package var timeline: FeedTimeline?
 
     /// - Parameter documents: The namespace's policies, the newest first.
     package init(_ documents: [PolicyDocument], root: RootDocument, now: UInt64) {
@@ -88,10 +90,8 @@ package struct PurgeRule: Sendable {
     package func age(of row: StoredRow) -> Duration { age(of: row.held.record, at: row.position) }
 
     /// The time since a position was given to a record.
-    ///
-    /// Positions never decrease, so they are useless after a clock that was far ahead is corrected.
     package func age(of record: Record, at position: FeedPosition) -> Duration {
-        position.earlier(by: Self.day) > FeedPosition(at: now)
-            ? age(of: record) : position.age(at: now)
+        guard FeedTimeline.isAhead(position, of: now) else { return position.age(at: now) }
+        return timeline?.age(of: position, at: now) ?? age(of: record)
     }
 }

@@ -24,6 +24,18 @@ extension Store {
 
     func purge(_ job: PurgeJob) throws(StoreError) { try wait { .purge(job, $0) } }
 
+    /// Adds a sample to the timeline that is stored under a name. See `FeedTimeline.note`.
+    func timeline(_ name: String, at now: UInt64, interval: Duration, span: Duration) throws
+        -> FeedTimeline
+    {
+        let mark = "timeline/\(name)"
+        let stored = FeedTimeline(decoding: try read { try $0.mark(mark) })
+        var timeline = stored
+        timeline.note(end: lastPosition, at: now, interval: interval, span: span)
+        if timeline != stored { try purge(.mark(mark, timeline.encoded)) }
+        return timeline
+    }
+
     /// Makes cursors before a position unusable. Call it before the feed loses a deletion.
     func raiseHorizon(to position: FeedPosition) throws(StoreError) {
         guard position > purging.horizon else { return }

@@ -64,8 +64,16 @@ package struct Purger: Sendable {
             }
             wait = min(wait, timers[scope]?.remaining(at: now) ?? wait)
         }
-        try store.forgetNotices(through: store.lastPosition.earlier(by: Self.noticeLifetime))
+        try forgetOldNotices(at: now)
         next = Timer(start: now, wait: wait)
         if let failure { throw failure }
+    }
+
+    private func forgetOldNotices(at now: UInt64) throws {
+        let lifetime = Self.noticeLifetime
+        let timeline = try store.timeline(
+            "notices", at: now, interval: Self.waitMax, span: lifetime)
+        let dated = timeline.position(aged: lifetime, at: now)
+        try store.forgetNotices(through: max(dated, store.lastPosition.earlier(by: lifetime)))
     }
 }

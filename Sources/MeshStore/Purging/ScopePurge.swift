@@ -78,7 +78,7 @@ struct ScopePurge {
         report(obstacle)
         guard obstacle == nil else { return retry }
         let listing = PurgeListing(
-            store: store, scope: scope, rule: rule, lists: try lists(),
+            store: store, scope: scope, rule: try withTimeline(rule, evidence), lists: try lists(),
             scan: try ScopeScan(scope, in: store, pause: pause), evidence: evidence)
         // A shop may be switched off at the hour at which rounds fall due.
         let mayWait = progress.listing.remaining(
@@ -88,6 +88,16 @@ struct ScopePurge {
         } catch is ScopeLists.Overflow { report(.overflow) }
         progress.listing = PurgeProgress.Round(at: evidence.now, input: input)
         return rule.interval
+    }
+
+    /// A stamp must not stand in for the arrival here: an entry may have waited at its site.
+    private func withTimeline(_ rule: PurgeRule, _ evidence: PurgeEvidence) throws -> PurgeRule {
+        let span = rule.retention.period?.duration ?? PurgeRule.lateWriteGrace
+        guard evidence.canMeasure(span) else { return rule }
+        var dated = rule
+        dated.timeline = try store.timeline(
+            scope.description, at: rule.now, interval: rule.interval / 2, span: span)
+        return dated
     }
 
     /// - Returns: False if the round has to be repeated soon.

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Dates the positions of a feed that is ahead of the clock.
+///
+/// Positions follow the clock but never decrease. After a clock that was far ahead is corrected,
+/// they only count changes, perhaps for years. Samples of the feed's end then give a lower bound
+/// for the age of a position.
+package struct FeedTimeline: Hashable, Sendable {
+    private struct Sample: Hashable {
+        let end: FeedPosition
+        /// Milliseconds since 1970.
+        let at: UInt64
+
+        func age(at now: UInt64) -> Duration { .milliseconds(now - min(now, at)) }
+    }
+
+    /// The oldest first.
+    private var samples: [Sample] = []
+
+    /// Unreadable samples are dropped, which makes positions younger.
+    package init(decoding bytes: [UInt8]?) {
+        var reader = WireReader(bytes ?? [])
+        while let at = try? reader.u64(), let text = try? reader.short(),
+            let end = FeedPosition(String(decoding: text, as: UTF8.self))
+        {
+            samples.append(Sample(end: end, at: at))
+        }
+    }
+
+    /// The stored form.
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        for sample in samples {
+            writer.u64(sample.at)
+            writer.short(sample.end.description.utf8)
+        }
+        return writer.bytes
+    }
+
+    /// Whether a position is too far in the future to tell when it was assigned.
+    package static func isAhead(_ position: FeedPosition, of now: UInt64) -> Bool {
+        position.earlier(by: .seconds(86_400)) > FeedPosition(at: now)
+    }
+
+    /// Samples the feed's end, at most once in `interval`, and keeps enough to measure `span`.
+    package mutating func note(
+        end: FeedPosition, at now: UInt64, interval: Duration, span: Duration
+    ) {
+        guard Self.isAhead(end, of: now) else { return samples.removeAll() }
+        samples.removeAll { $0.at > now }
+        if let last = samples.last, last.age(at: now) < interval { return }
+        samples.append(Sample(end: end, at: now))
+        while samples.count > 1, samples[1].age(at: now) >= span { samples.removeFirst() }
+    }
+
+    /// The time since the first sample that contains a position.
+    package func age(of position: FeedPosition, at now: UInt64) -> Duration {
+        samples.first { position <= $0.end }?.age(at: now) ?? .zero
+    }
+
+    /// The last position that is known to be of some age.
+    package func position(aged age: Duration, at now: UInt64) -> FeedPosition {
+        samples.last { $0.age(at: now) >= age }?.end ?? .beginning
+    }
+}
