@@ -117,7 +117,18 @@ public struct RetentionOracle: Sendable {
     public mutating func postponeDeadlines(days: Int) {
         for id in writes.indices {
             guard let deadline = writes[id].deadline, deadline >= today else { continue }
-            writes[id].deadline = max(deadline, today + days + slack)
+            let wait = writes[id].isDropped ? max(days, Self.lateWriteDays) : days
+            writes[id].deadline = max(deadline, today + wait + slack)
+        }
+    }
+
+    /// Records that a revocation has withdrawn what a central server decided since a day.
+    ///
+    /// Entries that may have expired since then can be brought back by a server that missed it.
+    public mutating func withdrawExpiries(since day: Int) {
+        for id in writes.indices where writes[id].kind == .entry && !isRetained(writes[id]) {
+            guard let deadline = writes[id].deadline, deadline >= day else { continue }
+            (writes[id].deadline, writes[id].purged) = (nil, Servers())
         }
     }
 

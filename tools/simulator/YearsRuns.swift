@@ -4,6 +4,8 @@ import ArgumentParser
 import Foundation
 import MeshSimulator
 
+extension YearsSimulation.Fault: ExpressibleByArgument {}
+
 /// `meshsim --years` and `--days`: runs the long simulation for a range of seeds, on one thread.
 struct YearsRuns: ParsableArguments {
     @Option(help: "Run a chain of shops with retention for so many years.")
@@ -14,6 +16,11 @@ struct YearsRuns: ParsableArguments {
     var retain = YearsSimulation.Options().retentionDays
     @Option(help: "With --years or --days: the orders of each shop in a day.")
     var orders = YearsSimulation.Options().ordersPerDay
+
+    @Option(help: "With --years or --days: a fault to leave out.")
+    var without: [YearsSimulation.Fault] = []
+    @Option(help: "With --years or --days: a day on which to print what the servers do.")
+    var showDay: [Int] = []
 
     var isRequested: Bool { years != nil || days != nil }
 
@@ -39,7 +46,7 @@ struct YearsRuns: ParsableArguments {
                 print("FAILED years: \(failure)")
                 print(
                     "  tools/meshsim --days \(options.days) --retain \(retain) --orders \(orders)"
-                        + " --seed \(seed) --verbose")
+                        + without.map { " --without \($0)" }.joined() + " --seed \(seed) --verbose")
             }
             fflush(nil)
         }
@@ -64,6 +71,7 @@ struct YearsRuns: ParsableArguments {
         }
         guard 1...500 ~= orders else { throw ValidationError("--orders must be from 1 to 500") }
         (options.retentionDays, options.ordersPerDay) = (retain, orders)
+        (options.omitted, options.narratedDays) = (Set(without), Set(showDay))
         return options
     }
 

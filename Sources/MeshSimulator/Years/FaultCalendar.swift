@@ -22,6 +22,18 @@ struct FaultCalendar {
         case addCentre
         /// The first central server is revoked. It keeps running until `retireCentre`.
         case revokeCentre, retireCentre
+
+        var fault: YearsSimulation.Fault {
+            switch self {
+            case .depart, .comeBack: .absence
+            case .cutWAN, .healWAN: .outage
+            case .takeImages, .restoreImage: .image
+            case .breakClock, .fixClock: .clock
+            case .dropNamespace: .drop
+            case .eraseOrder, .eraseCustomer: .erasure
+            case .addCentre, .revokeCentre, .retireCentre: .revocation
+            }
+        }
     }
 
     private static let attemptsMax = 10_000
@@ -49,6 +61,7 @@ struct FaultCalendar {
             try place([(0, event), (2 + draw(period / 5), .fixClock)], isExclusive: true)
         }
         for event in [Event.dropNamespace, .eraseOrder, .eraseCustomer] { try place([(0, event)]) }
+        events = events.filter { !options.omitted.contains($0.value.fault) }
     }
 
     private mutating func draw(_ bound: Int) -> Int { Int(random.next() % UInt64(max(bound, 1))) }

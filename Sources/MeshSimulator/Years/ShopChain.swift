@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Mesh
 internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
@@ -79,10 +80,20 @@ final class ShopChain {
         mesh.collect(node, store)
     }
 
-    /// Switches a machine off and on again.
-    func reboot(_ node: SimulatedNode, whileOff: () -> Void = {}) {
+    /// Shuts a server down in good order, and its machine with it.
+    func switchOff(_ node: SimulatedNode) {
+        if let store = node.store,
+            let unsaved = node.engine?.takeUnsaved(now: mesh.now, isStopping: true)
+        {
+            _ = StoreWork(unsaved)?.perform(on: store)
+        }
         mesh.stop(node)
         node.machine.lose()
+    }
+
+    /// Switches a machine off and on again.
+    func reboot(_ node: SimulatedNode, whileOff: () -> Void = {}) {
+        switchOff(node)
         whileOff()
         mesh.start(node)
     }

@@ -41,8 +41,7 @@ struct ShopOperator {
     mutating func perform(_ event: FaultCalendar.Event) throws {
         switch event {
         case .depart:
-            try tradeUnplugged(at: chain.absentee) { mesh.stop(chain.absentee) }
-            chain.absentee.machine.lose()
+            try tradeUnplugged(at: chain.absentee) { chain.switchOff(chain.absentee) }
         case .comeBack: mesh.start(chain.absentee)
         case .cutWAN: mesh.network.cut = [pick(ShopChain.shops)]
         case .healWAN:
@@ -60,7 +59,7 @@ struct ShopOperator {
                 try restore(image, at: node)
             }
         case .breakClock(let atCentre, let isAhead):
-            let offset = pick([1, 20]) * (isAhead ? Self.year : -Self.year)
+            let offset = Self.year * pick(isAhead ? [20, 100] : [-1, -50])
             chain.wrongClock = (pickServer(atCentre: atCentre), offset)
             mesh.say("the clock of \(chain.wrongClock?.node.name ?? "") is off by \(offset) ms")
             chain.setClocks()
@@ -72,7 +71,7 @@ struct ShopOperator {
         case .eraseCustomer: try erase("customer/", in: ShopClients.customers)
         case .addCentre: mesh.start(chain.secondCentre)
         case .revokeCentre: try revokeFirstCentre()
-        case .retireCentre: mesh.stop(chain.firstCentre)
+        case .retireCentre: chain.switchOff(chain.firstCentre)
         }
     }
 
@@ -114,7 +113,7 @@ struct ShopOperator {
         if node.site == "centre" {
             // What it receives again starts a new period.
             clients.oracle.postponeDeadlines(days: retentionDays)
-        } else if try chain.store(of: node).policy(of: ShopClients.orders) != nil {
+        } else {
             try tradeUnplugged(at: node)
         }
     }
@@ -135,7 +134,7 @@ struct ShopOperator {
         mesh.say("\(state.key) of \(scope) is erased")
         let erasure = try mesh.trust.erasure(
             of: state.key, in: scope, before: chain.trueTime,
-            places: Context(state.versions.map(\.dot)))
+            places: Context(state.stored.flatMap { $0.record.context.dots + [$0.dot] }))
         let write = Write(
             .put, erasure.key, contentType: Erasure.contentType, body: erasure.encoded)
         try chain.write(WriteRequest(scope: Erasure.scope(for: scope), writes: [write]), at: centre)
@@ -146,8 +145,9 @@ struct ShopOperator {
     /// Half of the revocations cut off the purge lists of the last days.
     private mutating func revokeFirstCentre() throws {
         let (victim, witness) = (chain.firstCentre, chain.secondCentre)
-        let days = UInt64(min(retentionDays / 3, 10))
-        let since = pick([nil, chain.morning - days * 86_400_000])
+        let days = min(retentionDays / 3, 10)
+        let since = pick([nil, chain.morning - UInt64(days) * 86_400_000])
+        if since != nil { clients.oracle.withdrawExpiries(since: clients.oracle.today - days) }
         let cuts = try chain.store(of: witness).logs(of: victim.id, before: since).map(\.cut)
         for revocation in mesh.trust.revocations(
             of: victim.identity.certificate, cuts: cuts, most: 1000)

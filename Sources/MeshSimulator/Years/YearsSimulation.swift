@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Glibc
 internal import MeshCore
 internal import MeshOracle
 internal import MeshRules
@@ -19,13 +18,22 @@ package final class YearsSimulation {
         package var retentionDays = 90
         /// For each shop.
         package var ordersPerDay = 2
-        /// Whether to print what happens.
+        /// Faults to leave out. The others stay on their days.
+        package var omitted: Set<Fault> = []
+        /// Whether to print the faults.
         package var narrates = false
+        /// The days on which to print what the servers do.
+        package var narratedDays: Set<Int> = []
         /// Whether the report has the files of each year.
         package var keepsFiles = false
 
         /// Ten years.
         package init() {}
+    }
+
+    /// The faults and operations of every run.
+    package enum Fault: String, CaseIterable, Sendable {
+        case outage, absence, revocation, image, clock, drop, erasure
     }
 
     /// What a run counts, to show that it has reached what it is meant to test.
@@ -113,7 +121,7 @@ package final class YearsSimulation {
     }
 
     private func live(_ day: Int) throws {
-        chain.mesh.narrates = Self.narratedDays.contains(day)
+        chain.mesh.narrates = options.narratedDays.contains(day)
         clients.oracle.today = day
         chain.beginDay(day)
         if let event = calendar.events[day] {
@@ -128,18 +136,13 @@ package final class YearsSimulation {
         try work(for: .milliseconds(200))
         if chain.wrongClock != nil {
             // Expiry may pause, and servers may disagree about what has expired.
-            clients.oracle.postponeDeadlines(days: 1)
+            clients.oracle.postponeDeadlines(days: options.retentionDays)
             try auditEach()
         } else if day % (options.retentionDays / 4) == 0 {
             try converge()
         }
         if day % 365 == 0 { measureDisks(year: day / 365) }
     }
-
-    static let narratedDays = Set(
-        (getenv("DAYS").map { String(cString: $0) } ?? "").split(separator: ",").compactMap {
-            Int($0)
-        })
 
     private func perform(_ event: FaultCalendar.Event) throws {
         if chain.wrongClock == nil { try converge() }
