@@ -4,8 +4,6 @@ import ArgumentParser
 import Foundation
 import MeshSimulator
 
-extension YearsSimulation.Fault: ExpressibleByArgument {}
-
 /// `meshsim --years` and `--days`: runs the long simulation for a range of seeds, on one thread.
 struct YearsRuns: ParsableArguments {
     @Option(help: "Run a chain of shops with retention for so many years.")
@@ -17,7 +15,7 @@ struct YearsRuns: ParsableArguments {
     @Option(help: "With --years or --days: the orders of each shop in a day.")
     var orders = YearsSimulation.Options().ordersPerDay
 
-    @Option(help: "With --years or --days: a fault to leave out.")
+    @Option(help: "With --years or --days: a fault to leave out.", transform: Self.fault)
     var without: [YearsSimulation.Fault] = []
     @Option(help: "With --years or --days: a day on which to print what the servers do.")
     var showDay: [Int] = []
@@ -29,7 +27,7 @@ struct YearsRuns: ParsableArguments {
         firstSeed: UInt64, count: Int, verbose: Bool, keep: (([String: [UInt8]]) -> Void)?
     ) throws {
         guard count > 0 else { throw ValidationError("--seeds must be at least 1") }
-        var options = try options()
+        var options = try validatedOptions()
         (options.narrates, options.keepsFiles) = (verbose, keep != nil)
         var totals: [YearsSimulation.Count: Int] = [:]
         var failures = 0
@@ -57,7 +55,15 @@ struct YearsRuns: ParsableArguments {
         if failures > 0 { throw ExitCode.failure }
     }
 
-    private func options() throws -> YearsSimulation.Options {
+    private static func fault(_ name: String) throws -> YearsSimulation.Fault {
+        guard let fault = YearsSimulation.Fault(rawValue: name) else {
+            let names = YearsSimulation.Fault.allCases.map(\.rawValue)
+            throw ValidationError("the faults are \(names.joined(separator: ", "))")
+        }
+        return fault
+    }
+
+    private func validatedOptions() throws -> YearsSimulation.Options {
         guard years == nil || days == nil else {
             throw ValidationError("give either --years or --days")
         }
