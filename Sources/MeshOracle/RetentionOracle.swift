@@ -145,7 +145,7 @@ public struct RetentionOracle: Sendable {
         }
     }
 
-    /// Starts the retention period of the log entries that a central server shows for the first time.
+    /// Starts the period of the log entries that a central server shows for the first time.
     ///
     /// Call it every day.
     public mutating func noteArrivals(centreShows: (Cell) throws -> [WriteID]) rethrows {
@@ -175,9 +175,10 @@ public struct RetentionOracle: Sendable {
                 throw Violation(description: "shows \(id) for \(cell.key), which nobody wrote")
             }
             if isReplaced(id, at: server) {
-                throw violation("shows", id, "was \(writes[id].isErased ? "erased" : "replaced")")
+                throw violation(
+                    "shows", id, which: "was \(writes[id].isErased ? "erased" : "replaced")")
             }
-            if writes[id].purged[server] { throw violation("shows", id, "it had purged") }
+            if writes[id].purged[server] { throw violation("shows", id, which: "it had purged") }
         }
     }
 
@@ -194,14 +195,16 @@ public struct RetentionOracle: Sendable {
         }
         for id in writes.indices where writes[id].received[server] && !writes[id].purged[server] {
             if isConverged, let deadline = writes[id].deadline, today >= deadline {
-                if isShown[id] { throw violation("still shows", id, "was due on day \(deadline)") }
+                if isShown[id] {
+                    throw violation("still shows", id, which: "was due on day \(deadline)")
+                }
                 writes[id].purged[server] = true
             }
             // Between convergences, a server may have received any successor.
             let mayBeReplaced =
                 isConverged ? isReplaced(id, at: server) : !writes[id].successors.isEmpty
             if !isShown[id], !mayBeReplaced, isRetained(writes[id]) {
-                throw violation("has lost", id, "must be kept")
+                throw violation("has lost", id, which: "must be kept")
             }
         }
     }
@@ -215,16 +218,18 @@ public struct RetentionOracle: Sendable {
     public func check(archive: View, mirror: View, against view: View) throws(Violation) {
         for (id, write) in writes.enumerated() where write.kind == .entry && write.arrival != nil {
             let isArchived = archive[write.cell]?.contains(id) == true
-            if isArchived, write.isErased { throw violation("keeps", id, "was erased") }
-            if !isArchived, !write.isErased { throw violation("lacks", id, "reached the centre") }
+            if isArchived, write.isErased { throw violation("keeps", id, which: "was erased") }
+            if !isArchived, !write.isErased {
+                throw violation("lacks", id, which: "reached the centre")
+            }
         }
         for cell in Set(mirror.keys).union(view.keys).sorted() {
             let (copy, shown) = (mirror[cell] ?? [], view[cell] ?? [])
             let isMirrored = { (id: WriteID) in writes[id].kind == .value && !writes[id].isDropped }
             if let id = Set(copy).symmetricDifference(shown).filter(isMirrored).min() {
                 throw copy.contains(id)
-                    ? violation("keeps", id, "the server does not show")
-                    : violation("lacks", id, "the server shows")
+                    ? violation("keeps", id, which: "the server does not show")
+                    : violation("lacks", id, which: "the server shows")
             }
         }
     }
@@ -241,7 +246,7 @@ public struct RetentionOracle: Sendable {
         }
     }
 
-    private func violation(_ verb: String, _ id: WriteID, _ reason: String) -> Violation {
+    private func violation(_ verb: String, _ id: WriteID, which reason: String) -> Violation {
         let write = writes[id]
         let arrival = write.arrival.map { "at the centre by day \($0)" } ?? "not seen at the centre"
         return Violation(

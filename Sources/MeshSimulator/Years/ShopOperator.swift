@@ -32,9 +32,9 @@ struct ShopOperator {
         let period = RetentionPeriod(seconds: UInt32(retentionDays) * 86_400)
         let retention = period.map(Retention.period) ?? .forever
         let orders = NamespacePolicy(audience: .site, writers: .site, merge: .log)
-        try define(ShopClients.orders, orders, retention)
-        try define(ShopClients.customers.namespace, Self.customerPolicy, retention)
-        try define(ShopClients.offers.namespace, Self.customerPolicy, .forever)
+        try define(ShopClients.orders, orders, retention: retention)
+        try define(ShopClients.customers.namespace, Self.customerPolicy, retention: retention)
+        try define(ShopClients.offers.namespace, Self.customerPolicy, retention: .forever)
     }
 
     /// The connected servers must have converged, unless the event fixes a clock.
@@ -83,7 +83,7 @@ struct ShopOperator {
         pick(chain.running.filter { ($0.site == "centre") == atCentre })
     }
 
-    private func define(_ namespace: String, _ policy: NamespacePolicy, _ retention: Retention)
+    private func define(_ namespace: String, _ policy: NamespacePolicy, retention: Retention)
         throws
     {
         let document = mesh.trust.policy(
@@ -120,7 +120,7 @@ struct ShopOperator {
 
     private func dropOffers() throws {
         let closed = NamespacePolicy(audience: .all, writers: .nobody, merge: .register)
-        try define(ShopClients.offers.namespace, closed, .dropped)
+        try define(ShopClients.offers.namespace, closed, retention: .dropped)
         clients.writesOffers = false
         clients.oracle.drop(ShopClients.offers.description)
     }
