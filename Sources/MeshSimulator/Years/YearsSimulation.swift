@@ -3,6 +3,7 @@
 internal import MeshCore
 internal import MeshOracle
 internal import MeshRules
+internal import MeshSQLite
 internal import MeshStore
 
 /// Runs a small chain of shops for years, on the real engine and store, under `RetentionOracle`.
@@ -230,7 +231,7 @@ package final class YearsSimulation {
         return centreView
     }
 
-    /// A clean stop checkpoints the database. Of the central servers, the one in use is measured.
+    /// Measures after housekeeping and a clean stop. Of the central servers, the one in use counts.
     private func measureDisks(year: Int) {
         for node in chain.mesh.nodes where node.site != "centre" || node === chain.centre {
             let name = node === chain.centre ? "centre" : node.name
@@ -239,6 +240,7 @@ package final class YearsSimulation {
                 report.diskUse[name, default: []].append(bytes)
                 keepFiles(of: node, as: "year\(year)-\(name)")
             }
+            node.storage?.maintain(isIdle: true)
             if node.isUp { chain.reboot(node, whileOff: measure) } else { measure() }
         }
     }
