@@ -15,6 +15,11 @@ struct YearsRuns: ParsableArguments {
     @Option(help: "With --years or --days: the orders of each shop in a day.")
     var orders = YearsSimulation.Options().ordersPerDay
 
+    @Option(help: "With --years or --days: a fault to leave out.", transform: Self.fault)
+    var without: [YearsSimulation.Fault] = []
+    @Option(help: "With --years or --days: a day on which to print what the servers do.")
+    var showDay: [Int] = []
+
     var isRequested: Bool { years != nil || days != nil }
 
     /// - Parameter keep: Takes the files of each seed; nil if they are not wanted.
@@ -22,7 +27,7 @@ struct YearsRuns: ParsableArguments {
         firstSeed: UInt64, count: Int, verbose: Bool, keep: (([String: [UInt8]]) -> Void)?
     ) throws {
         guard count > 0 else { throw ValidationError("--seeds must be at least 1") }
-        var options = try options()
+        var options = try validatedOptions()
         (options.narrates, options.keepsFiles) = (verbose, keep != nil)
         var totals: [YearsSimulation.Count: Int] = [:]
         var failures = 0
@@ -39,7 +44,7 @@ struct YearsRuns: ParsableArguments {
                 print("FAILED years: \(failure)")
                 print(
                     "  tools/meshsim --days \(options.days) --retain \(retain) --orders \(orders)"
-                        + " --seed \(seed) --verbose")
+                        + without.map { " --without \($0)" }.joined() + " --seed \(seed) --verbose")
             }
             fflush(nil)
         }
@@ -50,7 +55,15 @@ struct YearsRuns: ParsableArguments {
         if failures > 0 { throw ExitCode.failure }
     }
 
-    private func options() throws -> YearsSimulation.Options {
+    private static func fault(_ name: String) throws -> YearsSimulation.Fault {
+        guard let fault = YearsSimulation.Fault(rawValue: name) else {
+            let names = YearsSimulation.Fault.allCases.map(\.rawValue)
+            throw ValidationError("the faults are \(names.joined(separator: ", "))")
+        }
+        return fault
+    }
+
+    private func validatedOptions() throws -> YearsSimulation.Options {
         guard years == nil || days == nil else {
             throw ValidationError("give either --years or --days")
         }
@@ -64,6 +77,7 @@ struct YearsRuns: ParsableArguments {
         }
         guard 1...500 ~= orders else { throw ValidationError("--orders must be from 1 to 500") }
         (options.retentionDays, options.ordersPerDay) = (retain, orders)
+        (options.omitted, options.narratedDays) = (Set(without), Set(showDay))
         return options
     }
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Glibc
 internal import MeshCore
 internal import MeshOracle
 internal import MeshRules
+internal import MeshSQLite
 internal import MeshStore
 
 /// Runs a small chain of shops for years, on the real engine and store, under `RetentionOracle`.
@@ -19,13 +19,22 @@ package final class YearsSimulation {
         package var retentionDays = 90
         /// For each shop.
         package var ordersPerDay = 2
-        /// Whether to print what happens.
+        /// Faults to leave out. The others stay on their days.
+        package var omitted: Set<Fault> = []
+        /// Whether to print the faults.
         package var narrates = false
+        /// The days on which to print what the servers do.
+        package var narratedDays: Set<Int> = []
         /// Whether the report has the files of each year.
         package var keepsFiles = false
 
         /// Ten years.
         package init() {}
+    }
+
+    /// The faults and operations of every run.
+    package enum Fault: String, CaseIterable, Sendable {
+        case outage, absence, revocation, image, clock, drop, erasure
     }
 
     /// What a run counts, to show that it has reached what it is meant to test.
@@ -113,7 +122,7 @@ package final class YearsSimulation {
     }
 
     private func live(_ day: Int) throws {
-        chain.mesh.narrates = Self.narratedDays.contains(day)
+        chain.mesh.narrates = options.narratedDays.contains(day)
         clients.oracle.today = day
         chain.beginDay(day)
         if let event = calendar.events[day] {
@@ -128,18 +137,13 @@ package final class YearsSimulation {
         try work(for: .milliseconds(200))
         if chain.wrongClock != nil {
             // Expiry may pause, and servers may disagree about what has expired.
-            clients.oracle.postponeDeadlines(days: 1)
+            clients.oracle.postponeDeadlines(days: options.retentionDays)
             try auditEach()
         } else if day % (options.retentionDays / 4) == 0 {
             try converge()
         }
         if day % 365 == 0 { measureDisks(year: day / 365) }
     }
-
-    static let narratedDays = Set(
-        (getenv("DAYS").map { String(cString: $0) } ?? "").split(separator: ",").compactMap {
-            Int($0)
-        })
 
     private func perform(_ event: FaultCalendar.Event) throws {
         if chain.wrongClock == nil { try converge() }
@@ -227,7 +231,7 @@ package final class YearsSimulation {
         return centreView
     }
 
-    /// A clean stop checkpoints the database. Of the central servers, the one in use is measured.
+    /// Measures after housekeeping and a clean stop. Of the central servers, the one in use counts.
     private func measureDisks(year: Int) {
         for node in chain.mesh.nodes where node.site != "centre" || node === chain.centre {
             let name = node === chain.centre ? "centre" : node.name
@@ -236,6 +240,7 @@ package final class YearsSimulation {
                 report.diskUse[name, default: []].append(bytes)
                 keepFiles(of: node, as: "year\(year)-\(name)")
             }
+            node.storage?.maintain(isIdle: true)
             if node.isUp { chain.reboot(node, whileOff: measure) } else { measure() }
         }
     }
