@@ -18,16 +18,27 @@ package struct Member: Sendable {
         case revoked
     }
 
+    /// A member's place among the partitions.
+    package struct Slots: Sendable {
+        let own: UInt16
+        let served: ClosedRange<UInt16>
+
+        /// - Parameters:
+        ///   - own: the hash slot of its site.
+        ///   - served: the slots of the sites that it serves, if it is central; nil for all.
+        package init(own: UInt16 = 0, served: ClosedRange<UInt16>? = nil) {
+            self.own = own
+            self.served = served ?? (UInt16.min...UInt16.max)
+        }
+    }
+
     /// Whose member.
     package let node: NodeID
     /// Where it stands.
     package let site: String
     /// Whether it is the centre's.
     package let isCentral: Bool
-    /// The hash slot of its site.
-    var slot: UInt16 = 0
-    /// The slots of the sites that it serves, if it is central.
-    var served: ClosedRange<UInt16> = 0 ... .max
+    var slots = Slots()
     /// The newest thing it said of itself; nil if nothing was heard yet.
     package internal(set) var presence: Presence?
     /// Where it stands.

@@ -144,12 +144,15 @@ package struct Membership: Sendable {
 
 extension Membership {
     /// A node whose certificate was verified belongs to the mesh, here or away.
-    package mutating func admit(_ node: NodeID, site: String, isCentral: Bool, now: Instant) {
+    package mutating func admit(
+        _ node: NodeID, site: String, isCentral: Bool, slots: Member.Slots = .init(), now: Instant
+    ) {
         guard node != own, table[node] == nil else { return }
         guard named[node.short] == nil, node.short != own.short else {
             return count(.nameCollision)
         }
         table[node] = Member(node, site: site, isCentral: isCentral, now: now)
+        table[node]?.slots = slots
         named[node.short] = node
         unsettled.insert(node)
         let (said, vouches) = early.take(node)
@@ -309,7 +312,8 @@ extension Membership {
     func knows(_ member: Member) -> Bool {
         isNear(member) || member.isLinked || member.vouches.values.contains(where: holds)
             || member.tellers.contains { table[$0]?.site == member.site }
-            || isRetiredCentre(member)
+            // Everyone passes this on, because it gives a range to another partition.
+            || (isPartitioned && member.isCentral && member.presence?.status == .left)
     }
 
     /// What a site's members are doing goes to that site and to the centre; what the centre's do,
@@ -319,7 +323,7 @@ extension Membership {
             return peer.site == identity.site || peer.isCentral || identity.isCentral
         }
         return peer.site == subject.site || subject.isCentral
-            || (peer.isCentral && peer.served.contains(subject.slot))
+            || (peer.isCentral && peer.slots.served.contains(subject.slots.own))
     }
 
     /// Whether a member may hear how another is, or how this node is.

@@ -111,7 +111,8 @@ export async function request(method, path, { query, body, headers, signal, time
 export const text = (response) => response.text().catch(() => Promise.reject(unreachable()));
 
 /** @param {string[]} path @param {Query} [query] @param {Options["headers"]} [headers] @returns {Promise<any>} */
-export const get = async (path, query, headers) => JSON.parse(await text(await request("GET", path, { query, headers })));
+export const get = async (path, query, headers) =>
+  JSON.parse(await text(await request("GET", path, { query, headers })));
 
 /** @param {string[]} path @param {Query} [query] @returns {Promise<any>} */
 export const post = async (path, query) =>

@@ -36,9 +36,13 @@ extension Engine {
         if revoked[card.node] == nil, !isOut, names.isNewer(card) {
             membership.forgetRevoked(card.node)
         }
+        let slots = Member.Slots(
+            own: SiteRange.slot(of: card.ticket.site), served: card.ticket.servedRange?.slots)
         membership.admit(
-            card.node, site: card.ticket.site, isCentral: card.ticket.isCentral, now: now)
-        place(card, now)
+            card.node, site: card.ticket.site, isCentral: card.ticket.isCentral, slots: slots,
+            now: now)
+        if card.ticket.isCentral { centres.add(card) }
+        updatePartitions(after: card.node, now)
         // What a name stands for is no affair of one who may not use it.
         if revoked[card.node] != nil { return membership.revoke(card.node, now: now) }
         // An identity without read grants only signs converted records. It never runs.

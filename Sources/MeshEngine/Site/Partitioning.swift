@@ -43,16 +43,7 @@ extension Engine {
     /// The partitions, as far as this server knows them.
     package var partitions: PartitionMap { centres.map }
 
-    /// Notes where a member belongs, and where a partition's server is reached.
-    mutating func place(_ card: Certificate, _ now: Instant) {
-        let ticket = card.ticket
-        membership.place(
-            card.node, slot: SiteRange.slot(of: ticket.site), serving: ticket.servedRange?.slots)
-        guard ticket.isCentral else { return }
-        centres.add(card)
-        updatePartitions(after: card.node, now)
-    }
-
+    /// Follows the arrival or departure of a central server.
     mutating func updatePartitions(after node: NodeID, _ now: Instant) {
         guard centres.certificates[node] != nil else { return }
         let members = Set(centres.certificates.keys.filter { isMember($0) })
