@@ -3,6 +3,7 @@
 internal import Logging
 internal import MeshCore
 internal import MeshEngine
+internal import MeshIndex
 internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
@@ -40,6 +41,7 @@ struct StorageMonitor {
             storage.maintain(isIdle: transactions == node.store.writtenCount)
             transactions = node.store.writtenCount
             if restartIfCorrupt() { return }
+            node.queryEngine.index.maintain()
             logUnverifiedRetries(since: &unverified)
             storage.journal.dismissIfRemoved()
             let isDue = storage.journal.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now

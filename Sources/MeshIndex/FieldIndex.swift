@@ -40,6 +40,8 @@ package final class FieldIndex: Sendable {
         var epoch: [UInt8] = []
         /// Counts changes of what a namespace's index holds.
         var versions: [String: UInt64] = [:]
+        /// The writing connection's count of changed rows at the last `maintain`.
+        var maintainedChanges = 0
     }
 
     let store: Store
@@ -230,6 +232,17 @@ package final class FieldIndex: Sendable {
 
     private struct OtherFormat: Error {}
 
+    /// Shrinks the index's files by a bounded amount. Call about once a second.
+    package func maintain() {
+        guard path != nil, let database = state.withLock({ $0.database }) else { return }
+        // A busy reader or a full disk only postpones it.
+        try? database.writeWithoutTransaction { db in
+            let changes = db.totalChangesCount
+            let previous = state.withLock { exchange(&$0.maintainedChanges, with: changes) }
+            try IndexVacuum.step(db, isIdle: changes == previous)
+        }
+    }
+
     private static let schema = """
         CREATE TABLE IF NOT EXISTS namespace(number INTEGER PRIMARY KEY AUTOINCREMENT,
             name TEXT NOT NULL UNIQUE, definition BLOB NOT NULL, audience TEXT NOT NULL,
@@ -257,6 +270,7 @@ package final class FieldIndex: Sendable {
         var configuration = Configuration()
         configuration.maximumReaderCount = 2
         configuration.prepareDatabase { db in
+            try IndexVacuum.enable(db)
             // What a crash takes is followed once more.
             try db.execute(sql: "PRAGMA cache_size = -8192; PRAGMA temp_store = MEMORY")
             db.add(function: PatternFunction.function)

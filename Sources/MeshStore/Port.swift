@@ -167,6 +167,11 @@ package protocol RecordSnapshot: RecordIndex {
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])]
 
+    /// Like `states`, but may leave out keys whose live records are all tombstones.
+    func statesSkippingTombstones(
+        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])]
+
     /// Keys of a scope in which several records live, in their order, after one.
     ///
     /// - Parameter limit: of keys to look at, whatever lives in them.

@@ -39,6 +39,13 @@ extension RecordSnapshot {
             )
         }
     }
+
+    /// Skips nothing, which is correct and slow behind many tombstones.
+    package func statesSkippingTombstones(
+        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])] {
+        try states(in: scope, from: start, including: including, limit: limit)
+    }
 }
 
 /// What one transaction added to the feed.
@@ -116,7 +123,7 @@ extension Store {
         var including = start != last
         while states.count < limit {
             let count = min(StoreLimits.keysPerRead, limit - states.count)
-            let found = try snapshot.states(
+            let found = try snapshot.statesSkippingTombstones(
                 in: scope, from: start, including: including, limit: count)
             for (bytes, versions) in found {
                 guard bytes.starts(with: prefix) else { return states }

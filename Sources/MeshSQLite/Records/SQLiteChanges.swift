@@ -21,11 +21,16 @@ final class SQLiteChanges {
     var dirty: DirtyLeaves
     /// What came to live and what went, of this transaction.
     var tally = Tally.Delta()
+    var keys: ChangedKeys
     /// Records that cuts took away, since it was asked.
     private var cutCount = 0
     var losersDropped = 0
 
-    init(_ counters: StoredCounters, dirty: Int, trust: TrustDirectory, seal: RowSeal) {
+    init(
+        _ counters: StoredCounters, dirty: Int, trust: TrustDirectory, seal: RowSeal,
+        keepsTombstoneRuns: Bool = false
+    ) {
+        keys = ChangedKeys(isEnabled: keepsTombstoneRuns)
         self.counters = counters
         self.seal = seal
         self.trust = trust
@@ -38,6 +43,7 @@ final class SQLiteChanges {
         trust.forgetRevocations()
         self.counters = counters
         dirty.forget()
+        keys.forget()
     }
 
     /// The digests are up to date.
@@ -63,6 +69,11 @@ final class SQLiteChanges {
         try insert(&records, db)
     }
 
+    /// Call before a transaction that has applied changes commits.
+    func updateTombstoneRuns(_ db: Database) throws {
+        try keys.updateRuns(SQLiteSnapshot(db, caches: caches, trust: trust, seal: seal))
+    }
+
     /// Writes what a transaction has counted.
     func save(_ db: Database) throws {
         try tally.save(db)
@@ -84,7 +95,7 @@ final class SQLiteChanges {
             try supersede(log, sequence, by: by, undo: undo, db: db)
         case .revive(let log, let sequence): try revive(log, sequence, db: db)
         case .remove(let log, let sequence):
-            try remove(log, "sequence = ?", value: .sequence(sequence), db: db)
+            try remove(log, from: sequence, through: sequence, db: db)
         case .removePast(let log, let first): try removePast(log, first, db: db)
         case .commit(let header, let signature, let proof, let parity):
             let key = try caches.makeKey(db, header.log)
@@ -164,14 +175,16 @@ final class SQLiteChanges {
         let author: Int64
     }
 
-    private func rows(_ condition: String, _ values: [SQLValue], db: Database) throws -> [Row] {
+    private static let selectRows = """
+        SELECT arrival, sequence, key, length(bytes), gone, undo, id, merge, scope, author
+        FROM record WHERE
+        """
+    private static let selectRange =
+        selectRows + " scope = ? AND author = ? AND sequence BETWEEN ? AND ?"
+
+    private func rows(_ sql: String, _ values: [SQLValue], db: Database) throws -> [Row] {
         var all: [Row] = []
-        try db.each(
-            """
-            SELECT arrival, sequence, key, length(bytes), gone, undo, id, merge, scope, author
-            FROM record WHERE \(condition)
-            """, list: values
-        ) { row in
+        try db.each(sql, list: values) { row in
             all.append(
                 Row(
                     arrival: row.sequence(0), sequence: row.sequence(1), key: row.bytes(2),
@@ -187,8 +200,8 @@ final class SQLiteChanges {
 
     private func one(_ log: LogKey, _ sequence: UInt64, db: Database) throws -> Row? {
         try rows(
-            "scope = ? AND author = ? AND sequence = ?",
-            [.int(log.scope), .int(log.author), .sequence(sequence)], db: db
+            Self.selectRange,
+            [.int(log.scope), .int(log.author), .sequence(sequence), .sequence(sequence)], db: db
         ).first
     }
 
@@ -212,6 +225,7 @@ final class SQLiteChanges {
             .sequence(by.sequence), .bits(place.sum), .sequence(row.arrival))
         if row.undo == nil {
             tally.remove(row.scope)
+            try keys.note(.other, key: row.key, in: row.scope, db)
             try dirty.mark(key, sequence, db: db)
         }
     }
@@ -229,6 +243,7 @@ final class SQLiteChanges {
             by_sequence = NULL, sum = ? WHERE arrival = ?
             """, .sequence(counters.arrival), .bits(place.sum), .sequence(row.arrival))
         tally.add(row.scope)
+        try keys.note(.other, key: row.key, in: row.scope, db)
         try dirty.mark(key, sequence, db: db)
     }
 
@@ -244,15 +259,19 @@ final class SQLiteChanges {
 
     /// - Returns: how many rows went.
     @discardableResult
-    func remove(
-        _ log: LogName, _ condition: String, value: SQLValue, db: Database
-    ) throws -> Int {
+    func remove(_ log: LogName, from first: UInt64, through last: UInt64, db: Database) throws
+        -> Int
+    {
         let key = try caches.makeKey(db, log)
-        let condition = "scope = ? AND author = ? AND \(condition)"
-        let values: [SQLValue] = [.int(key.scope), .int(key.author), value]
-        let gone = try rows(condition, values, db: db)
+        let values: [SQLValue] = [
+            .int(key.scope), .int(key.author), .sequence(first), .sequence(last),
+        ]
+        let gone = try rows(Self.selectRange, values, db: db)
         for row in gone { try noteGone(row, db) }
-        try db.each("DELETE FROM record WHERE \(condition)", list: values) { _ in false }
+        try db.each(
+            "DELETE FROM record WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ?",
+            list: values
+        ) { _ in false }
         return gone.count
     }
 
@@ -260,6 +279,7 @@ final class SQLiteChanges {
     private func noteGone(_ row: Row, _ db: Database) throws {
         if let undo = row.undo { return count(undo, rows: -1, bytes: -row.byteCount) }
         tally.remove(row.scope)
+        try keys.note(.other, key: row.key, in: row.scope, db)
         try tell(row.scope, row.key, db: db)
         try dirty.mark(LogKey(scope: row.scope, author: row.author), row.sequence, db: db)
     }
@@ -272,7 +292,7 @@ final class SQLiteChanges {
     }
 
     private func removePast(_ log: LogName, _ first: UInt64, db: Database) throws {
-        cutCount += try remove(log, "sequence >= ?", value: .sequence(first), db: db)
+        cutCount += try remove(log, from: first, through: .max, db: db)
         let key = try caches.makeKey(db, log)
         for (table, column) in [("damage", "sequence"), ("batch", "first")] {
             try db.run(
@@ -296,6 +316,7 @@ final class SQLiteChanges {
         guard case (var place, let name)? = found.flatMap(\.self) else { return }
         let snapshot = SQLiteSnapshot(db, caches: caches, trust: trust, seal: seal)
         place.merge = try snapshot.signedMerge(at: place)?.rawValue ?? place.merge
+        try keys.note(.other, key: name.utf8, in: key.scope, db)
         // Whoever follows may have looked while its key did not show it.
         counters.advance(at: wall)
         try db.run(
@@ -309,7 +330,8 @@ final class SQLiteChanges {
     }
 
     func discard(_ number: UInt64, _ db: Database) throws {
-        for row in try rows("arrival = ?", [.sequence(number)], db: db) { try noteGone(row, db) }
+        let found = try rows(Self.selectRows + " arrival = ?", [.sequence(number)], db: db)
+        for row in found { try noteGone(row, db) }
         try db.run("DELETE FROM record WHERE arrival = ?", .sequence(number))
     }
 

@@ -40,7 +40,7 @@ extension SQLiteChanges {
             if try write(Self.insertOne, row, db: db) == 1 { continue }
             if isMany, try holds(record, at: arrivals[index], db) { continue }
             // A row that has rotted claims the place, or the number.
-            try remove(record.log, "sequence = ?", value: .sequence(record.sequence), db: db)
+            try remove(record.log, from: record.sequence, through: record.sequence, db: db)
             try discard(arrivals[index], db)
             guard try write(Self.insertOne, row, db: db) == 1 else {
                 throw StoreError.database(
@@ -78,6 +78,7 @@ extension SQLiteChanges {
             count(undo, rows: 1, bytes: bytes.count)
         } else {
             tally.add(log.scope)
+            try keys.note(.init(adding: record.bytes), key: record.key.utf8, in: log.scope, db)
             try dirty.mark(log, record.sequence, db: db)
         }
         values.append(.sequence(counters.arrival))

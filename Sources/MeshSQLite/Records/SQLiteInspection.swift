@@ -15,6 +15,8 @@ internal import MeshStore
 struct SQLiteInspection {
     /// A digest tree is not the one of its records.
     private(set) var areDigestsWrong = false
+    /// A tombstone run hides a value from lists.
+    private(set) var areRunsWrong = false
     /// Beginnings and ends of logs whose commits are lost.
     private(set) var lostCommits: [LostCommit] = []
     /// What only a peer can mend: records that no commit holds, ends of logs that are lost.
@@ -51,10 +53,12 @@ struct SQLiteInspection {
         let commits = try snapshot.commits(afterScrub: place, limit: limit).commits
         if !snapshot.damage.isEmpty { try StructureCheck.check(table: "batch", db) }
         var isIndexSuspect = false
+        let hasRuns = try TombstoneBackfill(db) != nil
         for commit in commits {
             guard let key = try snapshot.caches.key(db, commit.header.log) else { continue }
             let part = Part(key: key, commit: commit)
             if try !Self.isIndexed(part, db) { isIndexSuspect = true }
+            if hasRuns, try Self.isHiddenByRun(part, snapshot) { areRunsWrong = true }
             try findStrays(around: part, db)
             if try !Self.isDigested(part, db) { areDigestsWrong = true }
             let hasEnd = try db.first(
@@ -119,6 +123,15 @@ struct SQLiteInspection {
             return false
         }
         return isFound
+    }
+
+    private static func isHiddenByRun(_ part: Part, _ snapshot: SQLiteSnapshot) throws -> Bool {
+        let runs = TombstoneRuns(scope: part.key.scope, db: snapshot.db)
+        if try runs.isEmpty { return false }
+        return try snapshot.records(of: part.commit.header.log, in: part.range).contains { row in
+            try row.isLive && row.held.record.kind == .put
+                && runs.run(containing: row.held.record.key.utf8) != nil
+        }
     }
 
     // MARK: Commits

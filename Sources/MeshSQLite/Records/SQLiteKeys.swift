@@ -51,28 +51,58 @@ extension SQLiteSnapshot {
         ) { $0.bytes(0) }
     }
 
-    /// Reads all versions of all keys in one pass over the index.
+    typealias KeyVersions = (key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])
+
     func states(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
-    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])] {
+    ) throws -> [KeyVersions] {
         guard let id = try caches.scopeID(db, scope) else { return [] }
-        var all: [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])] = []
-        let comparison = including ? ">=" : ">"
-        try db.each(
-            """
-            SELECT \(Self.recordColumns) FROM record WHERE scope = ? AND gone IS NULL
-            AND key \(comparison) ? ORDER BY key
-            """, list: [.int(id), .text(start)]
-        ) { row in
-            let key = row.bytes(4)
-            if all.last?.key != key {
-                if all.count == limit { return false }
-                all.append((key, []))
-            }
-            if let one = try record(row) {
+        return try states(in: id, from: start, including: including, limit: limit) { _ in nil }
+    }
+
+    func statesSkippingTombstones(
+        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+    ) throws -> [KeyVersions] {
+        guard let id = try caches.scopeID(db, scope) else { return [] }
+        var hasRuns: Bool?
+        return try states(in: id, from: start, including: including, limit: limit) { key in
+            if hasRuns == nil { hasRuns = try TombstoneBackfill(db) != nil }
+            guard hasRuns == true else { return nil }
+            return try TombstoneRuns(scope: id, db: db).run(containing: key)?.last
+        }
+    }
+
+    /// Reads all versions of all keys in one pass over the index.
+    ///
+    /// - Parameter skip: Given a key with a tombstone, returns the last key to leave out with it.
+    private func states(
+        in scope: Int64, from start: [UInt8], including: Bool, limit: Int,
+        skip: ([UInt8]) throws -> [UInt8]?
+    ) throws -> [KeyVersions] {
+        var all: [KeyVersions] = []
+        var (resume, comparison) = (Optional(start), including ? ">=" : ">")
+        while let start = resume.take() {
+            try db.each(
+                """
+                SELECT \(Self.recordColumns) FROM record WHERE scope = ? AND gone IS NULL
+                AND key \(comparison) ? ORDER BY key
+                """, list: [.int(scope), .text(start)]
+            ) { row in
+                let key = row.bytes(4)
+                let isNew = all.last?.key != key
+                if isNew, all.count == limit { return false }
+                let one = try record(row)
+                // A corrupt index may lead backwards, and the scan must still end.
+                if isNew, one?.held.record.kind == .delete, start.lexicographicallyPrecedes(key) {
+                    resume = try skip(key)
+                    if resume != nil { return false }
+                }
+                if isNew { all.append((key, [])) }
+                guard let one else { return true }
                 all[all.count - 1].versions.append((one.held, FeedPosition(column: one.arrival)))
+                return true
             }
-            return true
+            comparison = ">"
         }
         return all
     }

@@ -97,7 +97,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 SQLiteChanges(
                     try StoredCounters.read(db),
                     dirty: try db.first("SELECT count(*) FROM dirty") { Int($0.int(0)) } ?? 0,
-                    trust: trust, seal: seal)
+                    trust: trust, seal: seal, keepsTombstoneRuns: true)
             }
             return lease
         }
@@ -167,6 +167,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 needs = more
             case .done(let list, var conclusion):
                 try changes.apply(list, db)
+                try changes.updateTombstoneRuns(db)
                 conclusion.counts.recordsRevoked = changes.takeCutCount()
                 conclusion.counts.losersDropped = changes.takeLosersDropped()
                 changes.note(stamp: conclusion.stamp)
@@ -197,7 +198,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 found = try look()
             }
             if found.areDigestsWrong { try mend(SQLiteMending.forgetDigests) }
-            return (found.damage, !lost.isEmpty || found.areDigestsWrong)
+            if found.areRunsWrong { try mend { try TombstoneBackfill(resetting: $0).save($0) } }
+            return (found.damage, !lost.isEmpty || found.areDigestsWrong || found.areRunsWrong)
         }
     }
 
@@ -226,6 +228,22 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     package func keep(_ certificate: Certificate) throws {
         try guarded {
             try writer.withLock { _ in try pool.change { db in try trust.keep(certificate, db) } }
+        }
+    }
+
+    /// Runs a transaction of housekeeping, unless the database is corrupt or the start unsaved.
+    ///
+    /// - Parameter step: Returns whether it has changed anything.
+    func housekeep(_ step: @Sendable (SQLiteChanges, Database) throws -> Bool) throws -> Bool {
+        try writer.withLock { writer in
+            guard let changes = writer.changes, writer.unsaved == nil,
+                corruptionGuard.load()?.corruption == nil
+            else { return false }
+            defer { corruptionGuard.load()?.markLog() }
+            do { return try guarded { try pool.change { try step(changes, $0) } } } catch {
+                changes.forget(changes.counters)
+                throw error
+            }
         }
     }
 

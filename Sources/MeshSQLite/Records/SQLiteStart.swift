@@ -50,6 +50,7 @@ enum SQLiteStart {
         if let owner = try Meta.get(db, "node"), owner != lease.start.node.array {
             throw StoreError.otherNode
         }
+        let backfill = try TombstoneBackfill(db) ?? TombstoneBackfill(resetting: db)
         try Meta.set(db, "node", value: lease.start.node.array)
         for (name, value) in [
             ("lease", lease.number), ("life", lease.start.life.value),
@@ -59,6 +60,7 @@ enum SQLiteStart {
             writer.u64(value)
             try Meta.set(db, name, value: writer.bytes)
         }
+        try backfill.save(db)
         try Meta.set(db, "epoch", value: lease.start.epoch)
         // Whoever follows since so many starts begins anew.
         try db.run(

@@ -32,7 +32,12 @@ struct DatabaseImage {
     /// Every page that is at least partly present.
     var pageNumbers: [Int] {
         let stored = ((file?.size ?? 0) + Self.pageSize - 1) / Self.pageSize
-        return (0..<stored).map { $0 + 1 } + logged.keys.filter { $0 > stored }.sorted()
+        let present = (0..<stored).map { $0 + 1 } + logged.keys.filter { $0 > stored }.sorted()
+        // Until the next checkpoint, a vacuum leaves outdated pages beyond the database's end.
+        guard !audit.isCorrupt, let end = audit.frames.last?.commitSize, end > 0 else {
+            return present
+        }
+        return present.filter { $0 <= end }
     }
 
     /// Whether SQLite can open the files without discarding commits or misreading the header.

@@ -105,10 +105,36 @@ package struct RecoveringStore: NodeStorage {
     /// Whether closing and reopening the store would rebuild it.
     package var needsRestart: Bool { corruption != nil && files.hasSpaceForRebuild }
 
-    /// Probes the disk, and checkpoints if the store is idle.
+    /// Probes the disk, does bounded housekeeping, and checkpoints if the store is idle.
     package func maintain(isIdle: Bool) {
         probeDisk()
+        // A full disk only postpones these, and corruption shows in `corruption`.
+        try? backfillTombstoneRuns(steps: isIdle ? 32 : 4)
+        try? vacuum(SpaceReclaimer(isIdle: isIdle))
         if isIdle { checkpoint() }
+    }
+
+    private func backfillTombstoneRuns(steps: Int) throws {
+        for _ in 0..<steps {
+            let hasAdvanced = try records.housekeep { changes, db in
+                guard var backfill = try TombstoneBackfill(db), !backfill.isFinished else {
+                    return false
+                }
+                try backfill.advance(changes, db)
+                return true
+            }
+            if !hasAdvanced { return }
+        }
+    }
+
+    /// The file shrinks at the next checkpoint.
+    private func vacuum(_ reclaimer: SpaceReclaimer) throws {
+        for _ in 0..<reclaimer.stepCount {
+            let hasReleased = try records.housekeep { _, db in
+                try reclaimer.release(in: db, diskSpace: files.freeSpace)
+            }
+            if !hasReleased { return }
+        }
     }
 
     /// Notices removed files and changes in free space without waiting for a write.
@@ -126,8 +152,14 @@ package struct RecoveringStore: NodeStorage {
 
     /// Moves the write-ahead log into the database file, where a flipped bit can be corrected.
     private func checkpoint() {
-        guard files.logSize > 0, files.freeSpace > files.logSize else { return }
+        guard files.logSize > 0, files.freeSpace > files.logSize || !needsToGrow else { return }
         // A busy reader only postpones it, and corruption shows in `corruption`.
         try? records.checkpoint()
+    }
+
+    /// Whether a checkpoint would extend the database file.
+    private var needsToGrow: Bool {
+        (try? records.read { try $0.byteCount() }) ?? .max > files.disk.size(of: files.database)
+            ?? 0
     }
 }

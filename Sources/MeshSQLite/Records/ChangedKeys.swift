@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// The keys that a transaction changes, for updating `TombstoneRuns` before it commits.
+///
+/// A scope without tombstones, such as a log of orders, costs no statement.
+struct ChangedKeys {
+    /// The last thing that happened to a key.
+    enum Event { case valueAdded, tombstoneAdded, other }
+
+    private var events: [Int64: [[UInt8]: Event]] = [:]
+    /// Whether a scope may have runs. Kept between transactions.
+    private var hasRuns: [Int64: Bool] = [:]
+    /// False for a database that is being rebuilt, which has no runs yet.
+    private let isEnabled: Bool
+
+    init(isEnabled: Bool) { self.isEnabled = isEnabled }
+
+    /// Call after a rollback.
+    mutating func forget() { self = ChangedKeys(isEnabled: isEnabled) }
+
+    mutating func note(_ event: Event, key: [UInt8], in scope: Int64, _ db: Database) throws {
+        guard isEnabled else { return }
+        if event == .tombstoneAdded {
+            hasRuns[scope] = true
+        } else if hasRuns[scope] == nil {
+            hasRuns[scope] = try !TombstoneRuns(scope: scope, db: db).isEmpty
+        }
+        if hasRuns[scope] == true { events[scope, default: [:]][key] = event }
+    }
+
+    /// Call once the records are written.
+    mutating func updateRuns(_ snapshot: @autoclosure () -> SQLiteSnapshot) throws {
+        if events.isEmpty { return }
+        defer { events = [:] }
+        let snapshot = snapshot()
+        // In the order of the table, so that the same pages are written on every machine.
+        for (scope, keys) in events.sorted(by: { $0.key < $1.key }) {
+            let runs = TombstoneRuns(scope: scope, db: snapshot.db)
+            for (key, event) in keys.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+                if event == .valueAdded, try runs.run(containing: key) == nil { continue }
+                try runs.update(key, holding: Self.content(of: key, in: scope, snapshot))
+            }
+        }
+    }
+
+    /// A corrupt record counts as a value, so that lists still read and report it.
+    private static func content(
+        of key: [UInt8], in scope: Int64, _ snapshot: SQLiteSnapshot
+    ) throws -> TombstoneRuns.Content {
+        var content = TombstoneRuns.Content.nothing
+        try snapshot.db.each(selectLive, list: [.int(scope), .text(key)]) { row in
+            content = try snapshot.record(row)?.held.record.kind == .delete ? .tombstones : .value
+            return content == .tombstones
+        }
+        return content
+    }
+
+    private static let selectLive = """
+        SELECT \(SQLiteSnapshot.recordColumns) FROM record
+        WHERE gone IS NULL AND scope = ? AND key = ?
+        """
+}
+
+extension ChangedKeys.Event {
+    /// The event for a new live record, by its encoding.
+    init(adding record: [UInt8]) {
+        self = record.first == Record.Kind.delete.rawValue ? .tombstoneAdded : .valueAdded
+    }
+}

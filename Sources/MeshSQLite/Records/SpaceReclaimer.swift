@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+
+/// Returns free pages to the file system by an incremental vacuum, in bounded steps.
+struct SpaceReclaimer {
+    /// Pages of one transaction, which a write may have to wait for.
+    private static let stepPages = 256
+    /// Free pages that are not worth a transaction.
+    private static let idleReserve = 16
+    /// Free pages that a busy server keeps at least, because its next writes reuse them.
+    private static let busyReserve = 4096
+    /// Moving a page also logs its parent, its pointer map and a free list page.
+    private static let logBytesPerPage = 4 * PageSum.pageByteCount
+
+    let isIdle: Bool
+
+    /// Steps in one round of housekeeping.
+    var stepCount: Int { isIdle ? 16 : 4 }
+
+    /// Does one step, which takes at most half of the free disk space for the log.
+    ///
+    /// - Returns: Whether there was anything to do.
+    func release(in db: Database, diskSpace: @autoclosure () -> Int) throws -> Bool {
+        let free = try db.first("PRAGMA freelist_count") { Int($0.int(0)) } ?? 0
+        let total = try db.first("PRAGMA page_count") { Int($0.int(0)) } ?? 0
+        guard free > (isIdle ? Self.idleReserve : max(Self.busyReserve, total / 8)) else {
+            return false
+        }
+        let pages = min(Self.stepPages, diskSpace() / 2 / Self.logBytesPerPage)
+        // To SQLite, 0 means all pages.
+        guard pages > 0 else { return false }
+        try db.execute(sql: "PRAGMA incremental_vacuum(\(pages))")
+        return true
+    }
+}

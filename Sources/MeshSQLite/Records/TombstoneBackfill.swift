@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshCore
+internal import MeshReplication
+internal import MeshStore
+
+/// Fills `TombstoneRuns` from records that were written while nothing maintained it: by an older
+/// release, or by a rebuild.
+///
+/// The stored progress names the start that maintains the table. Every release records its start
+/// before it changes a record, so a start by an older one invalidates the table.
+struct TombstoneBackfill {
+    private static let name = "tombstone runs"
+    /// Records that one transaction examines.
+    private static let stepRows = 1024
+
+    /// The feed positions that are still to be examined: after the first, through the second.
+    private var (after, through): (UInt64, UInt64)
+
+    /// Returns nil if the table cannot be trusted.
+    init?(_ db: Database) throws {
+        guard let stored = try Meta.get(db, Self.name) else { return nil }
+        var reader = WireReader(stored)
+        guard let after = try? reader.u64(), let through = try? reader.u64(),
+            try stored.dropFirst(16).elementsEqual(Self.currentStart(db)),
+            try db.first(
+                "SELECT 1 FROM sqlite_master WHERE name = 'tombstone_run'", map: { _ in true })
+                != nil
+        else { return nil }
+        (self.after, self.through) = (after, through)
+    }
+
+    /// Replaces the table with an empty one, and schedules every record.
+    init(resetting db: Database) throws {
+        try db.execute(sql: "DROP TABLE IF EXISTS tombstone_run; \(TombstoneRuns.table)")
+        after = 0
+        through = try db.first("SELECT max(arrival) FROM record") { $0.sequence(0) } ?? 0
+    }
+
+    var isFinished: Bool { after >= through }
+
+    /// Stores the progress and names the current start as the table's maintainer.
+    func save(_ db: Database) throws {
+        var writer = WireWriter()
+        writer.u64(after)
+        writer.u64(through)
+        try Meta.set(db, Self.name, value: writer.bytes + Self.currentStart(db))
+    }
+
+    /// Examines the next records.
+    mutating func advance(_ changes: SQLiteChanges, _ db: Database) throws {
+        var count = 0
+        try db.each(
+            """
+            SELECT arrival, scope, key, gone IS NULL AND merge <> ?, bytes FROM record
+            WHERE arrival > ? ORDER BY arrival LIMIT ?
+            """,
+            list: [
+                .int(Int64(MergeKind.log.rawValue)), .sequence(after), .int(Int64(Self.stepRows)),
+            ]
+        ) { row in
+            (count, after) = (count + 1, max(after, row.sequence(0)))
+            if row.int(3) != 0,
+                ChangedKeys.Event(adding: changes.seal.opened(row.bytes(4))) == .tombstoneAdded
+            {
+                try changes.keys.note(.tombstoneAdded, key: row.bytes(2), in: row.int(1), db)
+            }
+            return true
+        }
+        if count < Self.stepRows { after = through }
+        try changes.updateTombstoneRuns(db)
+        try save(db)
+    }
+
+    private static func currentStart(_ db: Database) throws -> [UInt8] {
+        try ["lease", "incarnation"].flatMap { try Meta.get(db, $0) ?? [] }
+    }
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import MeshStore
+
+/// Ranges of consecutive keys whose live records are all tombstones. A list skips each in one seek.
+///
+/// A run never covers a key that holds a value, and it starts and ends at keys that exist. A
+/// missing run only costs time, so the table is derived data outside the schema version: an older
+/// release ignores it, and `TombstoneBackfill` refills it afterwards.
+struct TombstoneRuns {
+    struct Run {
+        let first: [UInt8]
+        let last: [UInt8]
+    }
+
+    /// What the live records of a key are.
+    enum Content { case nothing, tombstones, value }
+
+    static let table = """
+        CREATE TABLE tombstone_run(scope INTEGER, first TEXT, last TEXT NOT NULL,
+            sum INTEGER NOT NULL, PRIMARY KEY(scope, first)) WITHOUT ROWID
+        """
+
+    let scope: Int64
+    let db: Database
+
+    var isEmpty: Bool {
+        get throws {
+            try db.first("SELECT 1 FROM tombstone_run WHERE scope = ? LIMIT 1", .int(scope)) { _ in
+                false
+            } ?? true
+        }
+    }
+
+    /// Ignores a row that fails its checksum.
+    func run(containing key: [UInt8]) throws -> Run? {
+        try db.first(
+            """
+            SELECT first, last, sum FROM tombstone_run WHERE scope = ? AND first <= ?
+            ORDER BY first DESC LIMIT 1
+            """, .int(scope), .text(key)
+        ) { row in
+            let run = Run(first: row.bytes(0), last: row.bytes(1))
+            return sum(of: run) == row.bits(2) && !run.last.lexicographicallyPrecedes(key)
+                ? run : nil
+        }.flatMap(\.self)
+    }
+
+    /// Rewrites the runs between the two neighbours of a key that has changed.
+    ///
+    /// Several changed keys may be updated in any order, once all their records are written.
+    func update(_ key: [UInt8], holding content: Content) throws {
+        let previous = try neighbour(
+            """
+            SELECT key FROM record WHERE scope = ? AND gone IS NULL AND key < ?
+            ORDER BY key DESC LIMIT 1
+            """, of: key)
+        let next = try neighbour(
+            """
+            SELECT key FROM record WHERE scope = ? AND gone IS NULL AND key > ?
+            ORDER BY key LIMIT 1
+            """, of: key)
+        let left = try previous.flatMap { key in
+            try run(containing: key).map { Run(first: $0.first, last: key) }
+        }
+        let right = try next.flatMap { key in
+            try run(containing: key).map { Run(first: key, last: $0.last) }
+        }
+        // SQLite sorts a blob after every text.
+        try db.run(
+            "DELETE FROM tombstone_run WHERE scope = ? AND first BETWEEN ? AND ?", .int(scope),
+            .text(left?.first ?? previous ?? []), next.map { .text($0) } ?? .bytes([]))
+        let middle = content == .tombstones ? Run(first: key, last: key) : nil
+        let parts = [left, middle, right].compactMap(\.self)
+        if content == .value {
+            for part in parts { try insert(part) }
+        } else if let first = parts.first?.first, let last = parts.last?.last {
+            try insert(Run(first: first, last: last))
+        }
+    }
+
+    private func neighbour(_ sql: String, of key: [UInt8]) throws -> [UInt8]? {
+        try db.first(sql, .int(scope), .text(key)) { $0.bytes(0) }
+    }
+
+    private func insert(_ run: Run) throws {
+        try db.run(
+            "INSERT OR REPLACE INTO tombstone_run VALUES(?, ?, ?, ?)", .int(scope),
+            .text(run.first), .text(run.last), .bits(sum(of: run)))
+    }
+
+    private func sum(of run: Run) -> UInt64 {
+        var sum = RowSum()
+        sum.add(UInt64(bitPattern: scope))
+        sum.add(run.first)
+        sum.add(run.last)
+        return sum.value
+    }
+}

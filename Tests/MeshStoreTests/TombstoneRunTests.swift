@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshReplication
+import MeshRules
+import MeshSQLite
+import MeshStore
+import MeshTesting
+import Testing
+
+/// A server with one register namespace, opened as `meshd` opens it.
+struct MenuServer {
+    let scope = Scope("menu@all")!
+    let mesh: TestMesh
+    let identity: DataDirectory.Identity
+    private(set) var storage: RecoveringStore
+    var store: Store { storage.store }
+
+    init() async throws {
+        mesh = try TestMesh()
+        let first = try await mesh.centre(["menu": .menu, "other": .menu])
+        identity = first.identity
+        first.close()
+        storage = try mesh.recovering(identity)
+    }
+
+    static func key(_ number: Int) -> String { "k\(10_000 + number)" }
+
+    func write(_ kind: MeshReplication.Record.Kind, _ numbers: some Sequence<Int>, size: Int = 1)
+        async throws
+    {
+        let body = [UInt8](repeating: 7, count: kind == .put ? size : 0)
+        let writes = try numbers.map { Write(kind, try RecordKey(Self.key($0)), body: body) }
+        _ = try await store.write(WriteRequest(scope: scope, writes: writes))
+    }
+
+    func listed() throws -> [String] {
+        try store.list(scope, prefix: [], after: nil, limit: 1000).map { "\($0.key)" }
+    }
+
+    /// The keys that a whole list has to load, tombstones included.
+    func loadedCount() throws -> Int {
+        try store.read {
+            try $0.statesSkippingTombstones(in: scope, from: [], including: true, limit: 1000).count
+        }
+    }
+
+    /// Runs SQL while the server is stopped.
+    mutating func restart(after sql: String = "") throws {
+        store.close()
+        try mesh.rot(identity, sql)
+        storage = try mesh.recovering(identity)
+    }
+
+    /// Has the record at each sequence number removed as corrupt.
+    func remove(_ sequences: some Sequence<UInt64>) throws {
+        let log = LogName(scope: scope, author: store.author)
+        let numbers = sequences.map { "\($0)" }.joined(separator: ",")
+        try mesh.rot(
+            identity,
+            "UPDATE record SET bytes = x'00' WHERE key LIKE 'k%' AND sequence IN (\(numbers))")
+        store.quarantine(Set(sequences.map { .record(log, $0) }))
+        store.settle()
+    }
+}
+
+@Suite struct TombstoneRunTests {
+    @Test func `a list reads one tombstone of a run`() async throws {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        try await server.write(.put, 0...300)
+        try await server.write(.delete, (0..<300).filter { $0 % 2 == 0 })
+        try await server.write(.delete, (0..<300).filter { $0 % 2 == 1 })
+        // Reading any of the others would report it as damage.
+        try server.mesh.rot(
+            server.identity,
+            "UPDATE record SET bytes = x'00' WHERE key > 'k10000' AND key < 'k10300'")
+        try server.store.read { snapshot in
+            let found = try snapshot.statesSkippingTombstones(
+                in: server.scope, from: [], including: true, limit: 10)
+            #expect(found.map(\.key) == [Array("k10300".utf8)])
+            #expect(snapshot.damage.isEmpty)
+        }
+        #expect(try server.listed() == ["k10300"])
+    }
+
+    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    func `random writes keep lists complete and free of tombstones`(seed: UInt64) async throws {
+        var server = try await MenuServer()
+        defer { server.store.close() }
+        var (random, present) = (SeededGenerator(seed: seed), Set<Int>())
+        for round in 0..<60 {
+            var writes: [Write] = []
+            for number in Set((0..<8).map { _ in Int(random.next() % 30) }).sorted() {
+                let deletes = present.contains(number) && random.next() % 4 != 0
+                if deletes { present.remove(number) } else { present.insert(number) }
+                writes.append(
+                    Write(deletes ? .delete : .put, try RecordKey(MenuServer.key(number))))
+            }
+            _ = try await server.store.write(WriteRequest(scope: server.scope, writes: writes))
+            if round == 30 { try server.restart() }
+            #expect(try server.listed() == present.sorted().map(MenuServer.key))
+            #expect(try server.loadedCount() == present.count)
+        }
+    }
+
+    @Test func `removing records merges runs and leaves no removed key behind`() async throws {
+        var server = try await MenuServer()
+        defer { server.store.close() }
+        try await server.write(.put, 0...4)
+        try await server.write(.delete, [0, 1, 3, 4])
+        // The value of key 2, and the tombstones of keys 0 and 4.
+        try server.remove([3, 6, 9])
+        try server.restart(
+            after: """
+                CREATE TEMP TABLE runs(list TEXT NOT NULL CHECK(list = 'k10001-k10003'));
+                INSERT INTO runs SELECT group_concat(first || '-' || last) FROM tombstone_run
+                """)
+        #expect(try server.loadedCount() == 0)
+    }
+
+    @Test func `runs are refilled after another release has written`() async throws {
+        var server = try await MenuServer()
+        defer { server.store.close() }
+        try await server.write(.put, 0..<9)
+        try await server.write(.delete, 0..<9)
+        try server.restart(after: "CREATE TABLE old AS SELECT * FROM tombstone_run")
+        try server.restart(
+            after: "CREATE TABLE progress AS SELECT * FROM meta WHERE name LIKE 'tomb%'")
+        try await server.write(.put, [4])
+        // What a release leaves that neither updates the runs nor signs for them.
+        try server.restart(
+            after: """
+                DELETE FROM tombstone_run; INSERT INTO tombstone_run SELECT * FROM old;
+                REPLACE INTO meta SELECT * FROM progress
+                """)
+        #expect(try server.listed() == ["k10004"] && server.loadedCount() == 9)
+        server.storage.maintain(isIdle: true)
+        #expect(try server.listed() == ["k10004"] && server.loadedCount() == 1)
+    }
+
+    @Test func `the scrub replaces a run that hides a value`() async throws {
+        var server = try await MenuServer()
+        defer { server.store.close() }
+        try await server.write(.put, 0..<9)
+        try await server.write(.delete, 0..<9)
+        try server.restart(after: "CREATE TABLE old AS SELECT * FROM tombstone_run")
+        try await server.write(.put, [4])
+        // A page that the disk never updated.
+        try server.restart(
+            after: "DELETE FROM tombstone_run; INSERT INTO tombstone_run SELECT * FROM old")
+        #expect(try server.listed().isEmpty)
+        _ = try server.store.scrubber.step(after: .beginning)
+        #expect(try server.listed() == ["k10004"])
+    }
+
+    @Test func `a run that fails its checksum is ignored`() async throws {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        try await server.write(.put, 0..<9)
+        try await server.write(.delete, 0..<8)
+        try server.mesh.rot(server.identity, "UPDATE tombstone_run SET last = 'z'")
+        #expect(try server.listed() == ["k10008"])
+    }
+}
