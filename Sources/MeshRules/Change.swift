@@ -72,27 +72,43 @@ package struct TouchedKeys: Sendable {
     package private(set) var names: Set<KeyName> = []
     /// Their scopes.
     package private(set) var scopes: Set<Scope> = []
-    /// Whether there are more keys in these scopes than are named.
-    package private(set) var areMany = false
+    /// The scopes in which keys that are not named may be touched too.
+    package private(set) var wholeScopes: Set<Scope> = []
     /// Whether any key may be touched.
     package private(set) var areUnknown = false
     /// Whether any is of the mesh's own namespaces, or may be.
     package private(set) var touchesMesh = false
-    private var last: Scope?
+    private var lastWhole: Scope?
 
     mutating func add(_ scope: Scope, _ key: RecordKey) {
-        if names.count < Self.namesMax {
-            names.insert(KeyName(scope: scope, key: key))
-        } else {
-            areMany = true
-        }
-        if scope == last { return }
-        last = scope
+        guard names.count < Self.namesMax else { return addAll(of: scope) }
+        names.insert(KeyName(scope: scope, key: key))
+        note(scope)
+    }
+
+    mutating func addAll(of scope: Scope) {
+        if scope == lastWhole { return }
+        lastWhole = scope
+        wholeScopes.insert(scope)
+        note(scope)
+    }
+
+    private mutating func note(_ scope: Scope) {
         scopes.insert(scope)
         if scope.isOfMesh { touchesMesh = true }
     }
 
-    mutating func addUnknown() { (areUnknown, touchesMesh) = (true, true) }
+    /// Adds what a change may touch without naming it.
+    mutating func add(_ change: Change) {
+        guard change.touchesUnknownKeys else { return }
+        switch change {
+        case .revive(let log, _), .remove(let log, _), .removePast(let log, _),
+            .removeLog(let log), .mend(let log, _, _):
+            addAll(of: log.scope)
+        case .notice(let name): add(name.scope, name.key)
+        default: (areUnknown, touchesMesh) = (true, true)
+        }
+    }
 }
 
 extension Change {

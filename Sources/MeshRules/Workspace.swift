@@ -92,7 +92,7 @@ struct Workspace {
     func end(of log: LogName) -> (header: CommitHeader, signature: Signature)? { facts.ends[log] }
 
     func commits(of log: LogName, overlapping range: ClosedRange<UInt64>) -> [HeldCommit] {
-        (facts.commits[log] ?? []).filter { $0.header.range.overlaps(range) }
+        facts.commits[log].map { $0.overlapping(range) } ?? []
     }
 
     func records(
@@ -127,7 +127,7 @@ struct Workspace {
 
     mutating func change(_ change: Change) {
         changes.append(change)
-        if change.touchesUnknownKeys { touched.addUnknown() }
+        touched.add(change)
     }
 
     mutating func insert(
@@ -166,12 +166,18 @@ struct Workspace {
             .append(kept.held)
     }
 
+    /// Removes a superseded record, which changes nothing that readers see.
+    mutating func removeSuperseded(_ log: LogName, _ sequence: UInt64) {
+        changes.append(.remove(log, sequence))
+        records[log]?[sequence] = nil
+    }
+
     /// Takes a row away, wherever it is among what is known.
     mutating func remove(_ log: LogName, _ sequence: UInt64) {
         change(.remove(log, sequence))
-        records[log]?[sequence] = nil
+        let known = records[log]?.removeValue(forKey: sequence)?.held.record.key
         let dot = Dot(author: log.author, sequence: sequence)
-        for name in facts.keys.keys
+        for name in known.map({ [KeyName(scope: log.scope, key: $0)] }) ?? Array(facts.keys.keys)
         where name.scope == log.scope
             && facts.keys[name]?.contains(where: { $0.dot == dot }) == true
         {
@@ -250,16 +256,14 @@ struct Workspace {
     ) {
         changes.append(.commit(header, signature, proof, parity))
         guard facts.commits[header.log] != nil else { return }
-        facts.commits[header.log]?.removeAll { $0.header.first == header.first }
-        facts.commits[header.log]?.append(
+        facts.commits[header.log]?.put(
             HeldCommit(
                 header: header, signature: signature, proof: proof, parity: parity, rows: rows()))
-        facts.commits[header.log]?.sort { $0.header.first < $1.header.first }
     }
 
     mutating func removeCommit(_ header: CommitHeader) {
         changes.append(.removeCommit(header.log, first: header.first))
-        facts.commits[header.log]?.removeAll { $0.header.first == header.first }
+        facts.commits[header.log]?.remove(first: header.first)
     }
 
     mutating func add(_ revocation: Revocation) {

@@ -69,7 +69,7 @@ struct HistoryTrim {
     private mutating func remove(_ places: [KeptPlace], in work: inout Workspace) {
         var gone: [LogName: [UInt64: Digest]] = [:]
         for place in places {
-            work.change(.remove(place.log, place.sequence))
+            work.removeSuperseded(place.log, place.sequence)
             gone[place.log, default: [:]][place.sequence] = place.id
         }
         for (log, ids) in gone.sorted(by: { $0.key < $1.key }) {

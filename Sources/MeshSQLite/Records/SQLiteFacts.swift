@@ -110,16 +110,19 @@ struct SQLiteFacts {
         }
     }
 
-    /// Ranges with the commits that reach beyond them, without overlaps.
+    /// Ranges with the commits that reach beyond them; those that overlap or adjoin are merged.
     private static func joined(
         _ ranges: [ClosedRange<UInt64>], _ commits: [CommitHeader]
     ) -> [ClosedRange<UInt64>] {
-        var all: [ClosedRange<UInt64>] = []
+        let ranges = merged(ranges)
         let reaching = commits.map(\.range).filter { one in ranges.contains { $0.overlaps(one) } }
-        for range in (ranges + reaching).sorted(by: {
-            $0.lowerBound < $1.lowerBound
-        }) {
-            if let last = all.last, last.upperBound >= range.lowerBound {
+        return merged(ranges + reaching)
+    }
+
+    private static func merged(_ ranges: [ClosedRange<UInt64>]) -> [ClosedRange<UInt64>] {
+        var all: [ClosedRange<UInt64>] = []
+        for range in ranges.sorted(by: { $0.lowerBound < $1.lowerBound }) {
+            if let last = all.last, last.upperBound >= max(range.lowerBound, 1) - 1 {
                 all[all.count - 1] = last.lowerBound...max(last.upperBound, range.upperBound)
             } else {
                 all.append(range)
@@ -133,11 +136,14 @@ struct SQLiteFacts {
     ) throws -> [HeldCommit] {
         guard let key = try snapshot.caches.key(db, log) else { return [] }
         var all: [UInt64: HeldCommit] = [:]
-        for range in ranges {
+        // Each commit is read once, however many of its records are asked for.
+        var covered: UInt64 = 0
+        for range in Self.merged(ranges) where range.upperBound > covered {
             for commit in try snapshot.commits(of: log, key, overlapping: range)
             where all[commit.header.first] == nil {
                 all[commit.header.first] =
                     withRows ? try snapshot.withRows(commit, key) : commit
+                covered = max(covered, commit.header.last)
             }
         }
         return all.values.sorted { $0.header.first < $1.header.first }

@@ -15,7 +15,7 @@ struct KeyCache {
     private static let changedMax = 8192
 
     /// Nil for a key that is known to be absent.
-    private var states: [KeyName: KeyState?] = [:]
+    private var states: [Scope: [RecordKey: KeyState?]] = [:]
     private var byteCount = 0
     /// How many transactions there were.
     private(set) var generation: UInt64 = 0
@@ -23,27 +23,36 @@ struct KeyCache {
     /// Reads that began before it are not remembered.
     private var floor: UInt64 = 0
 
-    subscript(name: KeyName) -> KeyState?? { states[name] }
+    subscript(name: KeyName) -> KeyState?? { states[name.scope]?[name.key] }
 
     mutating func note(_ state: KeyState?, of name: KeyName, read seen: UInt64) {
-        guard seen >= floor, changed[name] ?? 0 <= seen, states[name] == nil else { return }
-        let size = (state?.versions ?? []).reduce(512) { $0 + $1.record.body.count + 256 }
+        guard seen >= floor, changed[name] ?? 0 <= seen, self[name] == nil else { return }
+        let size = Self.size(of: state)
         guard size <= Self.byteCountMax / 16 else { return }
         if byteCount + size > Self.byteCountMax { (states, byteCount) = ([:], 0) }
-        states[name] = .some(state)
+        states[name.scope, default: [:]][name.key] = .some(state)
         byteCount += size
     }
 
     mutating func forget(_ touched: TouchedKeys) {
         generation += 1
-        if touched.areUnknown || touched.areMany || changed.count > Self.changedMax {
-            (states, byteCount, changed, floor) = ([:], 0, [:], generation)
-            return
+        if touched.areUnknown { (states, byteCount) = ([:], 0) }
+        for scope in touched.wholeScopes {
+            for state in (states.removeValue(forKey: scope) ?? [:]).values {
+                byteCount -= Self.size(of: state)
+            }
         }
         for name in touched.names {
             changed[name] = generation
-            // Its bytes count on until all is forgotten.
-            states[name] = nil
+            guard let state = states[name.scope]?.removeValue(forKey: name.key) else { continue }
+            byteCount -= Self.size(of: state)
         }
+        if touched.areUnknown || !touched.wholeScopes.isEmpty || changed.count > Self.changedMax {
+            (changed, floor) = ([:], generation)
+        }
+    }
+
+    private static func size(of state: KeyState?) -> Int {
+        (state?.versions ?? []).reduce(512) { $0 + $1.record.body.count + 256 }
     }
 }

@@ -185,6 +185,15 @@ struct FeedBookmarks {
     func resume(
         _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
     ) throws -> FollowerStart? {
+        let start = try start(at: bookmark, of: epoch, scopes)
+        // The follower lists again, and a cached page must not give it the same expired bookmark.
+        if start == nil, epoch == store.epoch { store.lists.forget(.unknown) }
+        return start
+    }
+
+    private func start(
+        at bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
+    ) throws -> FollowerStart? {
         if let position = try store.resume(bookmark.position, of: epoch) {
             return FollowerStart(at: position)
         }

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshCore
+import MeshReplication
+import MeshRules
+import MeshSQLite
+import MeshStore
+import MeshTesting
+import Testing
+
+@Suite struct HousekeepingTests {
+    private static let mebibyte = 1 << 20
+
+    /// Leaves free pages before the server's newest records.
+    private func freePages(_ mebibytes: Int, in server: MenuServer) async throws {
+        try server.mesh.rot(
+            server.identity, "CREATE TABLE filler AS SELECT zeroblob(\(mebibytes * Self.mebibyte))")
+        try await server.write(.put, 0..<200, size: 1000)
+        try server.mesh.rot(server.identity, "DROP TABLE filler")
+    }
+
+    private func fileSize(_ server: MenuServer, _ suffix: String = "") throws -> Int {
+        let path = server.mesh.path(server.identity) + suffix
+        return try #require(FileManager.default.attributesOfItem(atPath: path)[.size] as? Int)
+    }
+
+    @Test func `the vacuum proceeds in bounded steps and keeps a reserve while busy`() async throws
+    {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        try await freePages(22, in: server)
+        let before = try server.store.diskBytes()
+        server.storage.maintain(isIdle: false)
+        #expect(try (before - server.store.diskBytes()) / Self.mebibyte == 4)
+        for _ in 0..<3 { server.storage.maintain(isIdle: false) }
+        #expect(try server.store.diskBytes() > 15 * Self.mebibyte)
+        for _ in 0..<2 { server.storage.maintain(isIdle: true) }
+        #expect(try fileSize(server) < Self.mebibyte && fileSize(server, "-wal") == 0)
+        #expect(try server.listed().count == 200 && server.storage.corruption == nil)
+    }
+
+    @Test func `a rebuild ignores pages that a vacuum has left beyond the end`() async throws {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        try await freePages(18, in: server)
+        try server.mesh.rot(server.identity, "PRAGMA wal_checkpoint(TRUNCATE)")
+        server.storage.maintain(isIdle: false)
+        try server.mesh.rot(
+            server.identity,
+            """
+            DELETE FROM record WHERE key LIKE 'k%';
+            DELETE FROM batch WHERE scope = (SELECT id FROM scope WHERE name = 'menu@all')
+            """)
+        let (source, copy) = (server.mesh.path(server.identity), server.mesh.directory + "/copy")
+        for suffix in ["", "-wal"] {
+            try FileManager.default.copyItem(atPath: source + suffix, toPath: copy + suffix)
+        }
+        try Data().write(to: URL(filePath: copy + "-rebuild-request"))
+        var isRebuilt = false
+        let rebuilt = try server.mesh.recovering(server.identity, at: copy) { _ in isRebuilt = true
+        }
+        defer { rebuilt.store.close() }
+        #expect(try isRebuilt && rebuilt.store.liveCount(in: server.scope) == 0)
+    }
+
+    @Test func `bulk changes keep the caches of other scopes`() async throws {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        let (store, other) = (server.store, Scope("other@all")!)
+        try await store.put(other, "soup", "leek")
+        _ = try store.text(other, "soup")
+        let page = ListCache.Name(scope: other, query: "")
+        store.lists.note([1], as: page, at: store.lists.find(page).mark)
+
+        try await server.write(.put, 0..<200)
+        #expect(try store.text(server.scope, MenuServer.key(0)) != nil)
+        try server.remove([1])
+        #expect(try store.liveCount(in: server.scope) == 199)
+        #expect(try CacheOnly.attempt { try store.text(other, "soup") } == "leek")
+        #expect(store.lists.find(page).page == [1])
+        #expect(try CacheOnly.attempt { try store.text(server.scope, MenuServer.key(0)) } == nil)
+    }
+
+    @Test func `an expired cursor evicts the cached pages that may carry it`() async throws {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        let (store, page) = (server.store, ListCache.Name(scope: Scope("other@all")!, query: ""))
+        try await server.write(.put, [0])
+        let cursor = Bookmark(position: store.lastPosition, checkpoint: nil)
+        store.lists.note([1], as: page, at: store.lists.find(page).mark)
+        try server.remove([1])
+        #expect(store.lists.find(page).page == [1])
+        #expect(try store.resume(cursor, of: store.epoch) { _ in true } == nil)
+        #expect(store.lists.find(page).page == nil)
+    }
+}
