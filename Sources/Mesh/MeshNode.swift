@@ -122,36 +122,10 @@ public final class MeshNode: Sendable {
     ///
     /// - Parameter ready: called once links are accepted, with the port they are accepted on.
     public func run(ready: @escaping @Sendable (Int) async -> Void = { _ in }) async throws {
-        var observers = Store.Observers()
-        let feed = feed
-        let hub = changeHub
-        observers.committed = { _ = feed.yield(.input(.committed($0))) }
-        let content = contentLane
-        observers.revoked = { list in
-            _ = feed.yield(.input(.revoked(list)))
-            content.readAnew()
-        }
-        observers.fleetChanged = { state in
-            _ = feed.yield(.input(.fleet(state)))
-            content.regroup()
-        }
-        // As long as another has what has rotted here, it is one disk from being lost.
-        observers.damaged = { _ = feed.yield(.input(.syncNow)) }
-        observers.changed = { news in
-            hub.notify()
-            content.changed(news)
-        }
-        observers.failed = { error in
-            if StorageMonitor(node: self).recoversFromFailure() { return }
-            self.failure.withLock { $0 = error }
-            self.logger.log(.diskFailed, "The disk failed", metadata: ["error": "\(error)"])
-            feed.finish()
-        }
-        observers.mayWait = { MultiThreadedEventLoopGroup.currentEventLoop == nil }
-        store.observe(observers)
+        store.observe(storeObservers(onFailure: { self.fail($0) }))
         store.judgeAnew()
         store.bringBackRevocations()
-        await content.open()
+        await contentLane.open()
         recall()
         let port = linkPort()
         let (listeners, datagrams) = try await listen(port)
@@ -192,6 +166,11 @@ public final class MeshNode: Sendable {
         }
         await shutDown(listeners, beacons, datagrams: datagrams)
         if let error = failure.withLock({ $0 }) { throw error }
+    }
+
+    private func fail(_ error: any Error) {
+        failure.withLock { $0 = error }
+        feed.finish()
     }
 
     /// Says goodbye, and finishes what waits for the disk.

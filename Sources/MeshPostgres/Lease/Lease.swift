@@ -109,6 +109,7 @@ final class Lease: Sendable {
         let (before, began) = (state.withLock(\.commits), ContinuousClock.now)
         var sent: T?
         do {
+            // Bounded: it counts this store's transactions.
             let entry = fence(counting: 1) {
                 try self.verify($0, accepted: before + 1...before + 1)
             }

@@ -1,0 +1,260 @@
+// SPDX-License-Identifier: Apache-2.0
+
+extension ErrorCode {
+    /// The status, title and meaning of every code.
+    static let entries: [ErrorCode: Entry] = [
+        .badRequest: Entry(400, "Bad request", meaning: "The request is not valid HTTP/1.1."),
+        .badHost: Entry(
+            400, "Bad request", meaning: "The `Host` header is missing or repeated."),
+        .badPath: Entry(400, "Bad request", meaning: "A path segment is malformed."),
+        .badQuery: Entry(
+            400, "Bad request", meaning: "A query parameter is not percent-encoded UTF-8."),
+        .unknownParameter: Entry(
+            400, "Bad request",
+            meaning: "A query parameter is unknown; `detail` lists the valid ones."),
+        .repeatedParameter: Entry(400, "Bad request", meaning: "A query parameter is repeated."),
+        .badLength: Entry(
+            400, "Bad request", meaning: "The declared length of the body is invalid."),
+        .badJSON: Entry(
+            400, "Bad request",
+            meaning:
+                "The body or a JSON value is malformed or has the wrong structure; `detail` gives the byte offset."
+        ),
+        .badKey: Entry(
+            400, "Bad request",
+            meaning: "The key is empty, too long, percent-encoded twice or not UTF-8."),
+        .badBody: Entry(
+            400, "Bad request", meaning: "A write in a batch has no value, or more than one."),
+        .badOp: Entry(
+            400, "Bad request", meaning: "A write in a batch has an unknown `op`."),
+        .badContentType: Entry(
+            400, "Bad request", meaning: "The content type is too long or not ASCII."),
+        .badCondition: Entry(
+            400, "Bad request", meaning: "A write has two mutually exclusive conditions."),
+        .badIfMatch: Entry(
+            400, "Bad request", meaning: "`If-Match` must be `*` or a list of entity tags."),
+        .badIfNoneMatch: Entry(
+            400, "Bad request", meaning: "`If-None-Match` must be `*` or a list of entity tags."),
+        .badIdempotencyKey: Entry(
+            400, "Bad request", meaning: "`Idempotency-Key` must have 1 to 128 bytes."),
+        .idempotencyKeyNeeded: Entry(
+            400, "Bad request",
+            meaning:
+                "An increment needs an `Idempotency-Key`, so that a retry counts only once."),
+        .badFields: Entry(
+            400, "Bad request",
+            meaning:
+                "A value in a `fields` namespace is not a JSON object, or a field name is empty or too long."
+        ),
+        .badAmount: Entry(
+            400, "Bad request", meaning: "The increment is 0 or outside the range of a counter."),
+        .badAck: Entry(
+            400, "Bad request",
+            meaning: "`ack` must be `local`, `central`, or `site:1` to `site:16`."),
+        .badWait: Entry(
+            400, "Bad request", meaning: "`wait` must be `0ms` to `30000ms`, or `0s` to `30s`."),
+        .badPlace: Entry(
+            400, "Bad request", meaning: "The path does not identify a write of this server."),
+        .badAfter: Entry(400, "Bad request", meaning: "`after` is not a valid key."),
+        .badLimit: Entry(400, "Bad request", meaning: "`limit` must be 1 to 1000."),
+        .badSiblings: Entry(
+            400, "Bad request", meaning: "`siblings` must be `shown` or `all`."),
+        .badFollow: Entry(400, "Bad request", meaning: "`follow` must be `true` or `false`."),
+        .badValues: Entry(400, "Bad request", meaning: "`values` must be `true` or `false`."),
+        .badCursor: Entry(
+            400, "Bad request", meaning: "`since`, `Last-Event-ID` or `progress` is malformed."),
+        .badOrigin: Entry(400, "Bad request", meaning: "`Mesh-Origin` is not a valid name."),
+        .badSince: Entry(400, "Bad request", meaning: "`since` is not a valid time."),
+        .badSite: Entry(400, "Bad request", meaning: "`site` is not a valid site name."),
+        .badScope: Entry(
+            400, "Bad request",
+            meaning: "The scope is invalid; a valid example is `orders@site/s12`."),
+        .badNamespace: Entry(400, "Bad request", meaning: "The namespace name is invalid."),
+        .badSubject: Entry(400, "Bad request", meaning: "The server name or ID is invalid."),
+        .badToken: Entry(
+            400, "Bad request", meaning: "The token's name or permissions are missing or invalid."),
+        .badManifest: Entry(400, "Bad request", meaning: "The manifest ID is invalid."),
+        .badPlaces: Entry(
+            400, "Bad request", meaning: "`places` is not a valid list of chunk indexes."),
+        .badRelease: Entry(400, "Bad request", meaning: "The release number is invalid."),
+        .badPublication: Entry(
+            400, "Bad request", meaning: "The body is not a release followed by its manifest."),
+        .unauthorised: Entry(
+            401, "Not authorised",
+            meaning: "The token is missing, invalid, expired or revoked."),
+        .forbidden: Entry(
+            403, "Not allowed",
+            meaning: "The token or the client's address does not permit this request."),
+        .hostRefused: Entry(
+            403, "Host refused",
+            meaning: "The `Host` header is not a name of this server; see `http.hosts`."),
+        .originRefused: Entry(
+            403, "Origin refused",
+            meaning: "The request's origin is not listed in `http.origins`."),
+        .notGranted: Entry(
+            403, "Not granted",
+            meaning:
+                "This server's certificate or the namespace's policy forbids the write."),
+        .revoked: Entry(
+            403, "Revoked", meaning: "This server was revoked.", remains: .nothing,
+            again: .operators),
+        .notFound: Entry(
+            404, "Not found", meaning: "The path does not exist, or the key has no value.",
+            remains: .nothing,
+            again: .later),
+        .unknownNamespace: Entry(
+            404, "Unknown namespace",
+            meaning: "The namespace does not exist, or its policy has not reached this server yet.",
+            remains: .nothing,
+            again: .later),
+        .unknownContent: Entry(
+            404, "Unknown content", meaning: "The channel or release is unknown to this server.",
+            remains: .nothing, again: .later),
+        .methodRefused: Entry(
+            405, "Method not allowed",
+            meaning: "The path does not support this method; `Allow` lists the supported ones."
+        ),
+        .tooSlow: Entry(
+            408, "Request timeout", meaning: "The request body did not arrive in time.",
+            remains: .nothing,
+            again: .same),
+        .exists: Entry(
+            409, "Already exists",
+            meaning: "The key of a log already has an entry, or a newer item already exists."),
+        .wrongMerge: Entry(
+            409, "Wrong kind of write",
+            meaning:
+                "The namespace's merge kind does not support this operation; `detail` names the kind."
+        ),
+        .counterFull: Entry(
+            409, "Counter overflow",
+            meaning: "The counter would leave its range of ±(2⁵³ − 1)."),
+        .floor: Entry(
+            409, "Not enough left",
+            meaning:
+                "A decrement with a floor exceeds the remaining amount, or the share that this server can obtain; `detail` says which.",
+            remains: .nothing, again: .later
+        ),
+        .ambiguous: Entry(
+            409, "Ambiguous", meaning: "Several servers have this name; `detail` lists them."),
+        .notHandedOver: Entry(
+            409, "Handoff incomplete",
+            meaning: "No other server has all of this server's data yet.",
+            remains: .nothing,
+            again: .later),
+        .notNewer: Entry(
+            409, "Not newer", meaning: "A release with the same or a higher number already exists."),
+        .incomplete: Entry(
+            409, "Incomplete", meaning: "Some chunks of the release have not been uploaded yet."),
+        .cursorGone: Entry(
+            410, "Cursor gone",
+            meaning:
+                "The cursor belongs to another server or an earlier database. List the records again, then follow the feed without it."
+        ),
+        .preconditionFailed: Entry(
+            412, "Precondition failed",
+            meaning:
+                "The key's current version does not match the condition. Read it again before retrying."
+        ),
+        .tooLarge: Entry(
+            413, "Too large", meaning: "The body exceeds the size limit of the route."),
+        .limit: Entry(
+            413, "Limit exceeded", meaning: "The request exceeds a limit on records or batches."),
+        .targetTooLong: Entry(
+            414, "URI too long", meaning: "The path and query string are too long."),
+        .encodingRefused: Entry(
+            415, "Unsupported encoding", meaning: "Compressed request bodies are not supported."),
+        .patchTypeRefused: Entry(
+            415, "Unsupported media type",
+            meaning: "A patch must have the type `application/merge-patch+json`."),
+        .idempotencyMismatch: Entry(
+            422, "Idempotency key reused",
+            meaning: "The `Idempotency-Key` was already used for a different request."),
+        .policyRefused: Entry(
+            422, "Policy refused", meaning: "The server could not verify the signed policy."),
+        .erasureRefused: Entry(
+            422, "Erasure refused",
+            meaning: "The erasure's signature, time or selection of keys is invalid."),
+        .fleetChangeRefused: Entry(
+            422, "Fleet change refused", meaning: "The server could not verify the signed change."),
+        .approvalRefused: Entry(
+            422, "Approval refused", meaning: "The server could not verify the signed approval."),
+        .revocationRefused: Entry(
+            422, "Revocation refused", meaning: "The server could not verify the signed revocation."
+        ),
+        .rootRefused: Entry(
+            422, "Root document refused",
+            meaning: "The server could not verify the root document."),
+        .secretRefused: Entry(
+            422, "Secret refused",
+            meaning: "The server could not verify the new mesh secret."),
+        .releaseRefused: Entry(
+            422, "Release refused", meaning: "The server could not verify the signed release."),
+        .policyConflict: Entry(
+            409, "Policy conflict", meaning: "The new policy would hide or strand records."),
+        .rateLimited: Entry(
+            429, "Too many requests", meaning: "The client exceeded `http.rate`.", again: .same),
+        .notImplemented: Entry(
+            501, "Not implemented",
+            meaning:
+                "The transfer coding is not `chunked`, or the storage backend cannot make backups."),
+        .headTooLarge: Entry(
+            431, "Headers too large", meaning: "The request headers are too large."),
+        .internalError: Entry(
+            500, "Internal error",
+            meaning: "The server failed to handle the request; check its log.",
+            remains: .unknown,
+            again: .same),
+        .busy: Entry(
+            503, "Too busy", meaning: "The server has too many requests in progress.",
+            remains: .nothing,
+            again: .same),
+        .tooManyFeeds: Entry(
+            503, "Too many feeds", meaning: "Too many change feeds are open.", remains: .nothing,
+            again: .same),
+        .badSelector: Entry(
+            400, "Bad request",
+            meaning: "The query is invalid; `detail` says why."),
+        .badIndex: Entry(400, "Bad request", meaning: "The index definition is invalid."),
+        .needsIndex: Entry(
+            400, "Index required",
+            meaning: "No index covers the query; `detail` lists the missing fields.",
+            remains: .nothing, again: .operators),
+        .badSchema: Entry(
+            400, "Bad request",
+            meaning: "The schema is invalid or uses an unsupported keyword."
+        ),
+        .schemaViolated: Entry(
+            422, "Schema violation", meaning: "The value does not match the namespace's schema."),
+        .indexIncomplete: Entry(
+            503, "Index incomplete",
+            meaning: "The index that the query needs is still being built.",
+            remains: .nothing, again: .same),
+        .unanswered: Entry(
+            504, "Peer timeout", meaning: "Another server did not respond in time.",
+            remains: .nothing,
+            again: .same),
+        .partitionUnavailable: Entry(
+            503, "Partition unavailable", meaning: "The request needs a partition that is down.",
+            remains: .unknown, again: .same),
+        .leaving: Entry(
+            503, "Server leaving",
+            meaning:
+                "The server is leaving the mesh and accepts no writes. Use another server of the site.",
+            remains: .nothing, again: .operators),
+        .damaged: Entry(
+            503, "Repair in progress",
+            meaning: "The data is corrupt on this server and is being fetched again from a peer.",
+            remains: .nothing,
+            again: .same),
+        .storage: Entry(
+            503, "Storage failed",
+            meaning:
+                "The disk failed, the database is unavailable, or the server is shutting down.",
+            remains: .unknown, again: .same),
+        .diskFull: Entry(
+            507, "Disk full",
+            meaning: "The disk has no space for the write. Reads still work.",
+            remains: .nothing, again: .operators),
+    ]
+}
