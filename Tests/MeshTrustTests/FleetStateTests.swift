@@ -119,7 +119,7 @@ import Testing
         #expect(try await store.take(try message(removal, stamp: 1)).stored == 1)
         // The commit with the lower hash takes the place.
         for stamp: UInt64 in 1...64 {
-            _ = try await store.take(try message(addition, stamp: stamp))
+            _ = try await store.take(carrier.fill(try message(addition, stamp: stamp).commits))
         }
         store.settle()
         let rewritten = try store.get(RecordKey("\(removal.id)"), in: FleetChange.scope)

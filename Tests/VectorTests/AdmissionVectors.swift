@@ -199,6 +199,7 @@ struct AdmissionVectors {
         let lists = Inventory.scope(of: prices)
         for (name, scope) in [
             "release": Scope("_content@all")!, "revocation": Revocation.scope, "inventory": lists,
+            "purge_list": PurgeList.scope(for: prices), "erasure": Erasure.scope(for: prices),
         ] {
             try add(name, "refused bad_\(name)", centre.message(scope, [record()]))
         }
