@@ -184,6 +184,28 @@ class OneFleet(unittest.TestCase):
         header = {"Authorization": f"Bearer {secret}"}
         eventually(lambda: self.p2.http("GET", "/v1/records/notes/own", None, header).status == 200, "the token")
 
+    def test_an_erasure_reaches_the_sites_of_every_partition(self):
+        for shop in (self.low, self.high):
+            self.order(shop, "private")
+        self.p2.http("PUT", "/v1/records/prices/private", b"1")
+        eventually(lambda: self.low.http("GET", "/v1/records/prices/private").status == 200, "the price")
+        preview = self.p1.ctl("erase", "orders", "private", "--keys=keys", "--yes", "--wait=60").stdout
+        self.assertEqual(preview.count("accepted for orders@site/"), 2)
+        self.p1.ctl("erase", "prices", "private", "--keys=keys", "--yes")
+        for shop in (self.low, self.high):
+            self.assertEqual(shop.http("GET", "/v1/records/orders/private").status, 404)
+
+        def done():
+            listed = self.p2.admin("GET", "/v1/erasures").json()["erasures"]
+            self.assertEqual(len(listed), 3)
+            shared = next(one["id"] for one in listed if one["scope"] == "prices@all")
+            servers = self.p2.admin("GET", f"/v1/erasures/{shared}").json()["servers"]
+            self.assertEqual(len(servers), len({server["name"] for server in servers}))
+            return {server["name"].partition("/")[0] for server in servers if server["state"] == "done"}
+
+        eventually(lambda: self.p2.admin("GET", "/v1/erasures").json()["total"] == 3, "the erasures")
+        eventually(lambda: done() >= {"p1", "p2", LOW[0], HIGH[0]}, "all receipts")
+
     def test_a_response_of_one_partition_says_so(self):
         everything = "/v1/changes?follow=false&namespace="
         own = self.p1.http("GET", everything + "orders")

@@ -87,7 +87,21 @@ struct ErasureHolders {
     }
 
     func current(of scope: Scope) -> [Server] {
-        servers.filter { $0.isMember && $0.certificate.allows(.read, scope) }
+        holders(of: scope).filter(\.isMember)
+    }
+
+    /// Of a scope that all partitions hold, each counts the servers whose receipts it stores.
+    private func holders(of scope: Scope) -> [Server] {
+        let all = servers.filter { $0.certificate.allows(.read, scope) }
+        guard node.partitions.isDivided, node.erasures.soleSite(of: scope) == nil else {
+            return all
+        }
+        let (map, home) = (node.partitions.map, node.partitions.home)
+        let owners = Set(map.shares.compactMap(\.owner))
+        return all.filter { server in
+            let site = server.certificate.ticket.site
+            return (owners.contains(site) ? site : map.share(of: site).owner) == home
+        }
     }
 
     /// - Parameter erasures: All erasures of one scope.
@@ -96,7 +110,7 @@ struct ErasureHolders {
         let ids = ErasureSet(erasures, of: scope, mesh: node.store.identity.root.meshID).ids
         // Most servers have the same receipt.
         var confirmed: [ErasureReceipt?: Set<String>] = [nil: []]
-        let entries = try servers.filter { $0.certificate.allows(.read, scope) }.map { server in
+        let entries = try holders(of: scope).map { server in
             let receipts = ErasureReceipts(of: server.certificate, in: node.store)
             let receipt = try receipts.receipt(for: scope)
             if confirmed[receipt] == nil { confirmed[receipt] = receipt?.confirmed(among: ids) }

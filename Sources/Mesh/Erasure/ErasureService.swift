@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshAPI
-internal import MeshCore
+package import MeshCore
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
@@ -62,7 +62,20 @@ package struct ErasureService: Sendable {
         return (try await status(of: erasure.id), isNew)
     }
 
-    /// The incomplete erasures, followed by the newest complete ones.
+    /// The site of a scope that only one partition holds; nil if all hold it.
+    package func soleSite(of scope: Scope) -> String? {
+        guard case .site(let site) = scope.audience, site != node.certificate.ticket.appSite else {
+            return nil
+        }
+        return site
+    }
+
+    /// The site whose partition has to store an erasure, which is not verified here.
+    package func site(of document: [UInt8]) -> String? {
+        (try? Erasure(verified: document)).flatMap { soleSite(of: $0.scope) }
+    }
+
+    /// The erasures that this server holds.
     package func list() async throws -> ErasuresView {
         let holders = try await ErasureHolders(node)
         var views: [ErasureView] = []
@@ -70,11 +83,16 @@ package struct ErasureService: Sendable {
             let progress = try holders.progress(of: erasures)
             views += erasures.map { progress.view(of: $0, listsServers: false) }
         }
+        return Self.listing(views)
+    }
+
+    /// The incomplete erasures, followed by the newest complete ones.
+    package static func listing(_ views: [ErasureView]) -> ErasuresView {
         func rank(_ view: ErasureView) -> (Int, UInt64, String) {
             (view.isComplete ? 0 : 1, view.beforeMs, view.id)
         }
-        views.sort { rank($0) > rank($1) }
-        return ErasuresView(erasures: Array(views.prefix(Self.listedMax)), total: views.count)
+        let listed = views.sorted { rank($0) > rank($1) }.prefix(listedMax)
+        return ErasuresView(erasures: Array(listed), total: views.count)
     }
 
     /// One erasure with the state of each holder.

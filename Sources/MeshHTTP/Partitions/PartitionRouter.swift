@@ -12,7 +12,9 @@ struct PartitionRouter: Sendable {
     /// Names the partition that is to answer a request for no single site.
     private static let selector = FieldName("Mesh-Partition")
     /// Their JSON has a member `site`, which takes precedence over the parameter.
-    private static let siteInBody: Set = ["/v1/batch", "/v1/query/{namespace}"]
+    private static let siteInBody: Set = [
+        "/v1/batch", "/v1/query/{namespace}", "/v1/erasure-previews",
+    ]
 
     let resources: Resources
     private var partitions: PartitionService { resources.node.partitions }
@@ -40,6 +42,8 @@ struct PartitionRouter: Sendable {
         case .scope: return forward(call, toOwnerOf: Self.site(inScope: call.name))
         case .server: return .later { try await toServer(call, route) }
         case .revocation: return .later { try await revoke(call) }
+        case .erasure:
+            return forward(call, toOwnerOf: resources.node.erasures.site(of: call.request.body))
         case .gathered(let merge) where site == nil:
             return .later { try await merge(Gathering(call: call, forwarding: forwarding)) }
         case .gathered, .feed: return nil

@@ -18,6 +18,8 @@ enum Placement: Sendable {
     case server
     /// The owner of the server that the revocation in the body names.
     case revocation
+    /// The owner of the site in the scope of the erasure in the body.
+    case erasure
     /// The owner of the site that the request names; otherwise all, with their responses merged.
     case gathered(@Sendable (Gathering) async throws -> Response)
     /// All, each for its own range of a paged feed.
@@ -43,6 +45,14 @@ enum Placement: Sendable {
         "GET /v1/certificates/{server*}": .server,
         "GET /v1/revocations/{server*}": .server,
         "POST /v1/revocations": .revocation,
+        "POST /v1/erasures": .erasure,
+        "POST /v1/erasure-previews": .gathered {
+            try await ErasureGathering(gathering: $0).preview()
+        },
+        "GET /v1/erasures": .gathered { try await ErasureGathering(gathering: $0).list() },
+        "GET /v1/erasures/{erasure}": .gathered {
+            try await ErasureGathering(gathering: $0).status()
+        },
         "GET /v1/sites": .gathered { try await $0.sites() },
         "GET /v1/peers": .gathered { try await $0.peers() },
         "GET /v1/content": .gathered { try await $0.content() },

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshCore
+internal import MeshHTTPServer
+internal import MeshTrust
+
+/// Merges what all partitions know of erasures. Each counts only the servers that report to it.
+///
+/// A missing partition fails the request: its sites must not look erased, or free of matches.
+struct ErasureGathering: Sendable {
+    let gathering: Gathering
+
+    private var node: MeshNode { gathering.forwarding.resources.node }
+
+    /// The items of every partition that is responsible for their scope.
+    private func items<View, Item>(
+        of parts: [String: View], _ items: (View) -> [Item], scope: (Item) -> String
+    ) -> [Item] {
+        let map = node.partitions.map
+        return parts.sorted { $0.key < $1.key }.flatMap { partition, view in
+            items(view).filter { item in
+                guard let site = Scope(scope(item)).flatMap(node.erasures.soleSite) else {
+                    return true
+                }
+                return map.share(of: site).owner == partition
+            }
+        }
+    }
+
+    func preview() async throws -> Response {
+        let parts = try await gathering.parts(ErasurePreview.self)
+        try parts.requireComplete()
+        var scopes: [String: ErasurePreview.Matches] = [:]
+        for part in items(of: parts.byPartition, \.scopes, scope: \.scope) {
+            var merged = scopes[part.scope] ?? ErasurePreview.Matches(scope: part.scope)
+            if part.keys >= merged.keys {
+                (merged.keys, merged.examples, merged.places) = (
+                    part.keys, part.examples, part.places
+                )
+            }
+            merged.holders &+= part.holders
+            merged.tooOld += part.tooOld
+            scopes[part.scope] = merged
+        }
+        var view = parts.local
+        view.scopes = scopes.values.sorted { $0.scope < $1.scope }
+        for part in parts.byPartition.values {
+            let unmatched = Set(part.unmatched)
+            view.unmatched.removeAll { !unmatched.contains($0) }
+        }
+        return try .json(view)
+    }
+
+    func list() async throws -> Response {
+        let parts = try await gathering.parts(ErasuresView.self)
+        try parts.requireComplete()
+        let all = merged(parts.byPartition.mapValues(\.erasures))
+        let unlisted = parts.byPartition.values.map { $0.total &- $0.erasures.count }.reduce(0, &+)
+        var view = ErasureService.listing(all)
+        view.total &+= unlisted
+        return try .json(view)
+    }
+
+    func status() async throws -> Response {
+        let (call, forwarding, home) = (gathering.call, gathering.forwarding, node.partitions.home)
+        let (views, missing) = await node.partitions.gather { partition -> [ErasureView] in
+            do {
+                let response =
+                    partition == home
+                    ? try await forwarding.local(call)
+                    : try await forwarding.response(to: call, from: partition)
+                return [try response.decoded()]
+            } catch let problem as Problem where problem.status == 404 { return [] }
+        }
+        if let gap = missing.first { throw Problem(.partitionUnavailable, gap.message) }
+        guard let view = merged(views).first else { return try await forwarding.local(call) }
+        return try .json(view)
+    }
+
+    private func merged(_ views: [String: [ErasureView]]) -> [ErasureView] {
+        Dictionary(grouping: items(of: views, \.self, scope: \.scope), by: \.id).values.map {
+            parts in
+            var view = parts[0]
+            for part in parts.dropFirst() {
+                view.holders &+= part.holders
+                view.confirmed &+= part.confirmed
+                view.servers? += part.servers ?? []
+            }
+            // A partition that has not received the erasure yet has at least one server to do it.
+            if Scope(view.scope).flatMap(node.erasures.soleSite) == nil {
+                view.holders &+= views.count - parts.count
+            }
+            return view
+        }
+    }
+}
