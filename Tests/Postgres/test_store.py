@@ -40,7 +40,7 @@ class Store(StoreTest):
         self.expect(hq, "orders", [("1", "soup")], "?site=s1")
         self.assertEqual(*(server.http("GET", "/v1/digest/menu@all").json()["digests"] for server in (hq, shop)))
         for path in ("/v1/status", "/metrics", "/v1/conflicts?namespace=menu", "/v1/export/menu", "/v1/sites"):
-            self.assertEqual(hq.http("GET", path).status, 200, path)
+            self.assertEqual(hq.admin("GET", path).status, 200, path)
         self.assertEqual(hq.admin("PUT", "/v1/indexes/menu", {"fields": ["cents:number"]}).status, 200)
         put(hq, "menu/tea", {"cents": 200})
         self.expect(hq, "menu", [("tea", {"cents": 200})], "?cents=lt.300")
