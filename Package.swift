@@ -30,7 +30,9 @@ let package = Package(
     ],
     traits: [
         // BoringSSL takes a third as long to build as all else.
-        .trait(name: "TLS", description: "HTTP over TLS: http.tls.*, and https:// in meshctl")
+        .trait(name: "TLS", description: "HTTP over TLS: http.tls.*, and https:// in meshctl"),
+        .trait(
+            name: "Postgres", description: "The PostgreSQL store in meshd: store.url. Needs libpq"),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
@@ -56,6 +58,7 @@ let package = Package(
         target("MeshTable", ["MeshCore"]),
         target("MeshCrypto", ["CSodium", "MeshCore"]),
         target("MeshTrust", ["MeshCore", "MeshCrypto"]),
+        target("MeshBackup", ["MeshCore", "MeshCrypto"]),
         target("MeshReplication", ["MeshCore", "MeshCrypto", "MeshTrust"]),
         target(
             "MeshRules", ["MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshContent"]),
@@ -91,6 +94,12 @@ let package = Package(
                 .product(name: "GRDB", package: "GRDB.swift"),
                 .product(name: "GRDBSQLite", package: "GRDB.swift"),
             ]),
+        target(
+            "MeshPostgres",
+            [
+                "CLibPQ", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules",
+                "MeshStore",
+            ]),
         target("MeshContentStore", ["MeshCore", "MeshCrypto", "MeshContent", "MeshStore"]),
         target(
             "MeshTransport",
@@ -102,6 +111,7 @@ let package = Package(
         target(
             "Mesh",
             [
+                "MeshBackup",
                 "MeshAPI", "MeshQuery", "MeshIndex",
                 "MeshIdentity", "MeshProcess", "MeshSQLite", "MeshContentStore",
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication", "MeshLink",
@@ -187,6 +197,7 @@ let package = Package(
                 "MeshIdentity", "MeshProcess", "MeshSQLite",
                 "Mesh", "MeshHTTP", "MeshStore", "MeshCore", "MeshCrypto", "MeshTrust",
                 "MeshReplication", "MeshRules", "MeshSetup", "MeshTLS", "MeshClient",
+                .target(name: "MeshPostgres", condition: .when(traits: ["Postgres"])),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Configuration", package: "swift-configuration"),
@@ -198,6 +209,7 @@ let package = Package(
         .executableTarget(
             name: "meshctl",
             dependencies: [
+                "MeshBackup", "MeshSQLite", "MeshRules",
                 "MeshTable", "MeshTableIO",
                 "MeshIdentity", "MeshProcess",
                 "MeshClient", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
@@ -205,7 +217,7 @@ let package = Package(
                 "MeshDiscovery",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ], swiftSettings: settings, linkerSettings: hardened),
-        // Connectors. Only meshbridge links the broker libraries.
+        // Connectors. Only meshbridge links the broker libraries; MeshPostgres also uses libpq.
         .systemLibrary(name: "CLibPQ", providers: [.apt(["libpq-dev"])]),
         .systemLibrary(name: "CNATS", providers: [.apt(["libnats-dev"])]),
         .systemLibrary(name: "CRabbitMQ", providers: [.apt(["librabbitmq-dev"])]),
@@ -269,6 +281,7 @@ let package = Package(
         .testTarget(
             name: "MeshQueryTests", dependencies: ["MeshCore", "MeshQuery"],
             swiftSettings: settings),
+        .testTarget(name: "MeshBackupTests", dependencies: ["MeshBackup"], swiftSettings: settings),
         .testTarget(name: "MeshTableTests", dependencies: ["MeshTable"], swiftSettings: settings),
         .testTarget(
             name: "MeshTrustTests",
@@ -301,6 +314,7 @@ let package = Package(
                 "MeshSQLite",
                 "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
                 "MeshRules", "MeshStore", "MeshOracle",
+                .target(name: "MeshPostgres", condition: .when(traits: ["Postgres"])),
             ],
             swiftSettings: settings),
         .testTarget(
@@ -331,7 +345,8 @@ let package = Package(
             ],
             swiftSettings: settings),
         .testTarget(
-            name: "MeshSimulatorTests", dependencies: ["MeshCore", "MeshCrypto", "MeshSimulator"],
+            name: "MeshSimulatorTests",
+            dependencies: ["MeshCore", "MeshCrypto", "MeshOracle", "MeshSimulator"],
             swiftSettings: settings),
         .testTarget(
             name: "MeshTransportTests",

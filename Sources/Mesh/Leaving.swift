@@ -25,13 +25,18 @@ extension MeshNode {
     /// compared would be handed to nobody. Where the node stays they are taken again.
     ///
     /// - Parameter isForced: leaves even where nobody holds all that this node holds.
-    /// - Returns: the name of the peer that holds everything, or nil where that was forced.
+    /// - Returns: the name of the peer that holds everything, or nil where that was forced. In a
+    ///   partitioned centre, the partitions that together do.
     package func leave(isForced: Bool) async throws(MeshError) -> String? {
         try beginLeaving()
-        let heir: NodeID?
+        let heir: String?
         do {
-            store.refuseWrites(true)
-            heir = try await handOver(isForced: isForced)
+            if !isForced, certificate.ticket.isCentral, partitions.map.isPartitioned {
+                heir = try await PartitionHandOver(node: self).run().joined(separator: ", ")
+            } else {
+                store.refuseWrites(true)
+                heir = await name(of: try await handOver(isForced: isForced))
+            }
             try configuration.directory.markLeft()
         } catch {
             post(.stay)
@@ -40,12 +45,11 @@ extension MeshNode {
             throw MeshError(.notHandedOver, "\(error)")
         }
         leaving.withLock { $0 = .left }
-        let name = await name(of: heir)
         post(.leave)
         // The words go out before the sockets close.
         try? await Task.sleep(for: .milliseconds(500))
         hasLeft.withLock { $0 = true }
-        return name
+        return heir
     }
 
     private func beginLeaving() throws(MeshError) {
@@ -67,7 +71,9 @@ extension MeshNode {
         // What was accepted before is in the store once this is answered: jobs are done in order.
         do { _ = try await store.ingest([]) } catch { if !isForced { throw error } }
         if !isForced { try await lookAtWards() }
-        let scopes = try store.scopes()
+        // No peer compares a former group, so its scopes can only be left once they are drained.
+        let unsent = await snapshot().unsent ?? [:]
+        let scopes = try store.scopes().filter { !store.fleet.isWithdrawn($0) || unsent[$0] != nil }
         let answer = await withCheckedContinuation { continuation in
             leaving.withLock { $0 = .asks(continuation) }
             // Where nothing is taken any more, the node ends.

@@ -13,6 +13,8 @@ package enum LogCode: String, CaseIterable, Sendable {
     case connectionFailed = "connection_failed"
     case dialFailed = "dial_failed"
     case seedWrong = "seed_wrong"
+    case fleetChanged = "fleet_changed"
+    case fleetNotSaved = "fleet_not_saved"
     case memberChanged = "member_changed"
     case clockCorrected = "clock_corrected"
     case addressTaken = "address_taken"
@@ -45,6 +47,12 @@ package enum LogCode: String, CaseIterable, Sendable {
     case folderUnused = "folder_unused"
     case erasureDone = "erasure_done"
     case erasureDelayed = "erasure_delayed"
+    case backupSent = "backup_sent"
+    case backupFailed = "backup_failed"
+    case databaseUnavailable = "database_unavailable"
+    case databaseAvailable = "database_available"
+    case leaseLost = "lease_lost"
+    case standby
 
     // Content.
     case contentUnreadable = "content_unreadable"
@@ -80,11 +88,14 @@ package enum LogCode: String, CaseIterable, Sendable {
             .approvalRefused, .approvalNotKept, .approvalWanted, .revoked, .ticketUsedTwice,
             .locked, .keyHanded:
             .trust
+        case .fleetChanged, .fleetNotSaved: .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
             .retentionFailed:
             .records
         case .erasureDone, .erasureDelayed: .records
+        case .backupSent, .backupFailed: .records
+        case .databaseUnavailable, .databaseAvailable, .leaseLost, .standby: .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
             .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
             .content
@@ -110,9 +121,15 @@ package enum LogCode: String, CaseIterable, Sendable {
             .settingsWrong:
             .error
         case .databaseRebuilt, .retryUnverified, .retentionFailed: .warning
+        case .backupSent: .notice
+        case .backupFailed: .error
+        case .fleetChanged: .notice
+        case .fleetNotSaved: .error
         case .operatorAction: .notice
         case .erasureDone: .notice
         case .erasureDelayed: .warning
+        case .databaseUnavailable, .leaseLost: .error
+        case .databaseAvailable, .standby: .notice
         case .databaseCorrupt, .probeFailed: .error
         case .diskFailed, .revoked, .writesLost: .critical
         }

@@ -46,6 +46,7 @@ public final class MeshNode: Sendable {
     let beaconBudget = Mutex(Budget(perSecond: 500))
     private let lane: StoreLane
     let files = FileLane()
+    private let fleetRecorder = FleetRecorder()
     let contentLane: ContentLane
     private let started = ContinuousClock.now
     private let failure = Mutex<(any Error)?>(nil)
@@ -54,6 +55,7 @@ public final class MeshNode: Sendable {
     let queryEngine: QueryEngine
     let discoveryLog = Mutex(DiscoveryLog())
     let inquiryState = InquiryState()
+    let partitionState = PartitionState()
     let activityLog = ActivityLog()
     let hasLeft = Mutex(false)
     let leaving = Mutex(LeavePhase.stays)
@@ -103,8 +105,8 @@ public final class MeshNode: Sendable {
         if !configuration.allowVolatile { try directory.checkFileSystem() }
     }
 
-    /// This node's certificate.
-    package var certificate: Certificate { store.identity.certificate }
+    /// This node's certificate, with its current groups.
+    package var certificate: Certificate { store.fleet.certificate }
 
     /// Where the node's files are.
     package var dataDirectory: String { configuration.dataDirectory }
@@ -120,32 +122,10 @@ public final class MeshNode: Sendable {
     ///
     /// - Parameter ready: called once links are accepted, with the port they are accepted on.
     public func run(ready: @escaping @Sendable (Int) async -> Void = { _ in }) async throws {
-        var observers = Store.Observers()
-        let feed = feed
-        let hub = changeHub
-        observers.committed = { _ = feed.yield(.input(.committed($0))) }
-        let content = contentLane
-        observers.revoked = { list in
-            _ = feed.yield(.input(.revoked(list)))
-            content.readAnew()
-        }
-        // As long as another has what has rotted here, it is one disk from being lost.
-        observers.damaged = { _ = feed.yield(.input(.syncNow)) }
-        observers.changed = { news in
-            hub.notify()
-            content.changed(news)
-        }
-        observers.failed = { error in
-            if StorageMonitor(node: self).recoversFromFailure() { return }
-            self.failure.withLock { $0 = error }
-            self.logger.log(.diskFailed, "The disk failed", metadata: ["error": "\(error)"])
-            feed.finish()
-        }
-        observers.mayWait = { MultiThreadedEventLoopGroup.currentEventLoop == nil }
-        store.observe(observers)
+        store.observe(storeObservers(onFailure: { self.fail($0) }))
         store.judgeAnew()
         store.bringBackRevocations()
-        await content.open()
+        await contentLane.open()
         recall()
         let port = linkPort()
         let (listeners, datagrams) = try await listen(port)
@@ -167,19 +147,30 @@ public final class MeshNode: Sendable {
             tasks.addTask(executorPreference: store.readers) {
                 await self.fleet.inquiries.respond()
             }
+            tasks.addTask(executorPreference: store.readers) {
+                await self.fleetRecorder.run(on: self)
+            }
+            if let lease = store.leased {
+                tasks.addTask { await LeaseMonitor(node: self, lease: lease).run() }
+            }
             if configuration.discovery { tasks.addTask { await self.refresh(beacons) } }
             if var shared = configuration.siteAddress.flatMap({ SharedAddress($0, of: self) }) {
                 tasks.addTask(executorPreference: Readers(count: 1)) { await shared.share() }
             }
             tasks.addTask { await ready(listening) }
             let (ending, end) = AsyncStream.makeStream(of: Void.self)
-            tick(on: group.next(), end: end)
+            tick(on: group.next(), quiet: -1, end: end)
             for await _ in ending {}
             tasks.cancelAll()
             feed.finish()
         }
         await shutDown(listeners, beacons, datagrams: datagrams)
         if let error = failure.withLock({ $0 }) { throw error }
+    }
+
+    private func fail(_ error: any Error) {
+        failure.withLock { $0 = error }
+        feed.finish()
     }
 
     /// Says goodbye, and finishes what waits for the disk.
@@ -257,23 +248,14 @@ public final class MeshNode: Sendable {
     /// Compares with every peer now.
     package func syncNow() { post(.syncNow) }
 
-    /// Where to begin: those of the settings and those of the ticket.
-    private func seeds(of identity: DataDirectory.Identity) -> [Address] {
-        let all = Set(configuration.seeds + identity.seeds).sorted()
-        for text in all where Address(text) == nil {
-            logger.log(
-                .seedWrong, "Ignoring a seed that is not HOST:PORT",
-                metadata: ["seed": "\(text)"])
-        }
-        return all.compactMap { Address($0) }
-    }
-
     private func drive(_ port: LinkPort, _ beacons: BeaconPort, listening: Int) async {
         let identity = store.identity
         var generator = SystemRandomNumberGenerator()
         var engine = Engine(
             own: identity.certificate, membership: membership(listening, seed: generator.next()),
-            seeds: seeds(of: identity), secrets: identity.secrets.changes,
+            seeds: addresses(ofSeeds: identity.seeds),
+            configuredSeeds: addresses(ofSeeds: configuration.seeds),
+            secrets: identity.secrets.changes,
             seed: generator.next(), now: now)
         for await item in inbox {
             switch item {
@@ -287,7 +269,8 @@ public final class MeshNode: Sendable {
                 perform(engine.step(input, at: now), port, beacons: beacons, listening: listening)
             case .roll:
                 let roll = engine.membership.roll
-                contentLane.tick(roll.neighbours, gone: roll.gone)
+                let owned = partitions.update(engine.partitions, gateway: engine.membership.gateway)
+                contentLane.tick(roll.neighbours, gone: roll.gone, owned: owned)
             case .neighbours(let continuation):
                 let linked = Set(engine.peers.map(\.certificate.node))
                 let site = engine.membership.members.filter {
@@ -385,6 +368,7 @@ public final class MeshNode: Sendable {
             store.transfer(wish) { _ = self.post(.transferred(id)) }
         case .rightsSought(let number, let holder): rightsSought(number, from: holder)
         case .keeper(let address): noteKeeper(address)
+        case .fleetApplied(let receipt, let seeds): fleetRecorder.add(receipt, seeds)
         case .note(let notice, let id):
             logger.log(
                 notice.code, "\(notice)", metadata: id.map { ["link.id": "\($0.number)"] } ?? [:])

@@ -12,7 +12,10 @@ package import MeshTrust
 /// It owns no socket, clock, disk or chance of its own, so the same seed and the same inputs give
 /// the same effects: the real node and a simulator run this very code. One owner, never re-entered.
 package struct Engine: ~Copyable {
-    let own: Certificate
+    /// With the current groups, as the certificates of `links` are.
+    var own: Certificate
+    var fleet = FleetState()
+    var seeds: SeedSelection
     let limits: EngineLimits
     let tuning: EngineTuning
     var entropy: SeededGenerator
@@ -45,6 +48,7 @@ package struct Engine: ~Copyable {
     /// When they had shown that all of that has come.
     var losersShown: [NodeID: Instant] = [:]
     var leaving = Leaving()
+    var centres: Centres
     var keeping = KeyKeeping()
     /// Writes of this node's apps that wait for other nodes.
     var acknowledgements: Acknowledgements
@@ -70,13 +74,15 @@ package struct Engine: ~Copyable {
     ///
     /// - Parameter seed: decides every choice by chance.
     package init(
-        own: Certificate, membership: Membership, seeds: [Address],
+        own: Certificate, membership: Membership, seeds: [Address], configuredSeeds: [Address] = [],
         secrets: [SecretDocument] = [], limits: EngineLimits = EngineLimits(),
         tuning: EngineTuning = EngineTuning(), dialling: DialPlan.Tuning = DialPlan.Tuning(),
         seed: UInt64, now: Instant
     ) {
         self.own = own
+        centres = Centres(own: own)
         self.secrets = secrets
+        self.seeds = SeedSelection(configured: configuredSeeds, proven: seeds)
         self.membership = membership
         self.limits = limits
         self.tuning = tuning
@@ -91,7 +97,7 @@ package struct Engine: ~Copyable {
         _ = names.claim(own)
         _ = tickets.claim(own)
         dials = DialPlan(
-            own: own.node, seeds: seeds, tuning: dialling,
+            own: own.node, seeds: seeds + configuredSeeds, tuning: dialling,
             entropy: SeededGenerator(seed: seed ^ 0x6469_616c), now: now)
     }
 
@@ -120,6 +126,7 @@ package struct Engine: ~Copyable {
         case .chunk(let id, let messages, let rest): chunk(id, messages, rest: rest)
         case .certificate(let id, let card): certificate(id, card, now: now)
         case .revoked(let list): for revocation in list { heed(revocation, now) }
+        case .fleet(let changes): apply(changes, now: now)
         case .heeded(let id, let isGood):
             if !isGood { strike(id, .revocations, now: now) }
         case .keepsLosers(let nodes): losersOf.formUnion(nodes)
@@ -136,6 +143,7 @@ package struct Engine: ~Copyable {
             for id in links.keys.sorted() { links[id]?.liveness.hurry(now: now) }
             nextLook = now
         case .handOver(let scopes, let isForced): handOver(scopes, isForced, now: now)
+        case .drain: drain(now)
         case .stay: stay()
         case .leave: membership.declare(status: .left, now: now)
         case .sealed(let seal): self.seal(under: seal)
@@ -250,15 +258,15 @@ extension Engine {
             }
             return
         }
-        if let address = origin.dialled {
-            dials.linked(address, to: peer.certificate.node, now: now)
-        }
+        guard isSamePartition(id, peer.certificate, origin: origin, now: now) else { return }
+        if let address = origin.dialled { dialReached(peer.certificate, at: address, now: now) }
         guard links.count < limits.links else {
             counters.add(.linkOverLimit)
             return turnAway(id, peer.certificate, reason: .tooMany)
         }
         let twins = links.filter { $0.value.node == peer.certificate.node }.keys.sorted()
         for other in twins where !resolve(id, origin, other: other) { return }
+        let peer = regrouped(peer)
         links[id] = LinkState(peer, origin, home: own.ticket.site, limits: limits, now: now)
         exchanges[peer.certificate.node, default: Exchange(peer)].version = peer.version
         exchanges[peer.certificate.node]?.began(at: totals)
@@ -301,7 +309,7 @@ extension Engine {
         return false
     }
 
-    private mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
+    mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
         calls[id] = nil
         guard let link = links.removeValue(forKey: id) else { return }
         testimony.forget(id)
@@ -327,7 +335,7 @@ extension Engine {
 
     private mutating func receive(_ id: LinkID, _ bytes: [UInt8], now: Instant) {
         guard links[id] != nil else {
-            if !hear(call: id, bytes) { counters.add(.messageLate) }
+            if !hear(call: id, bytes, now) { counters.add(.messageLate) }
             return
         }
         links[id]?.liveness.heard(now: now)
@@ -383,8 +391,9 @@ extension Engine {
             receive(id, report: bytes, age: age, isMetered: true, now)
         case .metered: links[id]?.meter()
         case .delivered(let positions): receive(id, delivered: positions)
+        case .referral(let certificates): receive(id, referral: certificates, now)
         // The root document is settled before a link is one.
-        case .root, .key, .noKey, .unknown: counters.add(.messageUnknown)
+        case .root, .key, .noKey, .relay, .unknown: counters.add(.messageUnknown)
         }
     }
 }

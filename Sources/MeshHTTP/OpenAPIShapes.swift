@@ -266,6 +266,7 @@ extension OpenAPI {
                 ]),
             "GET /v1/peers": json("List the servers of the mesh.", reference("Peers")),
             "GET /v1/sites": json("List the sites, the least healthy first.", reference("Sites")),
+            "GET /v1/partitions": json("List the centre's partitions.", reference("Partitions")),
             "GET /v1/status": json("Get the state and health of this server.", reference("Status")),
             "GET /v1/whoami": json("Get the caller's identity and grants.", reference("Caller")),
             "GET /v1/history": json(
@@ -280,6 +281,13 @@ extension OpenAPI {
             "POST /v1/leave": Description(
                 summary: "Leave the mesh once another server has all of this server's data.",
                 answers: [json(200, "The server has left.", schema: reference("Left"))]),
+            "GET /v1/backup": Description(
+                summary: "Download a backup of this server, including its keys.",
+                answers: [
+                    Success(
+                        status: 200, text: "A tar archive.",
+                        content: ["application/x-tar": ["type": "string", "format": "binary"]])
+                ]),
             "POST /v1/sync": Description(
                 summary: "Start an anti-entropy round with every peer now.",
                 answers: [Success(status: 202, text: "The rounds have started.")]),
@@ -347,6 +355,8 @@ extension OpenAPI {
             "GET /v1/certificates/{server*}": json("Get the certificates of a server."),
             "GET /v1/enrolments": json("List servers that are waiting for approval."),
             "POST /v1/enrolments": brought("Submit a signed approval."),
+            "GET /v1/fleet-changes": json("List changes of groups and seeds, and their progress."),
+            "POST /v1/fleet-changes": brought("Submit a signed change of groups or seeds."),
             "GET /v1/root": json("Get the root document."),
             "PUT /v1/root": brought("Submit the next version of the root document.", new: 202),
             "PUT /v1/secret": brought("Submit a new mesh secret.", new: 202),

@@ -18,6 +18,7 @@ struct Resources: Sendable {
 
     var fleet: FleetResource { FleetResource(node: node) }
     var namespaces: NamespaceResource { NamespaceResource(service: node.namespaces) }
+    var backups: BackupResource { BackupResource(backups: node.backups) }
     var metrics: MetricsResource { MetricsResource(fleet: node.fleet, meter: meter) }
     var records: RecordResource { RecordResource(records: node.records, changes: node.changes) }
     var writes: WriteResource {
@@ -42,8 +43,11 @@ struct Resources: Sendable {
     var enrolments: EnrolmentResource { EnrolmentResource(enrolments: node.trust.enrolments) }
     var revocations: RevocationResource { RevocationResource(revocations: node.trust.revocations) }
     var erasures: ErasureResource { ErasureResource(service: node.erasures) }
+    var fleetChanges: FleetChangeResource { FleetChangeResource(registry: node.trust.fleetChanges) }
     var root: RootResource { RootResource(root: node.trust.root) }
-    var channels: ChannelResource { ChannelResource(content: node.content) }
+    var channels: ChannelResource {
+        ChannelResource(content: node.content, partitions: node.partitions)
+    }
     var releases: ReleaseResource { ReleaseResource(content: node.content) }
     var caller: CallerResource { CallerResource(node: node, configuration: configuration) }
     var servers: ServerResource { ServerResource(node: node) }

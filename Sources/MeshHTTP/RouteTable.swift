@@ -144,6 +144,9 @@ enum RouteTable {
             try await $0.fleet.ask($1)
         },
         .polled("/v1/sites", for: mesh) { api, _ in try await api.fleet.sites() },
+        .polled("/v1/partitions", for: mesh) { api, _ in
+            try .json(try await api.node.partitions.directory.list())
+        },
         .polled("/v1/status", for: mesh) { api, _ in try await api.fleet.status() },
         .later(.GET, "/v1/discovery", for: viewing) { api, _ in
             try await api.fleet.discovery()
@@ -151,6 +154,9 @@ enum RouteTable {
         .later(.GET, "/v1/why/{subject*}", for: viewing) { try await $0.fleet.why($1) },
         .later(.POST, "/v1/leave", query: ["force"], for: .operators) {
             try await $0.fleet.leave($1)
+        },
+        .later(.GET, "/v1/backup", query: ["content"], for: .operators) {
+            try await $0.backups.get($1)
         },
         Route(.POST, "/v1/sync", for: acting) { api, _ in .now(api.fleet.sync()) },
         .later(.POST, "/v1/unlock/{server*}", query: ["from"], for: .operators) { api, call in
@@ -203,6 +209,9 @@ enum RouteTable {
         .later(.POST, "/v1/erasures", for: .operators) { try await $0.erasures.post($1) },
         .later(.GET, "/v1/erasures", for: viewing) { api, _ in try await api.erasures.list() },
         .later(.GET, "/v1/erasures/{erasure}", for: viewing) { try await $0.erasures.get($1) },
+        .later(.GET, "/v1/fleet-changes", for: mesh) { api, _ in try await api.fleetChanges.list()
+        },
+        .later(.POST, "/v1/fleet-changes", for: enrolment) { try await $0.fleetChanges.post($1) },
         .later(.GET, "/v1/root", for: mesh) { api, _ in try api.root.get() },
         .later(.PUT, "/v1/root", for: enrolment) { try $0.root.put($1) },
         .later(.PUT, "/v1/secret", for: .operators) { try $0.root.putSecret($1) },

@@ -15,6 +15,7 @@ package enum BuiltIn {
         case PurgeList.namespace: .purgeLists
         case Revocation.namespace: .revocations
         case AppToken.namespace: .tokens
+        case FleetChange.namespace: .revocations
         case ContentSpecification.statusNamespace, Inquiry.namespace: .status
         case ContentSpecification.freshNamespace: .fresh
         case NamespacePolicy.indexNamespace, NamespacePolicy.schemaNamespace,

@@ -11,13 +11,21 @@ package struct SQLiteBackend: StorageBackend {
     package init() {}
 
     /// Throws if the directory holds a database of an unsupported schema version.
-    package func checkSchema(in directory: DataDirectory) throws { try directory.checkDatabase() }
+    package func checkSchema(in directory: DataDirectory) throws {
+        try directory.checkDatabase()
+        if try directory.remoteStore() != nil {
+            throw StoreError.unusable(
+                "this server's records are in PostgreSQL, but store.url is not set")
+        }
+    }
 
     /// Opens or creates the database, and rebuilds it first if it is corrupt.
     package func open(
         _ request: StorageRequest, notify: (StorageEvent) -> Void
     ) throws -> any NodeStorage {
-        try RecoveringStore.open(
+        try StockCopy.adoptIfPresent(
+            in: DatabaseFiles(database: request.directory.database, disk: LocalDisk()))
+        return try RecoveringStore.open(
             path: request.directory.database, identity: request.identity, seal: request.seal,
             host: SQLiteHost(wallMilliseconds: request.wallMilliseconds), notify: notify
         ) { records, notes in

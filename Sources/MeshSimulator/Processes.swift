@@ -187,7 +187,7 @@ extension Simulation {
         case .correctClock(let duration):
             node.store?.correctClock(by: duration.nanoseconds / 1_000_000)
             mark(.clockCorrected)
-        case .adopt, .enrol, .keeper:
+        case .adopt, .enrol, .keeper, .fleetApplied:
             preconditionFailure("no scenario changes the secret, approves or seals a server")
         case .handedOver(let answer): handedOver(node, answer)
         case .acknowledged(let number, let reached): acknowledged(node, number, reached: reached)
@@ -317,9 +317,9 @@ extension Simulation {
     ///
     /// - Parameter isNew: whether it has just connected.
     func follow(_ node: SimulatedNode, isNew: Bool = false) {
-        guard let store = node.store, failure == nil, isNew || !node.follower.isCutOff else {
-            return
-        }
+        guard followsFeeds, let store = node.store, failure == nil,
+            isNew || !node.follower.isCutOff
+        else { return }
         do {
             let wasCutOff = node.follower.isCutOff
             let seen = try apps.follow(node, store)

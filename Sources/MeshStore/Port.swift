@@ -147,6 +147,11 @@ package protocol RecordSnapshot: RecordIndex {
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
     ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])]
 
+    /// Like `states`, but may leave out keys whose live records are all tombstones.
+    func statesSkippingTombstones(
+        in scope: Scope, from start: [UInt8], including: Bool, limit: Int
+    ) throws -> [(key: [UInt8], versions: [(held: HeldVersion, position: FeedPosition)])]
+
     /// Keys of a scope in which several records live, in their order, after one.
     ///
     /// - Parameter limit: of keys to look at, whatever lives in them.
@@ -256,7 +261,7 @@ package protocol RecordSnapshot: RecordIndex {
     /// The value that `Change.mark` stored under a name.
     func mark(_ name: String) throws -> [UInt8]?
 
-    /// The position of the last of the oldest `limit` notices up to a position; nil if there is none.
+    /// The position of the last of the oldest `limit` notices up to a position, if any.
     func lastNotice(through position: FeedPosition, limit: Int) throws -> FeedPosition?
 
     /// Bytes that the store takes.

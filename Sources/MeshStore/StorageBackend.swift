@@ -78,6 +78,20 @@ package protocol NodeStorage: Sendable {
     ///
     /// - Parameter isIdle: Whether nothing was written since the previous call.
     func maintain(isIdle: Bool)
+
+    /// Nil if the backend cannot make backups.
+    var backups: (any BackupSource)? { get }
+
+    /// Called after the root document, the mesh secret or the certificate changed on disk.
+    func identityChanged()
+}
+
+extension NodeStorage {
+    /// A backend makes no backups unless it says so.
+    package var backups: (any BackupSource)? { nil }
+
+    /// Storage that no other host can open has nobody to pass the change to.
+    package func identityChanged() {}
 }
 
 /// What is still missing after a database was rebuilt.

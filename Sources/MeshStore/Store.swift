@@ -33,6 +33,8 @@ package final class Store: Sendable {
     let random: @Sendable (Int) -> [UInt8]
     let wall: @Sendable () -> UInt64
     let records: any RecordStore
+    /// The records, if they are in a database server.
+    package let leased: (any LeasedStore)?
     /// What is kept beside the records.
     package let notes: any NoteStore
     /// Keys that are kept for other servers.
@@ -53,6 +55,7 @@ package final class Store: Sendable {
     let revocationPlans = Revocations.Plans()
     /// Erasures and the progress of retention.
     package let purging: PurgeState
+    let fleetCache = FleetChanges.Cache()
     /// Counters for metrics.
     package let statistics = StoreStatistics()
 
@@ -84,6 +87,7 @@ package final class Store: Sendable {
             }
             self.machine = machine
             self.records = records
+            leased = records as? any LeasedStore
             self.notes = notes
             deposits = Deposits(notes, seal)
             self.seal = seal
@@ -100,11 +104,13 @@ package final class Store: Sendable {
                     tickets: Set(revocations.flatMap(\.serials))))
             purging = try records.read { try PurgeState($0, root: identity.root) }
             feedEnd = Mutex(lease.feed)
-            caches = ReadCaches(site: identity.certificate.ticket.site)
+            let ticket = identity.certificate.ticket
+            caches = ReadCaches(site: ticket.site, appSite: ticket.appSite)
             certificateCache = CertificateDirectory.Cache(own: identity.certificate)
         } catch {
             throw StoreError(error)
         }
+        do { try fleet.load() } catch { throw StoreError(error) }
         leaveMark()
         records.news.listen { [weak self, own = lease.number] notice in
             if notice.lease != own { self?.hear(notice) }
@@ -126,6 +132,8 @@ package final class Store: Sendable {
 
     /// This server's site.
     package var site: String { identity.certificate.ticket.site }
+    /// The site of this server's applications. Partitions share that of the centre.
+    package var appSite: String { identity.certificate.ticket.appSite }
 
     /// Cached responses to list requests.
     package var lists: ListCache { caches.lists }
@@ -171,6 +179,7 @@ package final class Store: Sendable {
     /// Why every write would be refused now, if so.
     package var writeRefusal: StoreError? {
         waiting.withLock { $0.isClosed ? .closed : $0.isLeaving ? .leaving : nil }
+            ?? availability.error
     }
 
     /// Takes no writes of apps from now on, or takes them again. What was accepted before is done.
@@ -216,6 +225,7 @@ package final class Store: Sendable {
     }
 
     func submit(_ job: Job) {
+        if let error = availability.error { return job.fail(error) }
         enum Verdict { case start, queued, refused(StoreError) }
         let verdict: Verdict = waiting.withLock { waiting in
             if waiting.isClosed { return .refused(.closed) }
@@ -263,14 +273,14 @@ package final class Store: Sendable {
         let input = nextInput()
         var context = RuleContext(
             root: identity.root, key: identity.nodeKey,
-            certificates: directory.own, lineageLives: lineageLives)
+            certificates: directory.own, lineageLives: lineageLives, fleet: fleet.state)
         context.erasures = purging.erasures
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         records.perform(transaction, under: lease) { result in
             switch result {
             case .success(let committed): self.conclude(jobs, committed)
             case .failure(let error):
-                let observers = self.stopUnlessFull(error)
+                let observers = self.stopUnlessTransient(error)
                 for job in jobs { job.fail(error) }
                 observers?.failed(error)
             }
@@ -301,11 +311,13 @@ package final class Store: Sendable {
         if committed.hasChanged { leaveMark() }
         caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
         let noted = Result { try purging.note(conclusion, in: records) }
+        let hasFleetChanges = fleet.refresh(after: conclusion.touched)
         var answers = conclusion.answers[...]
         // Whoever is answered may ask at once who else holds what was written.
         if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }
         for job in jobs { job.answer(&answers) }
         if !conclusion.revoked.isEmpty { observers.revoked(conclusion.revoked) }
+        if hasFleetChanges { observers.fleetChanged(fleet.state) }
         if conclusion.counts.damaged > 0 { observers.damaged() }
         if conclusion.hasLostRevocations { bringBackRevocations() }
         if committed.hasChanged { observers.changed(news) }
@@ -317,16 +329,14 @@ package final class Store: Sendable {
             try records.catchUp()
         } catch {
             let error = StoreError(error)
-            stopUnlessFull(error)?.failed(error)
+            stopUnlessTransient(error)?.failed(error)
         }
     }
 
-    /// - Returns: whom to tell that the disk failed; nil where it is only full.
-    private func stopUnlessFull(_ failure: StoreError) -> Observers? {
-        if failure == .diskFull {
-            statistics.isDiskFull.store(true, ordering: .relaxed)
-            return nil
-        }
+    /// - Returns: whom to tell that the disk failed; nil where the failure is transient.
+    private func stopUnlessTransient(_ failure: StoreError) -> Observers? {
+        if failure == .diskFull { statistics.isDiskFull.store(true, ordering: .relaxed) }
+        if failure.isTransient { return nil }
         return waiting.withLock {
             $0.isClosed = true
             $0.failure = $0.failure ?? failure

@@ -33,12 +33,16 @@ package struct Ticket: Hashable, Sendable {
     package let grants: [Grant]
     /// Whether the node is a member only once an operator has approved its certificate.
     package let needsApproval: Bool
+    /// Present exactly if the node is central and has range grants.
+    package let partition: PartitionRole?
 
     /// Fills in a ticket; the caller has checked names and counts.
     package init(
         key: Bytes32, serial: [UInt8], site: String, node: String, isCentral: Bool,
-        groups: [String], grants: [Grant], needsApproval: Bool = false
+        groups: [String], grants: [Grant], needsApproval: Bool = false,
+        partition: PartitionRole? = nil
     ) {
+        self.partition = partition
         self.needsApproval = needsApproval
         self.key = key
         self.serial = serial
@@ -84,17 +88,15 @@ package struct Ticket: Hashable, Sendable {
         for group in groups { writer.short(group.utf8) }
         writer.u8(UInt8(grants.count))
         for grant in grants { grant.encode(to: &writer) }
-        writer.u8(needsApproval ? 1 : 0)
+        writer.u8((needsApproval ? 1 : 0) | (partition == nil ? 0 : 2))
+        partition?.encode(to: &writer)
         return writer.bytes
     }
 
     /// Whether it grants all that another does.
     package func hasGrants(of other: Ticket) -> Bool {
         other.grants.allSatisfy { wanted in
-            grants.contains {
-                $0.verb == wanted.verb && ($0.namespace ?? wanted.namespace) == wanted.namespace
-                    && ($0.audience ?? wanted.audience) == wanted.audience
-            }
+            grants.contains { $0.verb == wanted.verb && $0.includesScopes(of: wanted) }
         }
     }
 
@@ -132,9 +134,14 @@ package struct Ticket: Hashable, Sendable {
         var grants: [Grant] = []
         for _ in 0..<grantCount { grants.append(try Grant(from: &reader)) }
         self.grants = grants
-        let approval = try reader.u8()
-        guard approval <= 1 else { throw .invalid("extension") }
-        needsApproval = approval == 1
+        let flags = try reader.u8()
+        guard flags <= 3 else { throw .invalid("extension") }
+        needsApproval = flags & 1 != 0
+        partition = flags & 2 == 0 ? nil : try PartitionRole(from: &reader)
+        let ranges = Set(grants.compactMap(\.range))
+        guard partition == nil ? ranges.isEmpty : isCentral && ranges.count == 1 else {
+            throw .invalid("partition")
+        }
         try reader.finish()
     }
 }
@@ -163,6 +170,8 @@ package struct Certificate: Hashable, Sendable {
     package let approval: SignedDocument?
     /// The certificate as it came.
     package let encoded: [UInt8]
+    /// Groups that fleet changes granted (true) or withdrew. Set by `FleetState`; not encoded.
+    package private(set) var groupOverrides: [String: Bool] = [:]
 
     /// Makes a certificate on the new node itself, and signs it with the ticket and the node's key.
     package init(
@@ -314,65 +323,21 @@ package struct Certificate: Hashable, Sendable {
 
     /// Whether a grant allows `verb` in `scope`.
     package func allows(_ verb: Verb, _ scope: Scope) -> Bool {
-        ticket.grants.contains { $0.covers(verb, scope) }
-    }
-}
-
-/// Why a trust document was refused.
-package enum TrustError: Error, Hashable {
-    /// The bytes are not such a document.
-    case malformed(String, WireError)
-    /// A version of the root document that this program does not know.
-    case unsupportedVersion(UInt32)
-    /// The threshold is impossible, or not reached.
-    case badThreshold
-    /// A signature does not verify.
-    case badSignature(String)
-    /// The ticket was signed by a key that this mesh's root does not name: another mesh, or a
-    /// retired key.
-    case unknownEnrolKey
-    /// The ticket was signed by a key that was taken out of the root document, and is not one of
-    /// those that stand all the same.
-    case retiredEnrolKey
-    /// The ticket asks for an operator's approval, and the certificate has none.
-    case notApproved
-    /// The revocation was signed by a key that this mesh's root does not name.
-    case unknownRevokeKey
-    /// A version of the root document that does not follow the one before.
-    case notASuccessor
-    /// The list of what stands is not the one that the root document names.
-    case wrongHonours
-    /// More versions of the root document than one may have.
-    case tooManyVersions
-    /// A key of small order or not canonical.
-    case weakKey
-    /// Text that is not a ticket, or was cut off or mistyped.
-    case notATicket(String)
-}
-
-extension TrustError: CustomStringConvertible {
-    /// What is wrong, for a person.
-    package var description: String {
-        switch self {
-        case .malformed(let what, let error): "the \(what) is malformed: \(error)"
-        case .unsupportedVersion(let version): "root document version \(version) is not supported"
-        case .badThreshold: "the root document is not signed by enough of its keys"
-        case .badSignature(let what): "the \(what) has an invalid signature"
-        case .unknownEnrolKey:
-            "the ticket or its approval was signed by a key that this mesh does not know"
-        case .retiredEnrolKey:
-            "the ticket was signed by a key that has since been rotated; create a new ticket"
-        case .notApproved: "the server needs an operator's approval (run: meshctl approve)"
-        case .notASuccessor:
-            "a version of the root document is not a valid successor of the previous one"
-        case .wrongHonours:
-            "the list of retained signatures does not match the root document"
-        case .tooManyVersions:
-            "the root document has more than \(RootDocument.versionsMax) versions"
-        case .unknownRevokeKey:
-            "the revocation is signed by a key that this mesh does not know"
-        case .weakKey: "the certificate contains a weak key"
-        case .notATicket(let why): "not a ticket: \(why)"
+        if case .group(let name) = scope.audience, let isMember = groupOverrides[name] {
+            return isMember && verb != .govern
         }
+        return ticket.grants.contains { $0.covers(verb, scope) }
+    }
+
+    /// The ticket's groups after the overrides, ascending.
+    package var groups: [String] {
+        Set(ticket.groups + groupOverrides.keys).filter { groupOverrides[$0] ?? true }.sorted()
+    }
+
+    /// The same certificate with other overrides.
+    package func overriding(groups: [String: Bool]) -> Certificate {
+        var certificate = self
+        certificate.groupOverrides = groups
+        return certificate
     }
 }

@@ -89,6 +89,8 @@ struct Vector {
         case "root": return try RootDocument(decoding: bytes).encoded
         case "root-carried": return try RootDocument(carried: bytes).carried
         case "secret": return try SecretDocument(decoding: bytes, root: mesh.root).encoded
+        case "fleet-change": return try FleetChange(decoding: bytes, root: mesh.root).encoded
+        case "fleet-receipt": return try FleetReceipt(decoding: bytes).encoded
         case "certificate": return try Certificate(decoding: bytes, root: mesh.root).encoded
         case "certificate-later":
             return try Certificate(decoding: bytes, root: RotationVectors.second(mesh)).encoded
@@ -99,6 +101,7 @@ struct Vector {
         case "ticket":
             return Array(
                 try TicketFile(text: String(decoding: bytes, as: UTF8.self)).text.utf8)
+        case "ticket-body": return try Ticket(decodingBody: bytes).body
         case "revocation": return try Revocation(decoding: bytes, root: mesh.root).encoded
         case "manifest": return try Manifest(decoding: bytes).encoded
         case "release": return try SignedRelease(decoding: bytes, root: mesh.root).encoded
@@ -110,7 +113,7 @@ struct Vector {
 
     @Test func `are accepted and written again as the same bytes, or refused as they say`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
-        #expect(Set(vectors.map(\.format)).count == 32)
+        #expect(Set(vectors.map(\.format)).count == 33)
         for vector in vectors {
             do {
                 let bytes = try again(vector)
@@ -131,6 +134,7 @@ struct Vector {
         try writeConversation(author, identity.nodeKey)
         try writeTrust(identity.certificate)
         try RotationVectors.write(mesh, identity.certificate)
+        try writeFleetChanges()
         try DigestVectors.write(author)
         try CounterVectors.write()
         try CheckpointVectors.write(author)

@@ -49,7 +49,7 @@ package struct ContentService: Sendable {
         return try await lane.run { worker in
             var servers: [NodeID: ContentOverview.Server] = [:]
             for certificate in try store.certificates() {
-                servers[certificate.node] = Self.server(certificate)
+                servers[certificate.node] = Self.server(store.fleet.state.current(certificate))
             }
             let time = worker.time
             let wall = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
@@ -60,7 +60,7 @@ package struct ContentService: Sendable {
                 age = max(time.monotonic.since(readAt), Duration.milliseconds(byClock))
             }
             return ContentOverview(
-                channels: Self.reports(worker), own: Self.server(store.identity.certificate),
+                channels: Self.reports(worker), own: Self.server(store.fleet.certificate),
                 servers: servers, localTime: time.local, wallMilliseconds: wall, heartbeatAge: age)
         }
     }
@@ -87,13 +87,15 @@ package struct ContentService: Sendable {
 
     /// The bytes of a stored manifest.
     package func manifest(_ manifest: Digest) async throws -> [UInt8]? {
-        try await lane.run { $0.shelf.manifestBytes(manifest) }
+        try await lane.run { isWithdrawn(manifest, $0) ? nil : $0.shelf.manifestBytes(manifest) }
     }
 
     /// Stored chunks, concatenated; nil if one is missing or they exceed `transferBytesMax`.
     package func chunks(_ manifest: Digest, _ indexes: [Range<Int>]) async throws -> [UInt8]? {
         try await lane.run { worker -> [UInt8]? in
-            guard let layout = worker.shelf.layout(manifest) else { return nil }
+            guard !isWithdrawn(manifest, worker), let layout = worker.shelf.layout(manifest) else {
+                return nil
+            }
             var bytes: [UInt8] = []
             for index in indexes.joined() {
                 guard layout.chunks.indices.contains(index), bytes.count < Self.transferBytesMax,
@@ -103,6 +105,12 @@ package struct ContentService: Sendable {
             }
             return bytes
         }
+    }
+
+    /// Whether files were published to a group that this server's site has left.
+    private func isWithdrawn(_ manifest: Digest, _ worker: ContentWorker) -> Bool {
+        guard let release = worker.rollout.release(with: manifest) else { return false }
+        return lane.store.fleet.isWithdrawn(SignedRelease.scope(for: release.audience))
     }
 
     /// Checks every chunk that a channel serves, and starts repairing the corrupt ones.
@@ -244,7 +252,7 @@ package struct ContentService: Sendable {
     private func write(_ signed: SignedRelease) async throws {
         let release = signed.release
         let scope = SignedRelease.scope(for: release.audience)
-        guard lane.store.identity.certificate.allows(.read, scope) else {
+        guard lane.store.fleet.certificate.allows(.read, scope) else {
             throw ContentError.refused(
                 "this server does not replicate \(scope); publish through a central server")
         }

@@ -35,7 +35,7 @@ public struct FleetService: Sendable {
             uptimeSeconds: node.uptime.seconds, linked: snapshot.peers.count,
             gateway: survey.name(of: snapshot.gateway),
             clockOffsetSeconds: survey.medianClockOffset?.seconds,
-            scopes: try store.scopes().map { scope in
+            scopes: try store.scopes().filter { !store.fleet.isWithdrawn($0) }.map { scope in
                 var view = StatusView.ScopeView(
                     scope: scope.description, records: try store.liveCount(in: scope))
                 view.unsent = snapshot.unsent?[scope].flatMap { $0.count > 0 ? $0.count : nil }
@@ -46,6 +46,7 @@ public struct FleetService: Sendable {
             interfaces: snapshot.discovery.interfaces.map { "\($0.name) \($0.address)" },
             addresses: addresses(survey), trouble: issues.map(\.line))
         view.issues = issues
+        view.centre = ticket.partition?.centre
         view.centreReachable = survey.isCentreReachable
         (view.unsent, view.unsentSeconds) = (survey.unsent?.count, survey.unsent?.seconds)
         return view
@@ -113,7 +114,7 @@ public struct FleetService: Sendable {
                 addresses: [AddressView(address)])
         }
         if let policy = try node.store.policy(of: subject) {
-            return try why(policy.scope(of: subject, site: node.certificate.ticket.site), survey)
+            return try why(policy.scope(of: subject, site: node.store.appSite), survey)
         }
         if survey.servers.contains(where: { $0.facts.standing.site == subject }) {
             throw Problem(.notFound, "'\(subject)' is a site (run: meshctl sites \(subject))")
@@ -149,6 +150,7 @@ public struct FleetService: Sendable {
         let digests = try node.store.consult { index in
             try index.scopes().filter {
                 (wanted == nil || $0 == wanted) && isReadable($0.namespace)
+                    && !node.store.fleet.isWithdrawn($0)
             }
             .map { scope in
                 let trie = try index.trie(of: scope)
@@ -204,7 +206,7 @@ public struct FleetService: Sendable {
     }
 
     /// The current members with that name, or else the former ones.
-    private static func servers(named name: String, _ survey: FleetSurvey) -> [FleetSurvey.Server] {
+    static func servers(named name: String, _ survey: FleetSurvey) -> [FleetSurvey.Server] {
         let matches = survey.servers.filter {
             $0.facts.standing.name == name || $0.facts.name == name
                 || (name.count >= 8 && $0.facts.id.description.hasPrefix(name))

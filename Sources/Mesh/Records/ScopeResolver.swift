@@ -15,7 +15,7 @@ struct ScopeResolver {
         let policy = try policy(of: namespace)
         try Self.validate(site: site)
         let certificate = node.certificate
-        let scope = policy.scope(of: namespace, site: site ?? certificate.ticket.site)
+        let scope = policy.scope(of: namespace, site: site ?? certificate.ticket.appSite)
         guard certificate.allows(.read, scope) else {
             throw MeshError(
                 .forbidden, "this node does not hold \(scope); use a server of that site or group")
@@ -29,6 +29,17 @@ struct ScopeResolver {
             throw MeshError(.damaged, "the list of namespaces is being repaired; try again")
         }
         throw StoreError.unknownNamespace(namespace)
+    }
+
+    /// Whether a namespace belongs to a group that this node's site was removed from.
+    func isWithdrawn(_ namespace: String) throws -> Bool {
+        guard let policy = try node.store.policy(of: namespace) else { return false }
+        return node.store.fleet.isWithdrawn(policy.scope(of: namespace, site: node.store.site))
+    }
+
+    /// Refuses such a namespace, whose records are still on disk.
+    func refuseWithdrawn(_ namespace: String) throws {
+        if try isWithdrawn(namespace) { _ = try scope(of: namespace, site: nil) }
     }
 
     /// The policy of an application's namespace. The mesh's own namespaces count as unknown.

@@ -24,6 +24,8 @@ package struct PurgeRule: Sendable {
     package let isEnabled: Bool
     /// Milliseconds since 1970 on this server's clock.
     package let now: UInt64
+    /// Dates positions that are ahead of the clock. Without it, the record's stamp does.
+    package var timeline: FeedTimeline?
 
     /// - Parameter documents: The namespace's policies, the newest first.
     package init(_ documents: [PolicyDocument], root: RootDocument, now: UInt64) {
@@ -50,7 +52,7 @@ package struct PurgeRule: Sendable {
     package func purges(_ record: Record, _ merge: MergeKind) -> Bool {
         if retention == .dropped { return true }
         switch merge {
-        case .log: return retention.period.map { age(of: record) >= $0.duration } ?? false
+        case .log: return retention.period.map { stamp(of: record, allows: $0.duration) } ?? false
         case .register, .fields: return isEnabled
         case .counter: return false
         }
@@ -71,6 +73,14 @@ package struct PurgeRule: Sendable {
             && arrived.age(at: now) < min(grace, Self.day)
     }
 
+    /// Whether a record's stamp lets it expire after a period.
+    ///
+    /// A stamp in the future says nothing about its age: one of the two clocks is wrong.
+    package func stamp(of record: Record, allows period: Duration) -> Bool {
+        age(of: record) >= period
+            || .milliseconds(max(now, record.stamp.milliseconds) - now) > Self.day
+    }
+
     /// The time since a record was written, by its writer's clock.
     package func age(of record: Record) -> Duration {
         .milliseconds(now - min(now, record.stamp.milliseconds))
@@ -80,10 +90,8 @@ package struct PurgeRule: Sendable {
     package func age(of row: StoredRow) -> Duration { age(of: row.held.record, at: row.position) }
 
     /// The time since a position was given to a record.
-    ///
-    /// Positions never decrease, so they are useless after a clock that was far ahead is corrected.
     package func age(of record: Record, at position: FeedPosition) -> Duration {
-        position.earlier(by: Self.day) > FeedPosition(at: now)
-            ? age(of: record) : position.age(at: now)
+        guard FeedTimeline.isAhead(position, of: now) else { return position.age(at: now) }
+        return timeline?.age(of: position, at: now) ?? age(of: record)
     }
 }

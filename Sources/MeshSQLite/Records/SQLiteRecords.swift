@@ -2,6 +2,7 @@
 
 internal import Dispatch
 internal import GRDB
+internal import Glibc
 internal import MeshCore
 package import MeshCrypto
 package import MeshReplication
@@ -97,7 +98,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 SQLiteChanges(
                     try StoredCounters.read(db),
                     dirty: try db.first("SELECT count(*) FROM dirty") { Int($0.int(0)) } ?? 0,
-                    trust: trust, seal: seal)
+                    trust: trust, seal: seal, keepsTombstoneRuns: true)
             }
             return lease
         }
@@ -167,6 +168,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 needs = more
             case .done(let list, var conclusion):
                 try changes.apply(list, db)
+                try changes.updateTombstoneRuns(db)
                 conclusion.counts.recordsRevoked = changes.takeCutCount()
                 conclusion.counts.losersDropped = changes.takeLosersDropped()
                 changes.note(stamp: conclusion.stamp)
@@ -197,7 +199,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 found = try look()
             }
             if found.areDigestsWrong { try mend(SQLiteMending.forgetDigests) }
-            return (found.damage, !lost.isEmpty || found.areDigestsWrong)
+            if found.areRunsWrong { try mend { try TombstoneBackfill(resetting: $0).save($0) } }
+            return (found.damage, !lost.isEmpty || found.areDigestsWrong || found.areRunsWrong)
         }
     }
 
@@ -229,6 +232,22 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
     }
 
+    /// Runs a transaction of housekeeping, unless the database is corrupt or the start unsaved.
+    ///
+    /// - Parameter step: Returns whether it has changed anything.
+    func housekeep(_ step: @Sendable (SQLiteChanges, Database) throws -> Bool) throws -> Bool {
+        try writer.withLock { writer in
+            guard let changes = writer.changes, writer.unsaved == nil,
+                corruptionGuard.load()?.corruption == nil
+            else { return false }
+            defer { corruptionGuard.load()?.markLog() }
+            do { return try guarded { try pool.change { try step(changes, $0) } } } catch {
+                changes.forget(changes.counters)
+                throw error
+            }
+        }
+    }
+
     func checkpoint(timeoutMilliseconds: Int32 = 0) throws {
         try writer.withLock { _ in
             corruptionGuard.load()?.unmarkLog()
@@ -251,6 +270,27 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// Lends a reading connection without opening a snapshot.
     func withReader(_ body: (Database) throws -> Void) throws {
         try guarded { try pool.unsafeRead(body) }
+    }
+
+    /// Runs `body` between transactions, while the main file holds every commit.
+    ///
+    /// - Returns: nil if a long read keeps the checkpoint from completing.
+    func afterFullCheckpoint<T>(_ body: () throws -> T) throws -> T? {
+        try writer.withLock { _ in
+            // Reads that start now see the latest commit, so only those under way can block it.
+            for _ in 0..<10 {
+                let isComplete = try guarded {
+                    try pool.writeWithoutTransaction { db in
+                        try db.first("PRAGMA wal_checkpoint(PASSIVE)") {
+                            $0.int(0) == 0 && $0.int(1) == $0.int(2)
+                        }
+                    }
+                }
+                if isComplete == true { return try body() }
+                usleep(2000)
+            }
+            return nil
+        }
     }
 
     package func close() {

@@ -30,7 +30,12 @@ struct DatabaseImage {
     /// Every page that is at least partly present.
     var pageNumbers: [Int] {
         let stored = ((file?.size ?? 0) + Self.pageSize - 1) / Self.pageSize
-        return (0..<stored).map { $0 + 1 } + logged.keys.filter { $0 > stored }.sorted()
+        let present = (0..<stored).map { $0 + 1 } + logged.keys.filter { $0 > stored }.sorted()
+        // Until the next checkpoint, a vacuum leaves outdated pages beyond the database's end.
+        guard !audit.isCorrupt, let end = audit.frames.last?.commitSize, end > 0 else {
+            return present
+        }
+        return present.filter { $0 <= end }
     }
 
     /// Whether SQLite can open the files without discarding commits or misreading the header.
@@ -75,11 +80,10 @@ struct DatabaseImage {
 
     /// Whether the pointer map lists a page as free, in which case it may hold deleted rows.
     func isUnused(_ number: Int) throws -> Bool {
-        guard let entry = PointerMapEntry(ofPage: number) else {
-            return number == PointerMapEntry.lockPage
+        try PointerMap.isUnused(number) {
+            let map = try page($0)
+            return map.isIntact ? map.bytes : nil
         }
-        let map = try page(entry.mapPage)
-        return map.isIntact && entry.kind(in: map.bytes) == .free
     }
 
     private func page(_ number: Int) throws -> Page {

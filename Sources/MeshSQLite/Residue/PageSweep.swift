@@ -65,9 +65,11 @@ struct PageSweep {
         var map: (number: Int, bytes: [UInt8]) = (0, [])
         var found: [Int] = []
         for number in numbers {
-            guard let entry = PointerMapEntry(ofPage: number) else { continue }
-            if map.number != entry.mapPage { map = (entry.mapPage, try read(entry.mapPage)) }
-            if [.treeRoot, .treeNode].contains(entry.kind(in: map.bytes)) { found.append(number) }
+            let kind = try PointerMap.kind(of: number) { page throws(StoreError) in
+                if map.number != page { map = (page, try read(page)) }
+                return map.bytes
+            }
+            if kind == .treeRoot || kind == .treeNode { found.append(number) }
         }
         return found
     }
