@@ -113,7 +113,7 @@ struct Vector {
 
     @Test func `are accepted and written again as the same bytes, or refused as they say`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
-        #expect(Set(vectors.map(\.format)).count == 33)
+        #expect(Set(vectors.map(\.format)).count == 35)
         for vector in vectors {
             do {
                 let bytes = try again(vector)
