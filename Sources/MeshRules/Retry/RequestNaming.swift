@@ -35,16 +35,24 @@ struct RequestNaming: Sendable {
     }
 }
 
+extension StoredAnswer {
+    /// Stands for a counter's key in an entry's name. It is a hash, since entries outlive erasures.
+    package static func nameSuffix(forKey key: [UInt8]) -> String {
+        "#" + Hex.encode(Blake2b.hash(key).array.prefix(16))
+    }
+}
+
 /// The entries for single increments.
 enum IncrementMemory {
     /// The entry of an increment that a neighbour's cell has listed.
     static func name(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
-        StoredAnswer.neighboursMark + String(name, radix: 16) + " \(scope) \(key)"
+        StoredAnswer.neighboursMark + String(name, radix: 16) + " \(scope)"
+            + StoredAnswer.nameSuffix(forKey: key.utf8)
     }
 
     /// The entry of an increment that this server took.
     static func own(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
-        "+" + String(name, radix: 16) + " \(scope) \(key)"
+        "+" + String(name, radix: 16) + " \(scope)" + StoredAnswer.nameSuffix(forKey: key.utf8)
     }
 
     static func hash(_ increment: Increment) -> Digest {

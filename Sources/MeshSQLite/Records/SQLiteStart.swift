@@ -62,6 +62,7 @@ enum SQLiteStart {
         }
         try backfill.save(db)
         try Meta.set(db, "epoch", value: lease.start.epoch)
+        try hashCounterKeys(db)
         // Whoever follows since so many starts begins anew.
         try db.run(
             """
@@ -73,6 +74,23 @@ enum SQLiteStart {
             "INSERT OR IGNORE INTO epoch SELECT ?, ?, coalesce(max(number), 0) + 1 FROM epoch",
             .bytes(lease.start.epoch),
             .sequence(lease.feed.column))
+    }
+
+    /// Release 2662e05 names the idempotency entry of an increment `NAME SCOPE KEY`.
+    private static func hashCounterKeys(_ db: Database) throws {
+        let space = UInt8(ascii: " ")
+        let rows = try db.rows("SELECT number, name FROM idempotency WHERE name GLOB '[~+]* * *'") {
+            (number: $0.int(0), name: $0.bytes(1))
+        }
+        for (number, name) in rows {
+            let parts = name.split(separator: space, maxSplits: 2, omittingEmptySubsequences: false)
+            guard parts.count == 3 else { continue }
+            let head: [UInt8] = Array(name[..<parts[1].endIndex])
+            let suffix = StoredAnswer.nameSuffix(forKey: Array(parts[2]))
+            try db.run(
+                "UPDATE OR REPLACE idempotency SET name = ? WHERE number = ?",
+                .text(head + Array(suffix.utf8)), .int(number))
+        }
     }
 
     static func holds(_ lease: WriterLease, _ db: Database) throws -> Bool {
