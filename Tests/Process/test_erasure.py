@@ -114,13 +114,13 @@ class ErasingKeys(Fleet):
         keys = [f"{number}-{'gone' if index % 3 == 0 else 'kept'}key" for index, number in enumerate(numbers)]
         for start in range(0, len(keys), 300):
             writes = [
-                {"op": "put", "key": key, "value": {"name": key.replace("key", "name")}}
+                {"op": "put", "key": key, "value": {"name": "x " + key.replace("key", "name")}}
                 for key in keys[start : start + 300]
             ]
             batch(self.centre, "people", writes)
 
         def count(server):
-            return server.http("GET", "/v1/records/people?name=gt.0&total=true&limit=1").json().get("total")
+            return server.http("GET", "/v1/records/people?name=gt.a&total=true&limit=1").json().get("total")
 
         for server in (self.centre, self.shop):
             eventually(lambda server=server: count(server) == 900, "the index")
@@ -131,7 +131,7 @@ class ErasingKeys(Fleet):
         def work():
             while not stop.wait(0.02):
                 key = f"9-new-{len(statuses)}"
-                statuses.append(self.centre.http("PUT", f"/v1/records/people/{key}", {"name": key}).status)
+                statuses.append(self.centre.http("PUT", f"/v1/records/people/{key}", {"name": "new"}).status)
                 statuses.append(status(self.centre, "people?text=keptname&limit=1"))
 
         worker = threading.Thread(target=work)
@@ -234,6 +234,9 @@ class AbsentServers(Fleet):
         self.assert_gone([self.centre, self.shop], ["frank"])
 
         self.shop.stop()
+        # The erasure must outlive the key that signed it.
+        self.assertIn(erasure, self.centre.ctl("keys", "rotate", "enrol", "--confirm=test").stdout)
+        self.centre.wait_for_log("meshd: ready", count=2)
         shutil.rmtree(self.shop.data)
         image.rename(self.shop.data)
         self.await_bytes(self.shop, ["frank-unsent"])
@@ -279,15 +282,24 @@ class WrongClocks(Fleet):
 class RollingUpgrade(Fleet):
     def test_an_old_server_keeps_replicating_and_erases_after_its_upgrade(self):
         self.namespace("members")
-        old = self.mesh.join("old", "s2")
+        self.namespace("points", "counter", "site")
+        old, neighbour = self.mesh.join("old", "s2"), self.mesh.join("neighbour", "s2")
         old.programs = Path(os.environ["HOLDFAST_OLD_BIN"])
         self.link(old)
         put(self.centre, "members/judy", "judy-value")
         self.await_bytes(old, ["judy-value"])
+        # That release keeps the keys of a neighbour's increments in its idempotency table.
+        neighbour.start("--mesh-seeds", old.address)
+        eventually(lambda: status(neighbour, "points") == 200, "the policy")
+        neighbour.http("POST", "/v1/records/points/judy/increment", {"by": 1}, {"Idempotency-Key": "1"})
+        eventually(lambda: status(self.centre, "points/judy?site=s2") == 200, "the increment")
+        self.await_bytes(old, ["points@site/s2 judy"])
+        neighbour.stop()
+        self.submit("points", "judy")
 
         self.assertIn("only after an upgrade: s2/old", self.erase("members", "judy", "--dry-run").stderr)
         [erasure] = self.submit("members", "judy")
-        self.await_states(erasure, {"hq/centre": "done", "s1/shop": "done", "s2/old": "too_old"})
+        self.await_states(erasure, {"hq/centre": "done", "s1/shop": "done", "s2/neighbour": "pending", "s2/old": "too_old"})
         old.ctl("sync", check=False)
         put(self.centre, "members/ken", "later")
         eventually(lambda: status(old, "members/ken") == 200, "a later write")
@@ -296,5 +308,6 @@ class RollingUpgrade(Fleet):
         old.stop()
         old.programs = self.sandbox.programs
         self.link(old)
+        neighbour.start("--mesh-seeds", old.address)
         self.centre.ctl("erasures", "--wait=60")
-        self.assert_gone([self.centre, self.shop, old], ["judy"])
+        self.assert_gone([self.centre, self.shop, old, neighbour], ["judy"])

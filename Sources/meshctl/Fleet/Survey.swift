@@ -66,6 +66,11 @@ struct Survey {
         case .enrol:
             try await lookAtServers(client)
             try await lookAtPolicies(client)
+            for erasure in try await Erasures.documents(at: client, root: root) {
+                note(
+                    "erasures", erasure.body, context: .erasure,
+                    text: "\(erasure.scope), \(Console.date(erasure.before)): \(erasure.id)")
+            }
             // Superseded changes too: they admit what a site wrote while it was in a group.
             for change in try await FleetOverview.state(at: client, root: root).changes.values {
                 note(
