@@ -154,14 +154,16 @@ final class ShopClients {
         }
     }
 
-    /// Lists everything that a server shows.
+    /// Lists every value that a server shows, also beside a concurrent tombstone.
     func view(at node: SimulatedNode) throws -> RetentionOracle.View {
         let store = try chain.store(of: node)
         var view: RetentionOracle.View = [:]
         for scope in try store.scopes() where !scope.isOfMesh {
             let name = scope.description
-            for state in try store.list(scope, prefix: [], after: nil, limit: .max) {
-                view[Oracle.Cell(scope: name, key: state.key.description)] = Self.values(of: state)
+            for state in try store.states(scope, after: nil, limit: .max) {
+                let values = Self.values(of: state)
+                if values.isEmpty { continue }
+                view[Oracle.Cell(scope: name, key: state.key.description)] = values
             }
         }
         return view

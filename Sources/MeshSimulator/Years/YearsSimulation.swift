@@ -152,6 +152,8 @@ package final class YearsSimulation {
         case .breakClock: break
         // Timeouts take seconds, which would otherwise be days.
         case .cutWAN, .depart: try chain.run(for: .seconds(60))
+        // An erasure takes effect in the background.
+        case .eraseOrder, .eraseCustomer: try converge()
         default: try converge(isWatched: true)
         }
     }
