@@ -2,10 +2,13 @@
 """An ordinary centre with shops, which an operator's commands turn into partitions."""
 
 import json
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from harness import Mesh, Sandbox, Server, eventually
+
+from .checker import Order
 
 
 class Storage:
@@ -27,8 +30,14 @@ class Storage:
         """The partition has left the mesh. Stop its standby here."""
         server.process.wait(60)
 
-    def disturb(self, fleet: "Fleet") -> None:
-        """Inject faults, such as killing a lease holder. Called under load, before the last split."""
+    def orders(self, partition: str, server: Server) -> Counter[Order]:
+        """Every entry in the partition's own store."""
+        path, headers = "/v1/changes?namespace=orders&follow=false", {"Accept": "application/x-ndjson"}
+        changes = [json.loads(line) for line in server.http("GET", path, None, headers).body.splitlines() if line]
+        return Counter((one["scope"].rsplit("/", 1)[1], one["key"]) for one in changes if "key" in one)
+
+    def disturb(self, take_orders: Callable[[], None]) -> None:
+        """Inject faults before the last split. `take_orders` waits until every shop has new orders confirmed."""
 
 
 class Fleet:

@@ -2,7 +2,6 @@
 """Partitions an ordinary centre and splits a partition again, while every shop takes orders."""
 
 import base64
-import json
 import os
 import signal
 import time
@@ -52,7 +51,7 @@ class Scenario:
             self._take_orders()
             fleet.finish_split("hq")
             self._take_orders()
-            fleet.storage.disturb(fleet)
+            fleet.storage.disturb(self._take_orders)
 
             ranges = self._ranges()
             busiest = max(first, key=lambda name: sum(slot(site) in slots(ranges[name]) for site in self.sites))
@@ -124,19 +123,10 @@ class Scenario:
                     for order in orders
                     if level == "central" or site != self.lost
                 ),
-                held={name: held_orders(server) for name, server in self.fleet.centres.items()},
+                held={name: self.fleet.storage.orders(name, server) for name, server in self.fleet.centres.items()},
                 links={site: linked_centres(shop) for site, shop in self.fleet.shops.items() if site != self.lost},
                 streams=streams(),
             )
             if not violations(seen) or time.monotonic() > deadline:
                 return seen
             time.sleep(0.5)
-
-
-def held_orders(server: Server) -> Counter[Order]:
-    """Every entry in one server's own store."""
-    body = server.http(
-        "GET", "/v1/changes?namespace=orders&follow=false", None, {"Accept": "application/x-ndjson"}
-    ).body
-    changes = [json.loads(line) for line in body.splitlines() if line]
-    return Counter((one["scope"].rsplit("/", 1)[1], one["key"]) for one in changes if "key" in one)
