@@ -2,6 +2,7 @@
 """A partitioned centre: splitting it under load, and operating it as one fleet."""
 
 import dataclasses
+import functools
 import json
 import os
 import signal
@@ -162,6 +163,19 @@ class OneFleet(unittest.TestCase):
                 self.assertLess(centre.http("PUT", path, b"9").status, 300)
                 for shop in (self.low, self.high):
                     eventually(lambda shop=shop, path=path: shop.http("GET", path).body == b"9", path)
+
+    def test_orders_of_both_partitions_expire_everywhere(self):
+        policy = ["--audience=site", "--writers=site", "--merge=log", "--retain=5s"]
+        self.p1.ctl("namespace", "create", "receipts", "--keys=keys", *policy)
+        path, shops = "/v1/records/receipts", {LOW[0]: self.low, HIGH[0]: self.high}
+        for shop in shops.values():
+            eventually(lambda shop=shop: shop.http("GET", path).status == 200, "the namespace")
+            self.assertEqual(shop.http("PUT", f"{path}/1?ack=central&wait=30s", b"1").status, 201)
+        for site, shop in shops.items():
+            for server in (shop, self.p1, self.p2):
+                read = functools.partial(server.http, "GET", f"{path}/1?site={site}")
+                eventually(lambda read=read: read().status == 404, f"the order of {site} to expire at {server.name}")
+            self.assertEqual(self.p1.http("GET", f"/v1/records/orders/first?site={site}").body, b"first")
 
     def test_requests_for_another_partitions_site_are_forwarded(self):
         site, large = HIGH[0], os.urandom(60_000)

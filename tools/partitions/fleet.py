@@ -26,9 +26,8 @@ class Storage:
         """The addresses for its ticket, including that of its standby. Called before it joins."""
         return [server.address]
 
-    def retire(self, partition: str, server: Server) -> None:
-        """The partition has left the mesh. Stop its standby here."""
-        server.process.wait(60)
+    def stop_standby(self, partition: str) -> None:
+        """Called before the partition leaves the mesh."""
 
     def orders(self, partition: str, server: Server) -> Counter[Order]:
         """Every entry in the partition's own store."""
@@ -84,13 +83,16 @@ class Fleet:
         """Retire `old` as soon as its successors have filled, and wait until every partition knows."""
 
         def leaves() -> bool:
-            response = self.centres[old].admin("POST", "/v1/leave")
+            response = server.admin("POST", "/v1/leave")
             assert response.status == 200 or b"still lack" in response.body, response.body
             return response.status == 200
 
+        if old != "hq":
+            self.storage.stop_standby(old)
+        server = self.centres[old]
         eventually(leaves, f"{old} to leave", 600)
-        server = self._centres.pop(old)
-        (Storage() if old == "hq" else self.storage).retire(old, server)
+        del self._centres[old]
+        server.process.wait(60)
         names = list(self._centres)
         eventually(lambda: all(self._all_are("serving", names, one) for one in self.centres.values()), "the takeover")
 

@@ -15,7 +15,7 @@ from .fleet import Storage
 
 
 class PostgresStorage(Storage):
-    """Partitions alternate between db1 and db2, and db2 has a replica. Its faults need two partitions."""
+    """Partitions alternate between db1 and db2, and db2 has a replica."""
 
     def __init__(self, sandbox: Sandbox, lease: int, say: Callable[[str], None]) -> None:
         self.lease, self.say = lease, say
@@ -52,9 +52,12 @@ class PostgresStorage(Storage):
         hosts = [host for host in self._centres[partition].hosts if host is not self._frozen]
         return next(filter(_listens, hosts), hosts[0])
 
-    def retire(self, partition: str, server: Server) -> None:
-        for host in self._centres.pop(partition).hosts:
-            host.process.wait(120)
+    def stop_standby(self, partition: str) -> None:
+        centre = self._centres[partition]
+        holder = centre.holder()
+        for host in centre.hosts:
+            if host is not holder:
+                host.stop()
 
     def orders(self, partition: str, server: Server) -> Counter[Order]:
         """Read the rows with SQL, so that the result does not depend on meshd."""
@@ -65,9 +68,10 @@ class PostgresStorage(Storage):
         return Counter((site, key) for site, key in (row.split("|") for row in rows.splitlines()))
 
     def disturb(self, take_orders: Callable[[], None]) -> None:
-        names = list(self._centres)
-        self._kill_holder(names[0], take_orders)
-        self._freeze_holder(names[-1], take_orders)
+        busy = [name for name, centre in self._centres.items() if self.orders(name, centre.hosts[0])]
+        assert len(busy) > 1, "the faults need sites in two partitions"
+        self._kill_holder(busy[0], take_orders)
+        self._freeze_holder(busy[-1], take_orders)
         self._promote_replica(take_orders)
 
     def _kill_holder(self, partition: str, take_orders: Callable[[], None]) -> None:
