@@ -13,6 +13,8 @@ from pgcluster import Centre, Database, Replica, url_of
 from .checker import Order
 from .fleet import Storage
 
+STANDBY = "waiting as a standby"
+
 
 class PostgresStorage(Storage):
     """Partitions alternate between db1 and db2, and db2 has a replica."""
@@ -70,37 +72,26 @@ class PostgresStorage(Storage):
     def disturb(self, take_orders: Callable[[], None]) -> None:
         busy = [name for name, centre in self._centres.items() if self.orders(name, centre.hosts[0])]
         assert len(busy) > 1, "the faults need sites in two partitions"
-        self._kill_holder(busy[0], take_orders)
-        self._freeze_holder(busy[-1], take_orders)
+        self._replace_holders(busy[0], busy[-1], take_orders)
         self._promote_replica(take_orders)
 
-    def _kill_holder(self, partition: str, take_orders: Callable[[], None]) -> None:
-        centre = self._centres[partition]
-        holder = centre.holder()
-        self.say(f"killing the lease holder of {partition}")
-        holder.stop(signal.SIGKILL)
-        self._await_takeover(centre, holder)
-        centre.launch(holder)
+    def _replace_holders(self, to_kill: str, to_freeze: str, take_orders: Callable[[], None]) -> None:
+        killed, frozen = self._centres[to_kill].holder(), self._centres[to_freeze].holder()
+        waits = frozen.log.read_text().count(STANDBY)
+        self.say(f"killing the lease holder of {to_kill}, and freezing that of {to_freeze}")
+        self._frozen, begin = frozen, time.monotonic()
+        frozen.process.send_signal(signal.SIGSTOP)
+        killed.stop(signal.SIGKILL)
+        self._centres[to_kill].holder(besides=killed)
+        self._centres[to_freeze].holder(besides=frozen)
+        self.say(f"  both standbys took over within {time.monotonic() - begin:.1f} s, with a lease of {self.lease} s")
+        self._centres[to_kill].launch(killed)
         take_orders()
-        holder.wait_for_log("waiting as a standby")
-
-    def _freeze_holder(self, partition: str, take_orders: Callable[[], None]) -> None:
-        centre = self._centres[partition]
-        holder = self._frozen = centre.holder()
-        waits = holder.log.read_text().count("waiting as a standby")
-        self.say(f"freezing the lease holder of {partition}")
-        holder.process.send_signal(signal.SIGSTOP)
-        self._await_takeover(centre, holder)
-        take_orders()
-        holder.process.send_signal(signal.SIGCONT)
-        holder.wait_for_log("waiting as a standby", waits + 1)
+        frozen.process.send_signal(signal.SIGCONT)
+        frozen.wait_for_log(STANDBY, waits + 1)
+        killed.wait_for_log(STANDBY)
         self._frozen = None
-        self.say("  the old holder woke up and became a standby")
-
-    def _await_takeover(self, centre: Centre, old: Server) -> None:
-        begin = time.monotonic()
-        centre.holder(besides=old)
-        self.say(f"  its standby took over in {time.monotonic() - begin:.1f} s, with a lease of {self.lease} s")
+        self.say("  every site reaches its partition again, and the old holders are back as standbys")
 
     def _promote_replica(self, take_orders: Callable[[], None]) -> None:
         primary, replica = self.primaries["db2"], self._replica

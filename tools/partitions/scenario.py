@@ -10,7 +10,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 
 from brokers.bridge import Bridge
-from harness import Server, eventually
+from harness import eventually
 
 from .checker import Observations, Order, slot, slots, violations
 from .clients import FeedConsumer, Till, Webhook
