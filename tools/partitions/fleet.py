@@ -2,10 +2,13 @@
 """An ordinary centre with shops, which an operator's commands turn into partitions."""
 
 import json
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from harness import Mesh, Sandbox, Server, eventually
+
+from .checker import Order
 
 
 class Storage:
@@ -23,12 +26,17 @@ class Storage:
         """The addresses for its ticket, including that of its standby. Called before it joins."""
         return [server.address]
 
-    def retire(self, partition: str, server: Server) -> None:
-        """The partition has left the mesh. Stop its standby here."""
-        server.process.wait(60)
+    def stop_standby(self, partition: str) -> None:
+        """Called before the partition leaves the mesh."""
 
-    def disturb(self, fleet: "Fleet") -> None:
-        """Inject faults, such as killing a lease holder. Called under load, before the last split."""
+    def orders(self, partition: str, server: Server) -> Counter[Order]:
+        """Every entry in the partition's own store."""
+        path, headers = "/v1/changes?namespace=orders&follow=false", {"Accept": "application/x-ndjson"}
+        changes = [json.loads(line) for line in server.http("GET", path, None, headers).body.splitlines() if line]
+        return Counter((one["scope"].rsplit("/", 1)[1], one["key"]) for one in changes if "key" in one)
+
+    def disturb(self, take_orders: Callable[[], None]) -> None:
+        """Inject faults before the last split. `take_orders` waits until every shop has new orders confirmed."""
 
 
 class Fleet:
@@ -75,13 +83,16 @@ class Fleet:
         """Retire `old` as soon as its successors have filled, and wait until every partition knows."""
 
         def leaves() -> bool:
-            response = self.centres[old].admin("POST", "/v1/leave")
+            response = server.admin("POST", "/v1/leave")
             assert response.status == 200 or b"still lack" in response.body, response.body
             return response.status == 200
 
+        if old != "hq":
+            self.storage.stop_standby(old)
+        server = self.centres[old]
         eventually(leaves, f"{old} to leave", 600)
-        server = self._centres.pop(old)
-        (Storage() if old == "hq" else self.storage).retire(old, server)
+        del self._centres[old]
+        server.process.wait(60)
         names = list(self._centres)
         eventually(lambda: all(self._all_are("serving", names, one) for one in self.centres.values()), "the takeover")
 
