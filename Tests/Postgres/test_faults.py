@@ -64,6 +64,7 @@ class Faults(StoreTest):
         shop = self.shop(centre)
         put(hq, "menu/soup", 1)
         self.assertEqual(hq.http("GET", "/v1/records/menu/soup").status, 200)
+        self.expect(shop, "orders", [])
         self.database.stop()
         try:
             self.assert_unavailable(hq.http("PUT", "/v1/records/menu/tea", 2))

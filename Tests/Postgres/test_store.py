@@ -43,7 +43,8 @@ class Store(StoreTest):
             self.assertEqual(hq.admin("GET", path).status, 200, path)
         self.assertEqual(hq.admin("PUT", "/v1/indexes/menu", {"fields": ["cents:number"]}).status, 200)
         put(hq, "menu/tea", {"cents": 200})
-        self.expect(hq, "menu", [("tea", {"cents": 200})], "?cents=lt.300")
+        found = hq.http("GET", "/v1/records/menu?cents=lt.300").json()["records"]
+        self.assertEqual([record["key"] for record in found], ["tea"])
         self.assertFalse(list(hq.data.glob("mesh.sqlite")))
 
     def test_a_centre_moves_from_sqlite_by_replication(self):

@@ -84,6 +84,7 @@ class Takeover(StoreTest):
 
         shop.start("--mesh-seeds", centre.seeds, wait=False)
         shop.wait_for_log("locked")
-        eventually(lambda: second.ctl("unlock", "s1/shop", check=False).returncode == 0, "the shop to ask for its key")
+        unlock = ["unlock", "s1/shop", "--confirm=shop"]
+        eventually(lambda: second.ctl(*unlock, check=False).returncode == 0, "the shop to ask for its key")
         shop.wait_for_log("meshd: ready")
         self.expect(shop, "orders", [("1", "soup")])

@@ -1,0 +1,51 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Retention and erasure delete rows from the database."""
+
+from harness import eventually
+from suite import StoreTest, put
+
+
+class Purging(StoreTest):
+    def keys(self, table, scope):
+        """The keys of all rows, tombstones and superseded versions included."""
+        statement = f"SELECT encode(key, 'escape') FROM holdfast.{table} WHERE scope = '{scope}' ORDER BY 1"
+        return self.database.sql(statement).split()
+
+    def dump(self):
+        source = ["-h", self.database.folder, "-p", self.database.port, "-U", "holdfast"]
+        return self.sandbox.run("/usr/bin/pg_dump", *source).stdout
+
+    def test_retention_and_erasure(self):
+        centre, hq = self.serve()
+        keys = f"--keys={self.mesh.keys}"
+        shop = self.shop(centre)
+        for key in ("changed", "deleted", "kept", "alice-key"):
+            put(hq, f"menu/{key}", "alice-value" if "alice" in key else 1)
+        put(shop, "orders/1", "soup", "?ack=central")
+        cursor = hq.http("GET", "/v1/records/menu").json()["cursor"]
+        put(hq, "menu/changed", 2)
+        self.assertEqual(hq.http("DELETE", "/v1/records/menu/deleted").status, 200)
+        self.assertEqual(self.keys("record", "menu@all").count("deleted"), 2)
+
+        for name, merge, audience in [("menu", "register", "all"), ("orders", "log", "site")]:
+            policy = [f"--merge={merge}", f"--audience={audience}", "--writers=any", "--retain=3s"]
+            hq.ctl("namespace", "create", name, *policy, "--change", keys)
+        eventually(lambda: self.keys("record", "menu@all") == ["alice-key", "changed", "kept"], "the collection")
+        eventually(lambda: self.keys("record", "orders@site/s1") == [], "the expiry")
+        self.expect(shop, "orders", [])
+        self.assertEqual(self.keys("notice", "orders@site/s1"), ["1"])
+
+        put(hq, "menu/alice-key", "alice-new")
+        self.assertIn(b"alice".hex(), self.dump())
+        erasure = hq.ctl("erase", "menu", "alice-key", "--yes", "--wait=60", keys).stdout
+        self.assertNotIn(b"alice".hex(), self.dump())
+        (erasure,) = (line.split()[1] for line in erasure.splitlines() if line.startswith("erasure "))
+        servers = hq.admin("GET", f"/v1/erasures/{erasure}").json()["servers"]
+        self.assertEqual({each["name"]: each["state"] for each in servers}, {"hq/hq": "rows_deleted", "s1/shop": "done"})
+
+        # The database remembers that its feed has lost deletions.
+        hq.stop()
+        centre.start()
+        self.assertEqual(hq.http("GET", f"/v1/changes?follow=false&since={cursor}").status, 410)
+        for server in (hq, shop):
+            self.expect(server, "menu", [("changed", 2), ("kept", 1)])
