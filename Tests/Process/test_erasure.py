@@ -299,7 +299,9 @@ class RollingUpgrade(Fleet):
 
         self.assertIn("only after an upgrade: s2/old", self.erase("members", "judy", "--dry-run").stderr)
         [erasure] = self.submit("members", "judy")
-        self.await_states(erasure, {"hq/centre": "done", "s1/shop": "done", "s2/neighbour": "pending", "s2/old": "too_old"})
+        self.await_states(
+            erasure, {"hq/centre": "done", "s1/shop": "done", "s2/neighbour": "pending", "s2/old": "too_old"}
+        )
         old.ctl("sync", check=False)
         put(self.centre, "members/ken", "later")
         eventually(lambda: status(old, "members/ken") == 200, "a later write")
