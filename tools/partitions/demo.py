@@ -2,11 +2,12 @@
 """Runs the scenario on PostgreSQL and prints the verdict. Start it with cluster/demo-postgres."""
 
 import argparse
+import re
 import signal
 import sys
 import time
 import traceback
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 from harness import Sandbox
@@ -24,22 +25,18 @@ def say(text: str) -> None:
     print(f"[{time.monotonic() - BEGIN:3.0f}s] {text}", flush=True)
 
 
-def run(sandbox: Sandbox, sites: int, lease: int, pause: float) -> Observations:
-    say("starting two PostgreSQL servers, db1 and db2, and a replica of db2")
-    with closing(PostgresStorage(sandbox, lease, say)) as storage:
-        say(f"starting a centre on SQLite and {sites} sites, which take orders until the end")
-        seen = Scenario(Fleet(sandbox, storage), sites, PARTITIONS, pause, say).run()
-    print("PARTITION  RANGE      DATABASE  ROWS  LINKS")
+def print_shares(seen: Observations, storage: PostgresStorage) -> None:
+    print("PARTITION  RANGE      DATABASE   ROWS  LINKS")
     for name, text in seen.ranges.items():
         links = sum(name in linked for linked in seen.links.values())
-        print(f"{name:<9}  {text}  {storage.placement[name]:<8}  {seen.held[name].total():>4}  {links:>5}")
-    return seen
+        print(f"{name:<9}  {text}  {storage.placement[name]:<8}  {seen.held[name].total():>5}  {links:>5}")
 
 
-def print_logs(sandbox: Sandbox) -> None:
+def print_logs(sandbox: Sandbox, reason: str) -> None:
+    """The end of every log, except those of sites that `reason` does not name."""
     for log in sorted(sandbox.path.glob("*.log")):
-        if not log.name.startswith("shop"):
-            print(f"==> {log.name}", *log.read_text().splitlines()[-12:], sep="\n")
+        if not log.name.startswith("shop") or log.name.split("-")[0] in re.findall(r"\w+", reason):
+            print(f"==> {log.name}", *log.read_text().splitlines()[-20:], sep="\n")
 
 
 def main() -> int:
@@ -50,16 +47,20 @@ def main() -> int:
     parser.add_argument("--pause", type=float, required=True, help="seconds between the orders of one shop")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with Sandbox(options.programs) as sandbox:
+    with Sandbox(options.programs) as sandbox, ExitStack() as stack:
         try:
-            seen = run(sandbox, options.sites, options.lease, options.pause)
-            found = violations(seen)
+            say("starting two PostgreSQL servers, db1 and db2, and a replica of db2")
+            storage = stack.enter_context(closing(PostgresStorage(sandbox, options.lease, say)))
+            say(f"starting a centre on SQLite and {options.sites} sites, which take orders until the end")
+            seen = Scenario(Fleet(sandbox, storage), options.sites, PARTITIONS, options.pause, say).run()
+            print_shares(seen, storage)
+            reason = "; ".join(violations(seen))
         except Exception as error:
             traceback.print_exc(file=sys.stdout)
-            found = [" ".join(f"{type(error).__name__}: {error}".split())]
-        if found:
-            print_logs(sandbox)
-            print(f"demo-postgres: failed: {'; '.join(found)}")
+            reason = " ".join(f"{type(error).__name__}: {error}".split())
+        if reason:
+            print_logs(sandbox, reason)
+            print(f"demo-postgres: failed: {reason}")
             return 1
     print(
         f"demo-postgres: ok: {len(seen.acknowledged)} acknowledged orders of {options.sites} sites, once each in"

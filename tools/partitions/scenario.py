@@ -10,12 +10,12 @@ from collections.abc import Callable
 from contextlib import ExitStack
 
 from brokers.bridge import Bridge
-from harness import eventually
 
 from .checker import Observations, Order, slot, slots, violations
 from .clients import FeedConsumer, Till, Webhook
 from .fleet import Fleet, linked_centres
 
+ORDER_SECONDS = 180
 SETTLE_SECONDS = 90
 
 
@@ -96,9 +96,12 @@ class Scenario:
 
     def _take_orders(self) -> None:
         """Wait until the centre has confirmed further orders of every running shop."""
-        running = [till.acknowledged["central"] for site, till in self.tills.items() if site != self.lost]
-        goals = [len(confirmed) + 3 for confirmed in running]
-        eventually(lambda: all(len(one) >= goal for one, goal in zip(running, goals, strict=True)), "orders", 180)
+        confirmed = {site: till.acknowledged["central"] for site, till in self.tills.items() if site != self.lost}
+        goals = {site: len(orders) + 3 for site, orders in confirmed.items()}
+        deadline = time.monotonic() + ORDER_SECONDS
+        while waiting := [site for site, goal in goals.items() if len(confirmed[site]) < goal]:
+            assert time.monotonic() < deadline, f"the centre confirms no orders of {', '.join(waiting)}"
+            time.sleep(0.1)
 
     def _lose_shop(self, site: str) -> None:
         """Its confirmed orders then exist only at the centre, and it cannot supply them again."""
