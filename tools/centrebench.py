@@ -4,10 +4,13 @@
 
 bulk      An empty centre replicates BENCH_RECORDS records of 300 bytes from another server.
 orders    For each count in BENCH_SITES, that many linked sites send BENCH_ORDERS orders in all, each in its own
-          commit. In a round every site sends one, and the next round starts when the centre has stored them.
+          commit. In a round every site sends one, and the next round starts when the last site's is stored.
+          No round starts after 20 seconds.
+idle      What those sites cost per link while they send nothing.
 takeover  The time from killing the holder, with the most sites, to the first write that its standby accepts.
 
-CPU includes PostgreSQL's processes; memory is the peak of meshd alone. The last line is one JSON object.
+CPU includes PostgreSQL's processes; memory is the peak of meshd alone. The last line is one JSON object,
+whose "goals" compare PostgreSQL's figures with the project's goals.
 """
 
 import json
@@ -20,6 +23,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from subprocess import Popen
 
 from harness import TOP, Mesh, Sandbox, Server, eventually
 from pgcluster import Centre, Database, url_of
@@ -28,6 +32,8 @@ PROGRAMS = Path(os.environ.get("BENCH_BIN", TOP / ".build/release")).resolve()
 RECORDS = int(os.environ.get("BENCH_RECORDS", "200000"))
 ORDERS = int(os.environ.get("BENCH_ORDERS", "10000"))
 SITES = [int(count) for count in os.environ.get("BENCH_SITES", "100,1000").split(",")]
+ORDER_SECONDS, IDLE_SECONDS = 20, 5
+INGESTED = "store_records_ingested_total"
 
 Figures = dict[str, float]
 
@@ -54,7 +60,7 @@ class Subject:
 
 
 @contextmanager
-def start(mesh: Mesh, store: str, *flags: object) -> Iterator[Subject]:
+def start(mesh: Mesh, store: str, *flags: object, standbys: int = 0) -> Iterator[Subject]:
     server = mesh.join(store)
     if store == "sqlite":
         server.start(*flags)
@@ -63,7 +69,7 @@ def start(mesh: Mesh, store: str, *flags: object) -> Iterator[Subject]:
         return
     database = Database(mesh.sandbox)
     database.start()
-    centre = Centre(server, url_of(database))
+    centre = Centre(server, url_of(database), standbys=standbys)
     centre.start(*flags)
     try:
         yield Subject(server, database, centre)
@@ -80,11 +86,14 @@ def poll(is_done: Callable[[], bool], interval: float) -> None:
 
 def bulk(mesh: Mesh, source: Server, store: str) -> Figures:
     with start(mesh, store, "--mesh-seeds", source.address) as subject:
+        # Replication starts with the server, so some records may have arrived already.
+        count = RECORDS - subject.metric(INGESTED)
+        assert count > 0, "BENCH_RECORDS is too small to measure"
         began, cpu = time.monotonic(), subject.cpu_seconds()
-        poll(lambda: subject.metric("store_records_ingested_total") > RECORDS, 0.1)
+        poll(lambda: subject.metric(INGESTED) > RECORDS, 0.1)
         return {
-            "records_per_s": round(RECORDS / (time.monotonic() - began)),
-            "cpu_us_per_record": round(1e6 * (subject.cpu_seconds() - cpu) / RECORDS, 1),
+            "records_per_s": round(count / (time.monotonic() - began)),
+            "cpu_us_per_record": round(1e6 * (subject.cpu_seconds() - cpu) / count, 1),
             "bytes_per_record": round(subject.metric("store_bytes") / RECORDS),
             "peak_mib": subject.peak_mib(),
         }
@@ -110,51 +119,89 @@ def takeover_seconds(centre: Centre) -> float:
     return round(time.monotonic() - killed, 1)
 
 
+def idle_cpu_seconds(subject: Subject) -> float:
+    """CPU seconds per second."""
+    began, cpu = time.monotonic(), subject.cpu_seconds()
+    time.sleep(IDLE_SECONDS)
+    return (subject.cpu_seconds() - cpu) / (time.monotonic() - began)
+
+
+def send_round(hq: Server, crowd: Popen[bytes], sites: int, number: int) -> None:
+    """Have every site send an order, and wait for the last site's. Polling /metrics would cost more than the orders."""
+    crowd.send_signal(signal.SIGUSR1)
+    poll(lambda: hq.http("GET", f"/v1/records/orders/o{number}?site=crowd-{sites - 1}").status == 200, 0.01)
+
+
 def orders(store: str, sites: int) -> Figures:
-    with Sandbox(PROGRAMS) as sandbox, start(mesh := Mesh(sandbox), store, "--http-rate=0") as subject:
+    with Sandbox(PROGRAMS) as sandbox, start(mesh := Mesh(sandbox), store, "--http-rate=0", standbys=1) as subject:
         hq, host = subject.server, mesh.join("crowd", "crowd")
         mesh.namespace(hq, "orders", "log", audience="site")
+        empty_mib = subject.peak_mib()
         port = hq.address.rpartition(":")[2]
         crowd = sandbox.spawn("meshbench", "crowd", host.data, mesh.keys, port, sites, log=host.log)
-        eventually(lambda: f"linked {sites}\n" in host.log.read_text(), f"{sites} links", seconds=900)
-        ingested = subject.metric("store_records_ingested_total")
-
-        def run_round() -> None:
-            nonlocal ingested
-            ingested += sites
-            crowd.send_signal(signal.SIGUSR1)
-            poll(lambda: subject.metric("store_records_ingested_total") >= ingested, sites / 10_000)
-
+        eventually(lambda: f"linked {sites}\n" in host.log.read_text(), f"{sites} links", seconds=300)
+        ingested = subject.metric(INGESTED) + sites
         # The first orders create the logs.
-        run_round()
-        rounds = max(1, ORDERS // sites)
-        began, cpu, size = time.monotonic(), subject.cpu_seconds(), subject.metric("store_bytes")
-        for _ in range(rounds):
-            run_round()
-        count = rounds * sites
+        send_round(hq, crowd, sites, 1)
+        poll(lambda: subject.metric(INGESTED) >= ingested, 0.1)
+        size = subject.metric("store_bytes")
+        began, cpu, count = time.monotonic(), subject.cpu_seconds(), 0
+        while count < ORDERS and time.monotonic() - began < ORDER_SECONDS:
+            send_round(hq, crowd, sites, count // sites + 2)
+            count += sites
+        while True:
+            elapsed, used = time.monotonic() - began, subject.cpu_seconds() - cpu
+            if subject.metric(INGESTED) >= ingested + count:
+                break
+            assert elapsed < 3 * ORDER_SECONDS, "the centre has not stored every order"
         figures = {
-            "orders_per_s": round(count / (time.monotonic() - began)),
-            "cpu_us_per_order": round(1e6 * (subject.cpu_seconds() - cpu) / count, 1),
+            "orders": count,
+            "orders_per_s": round(count / elapsed),
+            "cpu_us_per_order": round(1e6 * used / count, 1),
             "bytes_per_order": round((subject.metric("store_bytes") - size) / count),
+            "idle_cpu_us_per_site_s": round(1e6 * idle_cpu_seconds(subject) / sites, 1),
             "peak_mib": subject.peak_mib(),
+            "kib_per_site": round(1024 * (subject.peak_mib() - empty_mib) / sites),
         }
         if subject.centre and sites == max(SITES):
             figures["takeover_s"] = takeover_seconds(subject.centre)
         return figures
 
 
-def compared(name: str, by_store: dict[str, Figures], rate: str) -> dict[str, object]:
+def measured(name: str, by_store: dict[str, Figures]) -> dict[str, Figures]:
     print(name, by_store, file=sys.stderr, flush=True)
-    return {**by_store, "ratio": round(by_store["postgres"][rate] / by_store["sqlite"][rate], 2)}
+    return by_store
+
+
+def goals(runs: dict[str, dict[str, Figures]]) -> dict[str, dict[str, float | bool]]:
+    def at_least(goal: float, value: float) -> dict[str, float | bool]:
+        return {"value": round(value, 2), "at_least": goal, "met": value >= goal}
+
+    def at_most(goal: float, value: float) -> dict[str, float | bool]:
+        return {"value": round(value, 2), "at_most": goal, "met": value <= goal}
+
+    def of_sqlite(run: dict[str, Figures], rate: str) -> float:
+        return run["postgres"][rate] / run["sqlite"][rate]
+
+    fewest, most = (runs[f"orders_{sites}_sites"] for sites in (min(SITES), max(SITES)))
+    growth = most["postgres"]["cpu_us_per_order"] / fewest["postgres"]["cpu_us_per_order"]
+    return {
+        "bulk_of_sqlite": at_least(0.4, of_sqlite(runs["bulk"], "records_per_s")),
+        "orders_of_sqlite": at_least(0.6, of_sqlite(most, "orders_per_s")),
+        "takeover_s": at_most(10, most["postgres"]["takeover_s"]),
+        "peak_mib": at_most(512, max(run["postgres"]["peak_mib"] for run in runs.values())),
+        # A flat cost per site gives 1.
+        "cpu_per_order_most_to_fewest_sites": {"value": round(growth, 2)},
+    }
 
 
 def main() -> None:
-    result: dict[str, object] = {"load_before": os.getloadavg()[0]}
-    result["bulk"] = compared("bulk", bulk_figures(), "records_per_s")
+    load = os.getloadavg()[0]
+    runs = {"bulk": measured("bulk", bulk_figures())}
     for sites in SITES:
         name = f"orders_{sites}_sites"
-        result[name] = compared(name, {store: orders(store, sites) for store in ("sqlite", "postgres")}, "orders_per_s")
-    print(json.dumps(result))
+        runs[name] = measured(name, {store: orders(store, sites) for store in ("sqlite", "postgres")})
+    print(json.dumps({"load_before": load, **runs, "goals": goals(runs)}))
 
 
 if __name__ == "__main__":

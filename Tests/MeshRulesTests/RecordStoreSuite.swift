@@ -150,7 +150,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     /// Two stores that are told the same do the same, whatever lies under them.
-    @Test(arguments: StoreKind.allCases.filter { $0 != .dictionary }, 0..<6 as Range<UInt64>)
+    @Test(arguments: StoreKind.allCases.filter { $0 != .dictionary }, StoreKind.seeds)
     func `holds what the dictionary holds after any history`(kind: StoreKind, seed: UInt64)
         async throws
     {

@@ -22,6 +22,9 @@ enum StoreKind: String, CaseIterable, Sendable {
         postgresURL == nil ? [.sqlite, .sealed, .dictionary] : [.postgres, .sealedPostgres]
     }
 
+    /// Seeds of random histories. Each takes thousands of round trips to a database server.
+    static var seeds: Range<UInt64> { postgresURL == nil ? 0..<6 : 0..<2 }
+
     private var seal: StorageSeal? {
         [.sealed, .sealedPostgres].contains(self) ? TestMesh.seal : nil
     }

@@ -22,4 +22,4 @@ class Conformance(unittest.TestCase):
         log = sandbox.path / "tests.log"
         status = sandbox.spawn(TESTS, *selection, log=log).wait(600)
         self.assertEqual(status, 0, "\n".join(line for line in log.read_text().splitlines() if line[:1] not in "◇✔"))
-        self.assertGreater(int(database.sql("SELECT count(DISTINCT store) FROM holdfast.record")), 50)
+        self.assertGreater(int(database.sql("SELECT count(DISTINCT store) FROM holdfast.record")), 30)
