@@ -35,7 +35,7 @@ class Till(threading.Thread):
             level = "central" if len(self.attempted) % 2 else "local"
             self.attempted.append((self.site, key))
             try:
-                response = self.shop.http("PUT", f"/v1/records/orders/{key}?ack={level}&wait=10s", {"key": key})
+                response = self.shop.http("PUT", f"/v1/records/orders/{key}?ack={level}&wait=30s", {"key": key})
             except NETWORK_ERRORS:
                 continue
             # 202 means that the order is stored here, and that the centre has not confirmed it yet.

@@ -44,7 +44,7 @@ def main() -> int:
     parser.add_argument("programs", type=Path)
     parser.add_argument("--sites", type=int, required=True)
     parser.add_argument("--lease", type=int, required=True, help="store.lease")
-    parser.add_argument("--pause", type=float, required=True, help="seconds between the orders of one shop")
+    parser.add_argument("--pause", type=float, default=0.5, help="seconds between the orders of one shop")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with Sandbox(options.programs) as sandbox, ExitStack() as stack:
