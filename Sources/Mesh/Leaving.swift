@@ -38,6 +38,8 @@ extension MeshNode {
                 heir = await name(of: try await handOver(isForced: isForced))
             }
             try configuration.directory.markLeft()
+            // A standby has a data directory of its own, and would bring this server back.
+            storage.identityChanged()
         } catch {
             post(.stay)
             leaving.withLock { $0 = .stays }

@@ -107,7 +107,7 @@ private final class PostgresStorage: NodeStorage {
     func identityChanged() {
         isIdentityUnsaved.withLock { isUnsaved in
             do {
-                try store.notes.keep(.identity, SharedIdentity.notes(of: directory.identity()))
+                try store.notes.keep(.identity, SharedIdentity.notes(of: directory))
                 isUnsaved = false
             } catch { isUnsaved = true }
         }

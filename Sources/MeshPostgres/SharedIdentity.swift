@@ -5,18 +5,21 @@ internal import MeshStore
 internal import MeshTrust
 
 /// Carries the identity files that change after a join to a standby's data directory: the root
-/// document, the rotated mesh secrets and an approved certificate.
+/// document, the rotated mesh secrets, an approved certificate and the mark of having left.
 ///
 /// Each is verified and adopted as if a peer had sent it, so nothing is ever downgraded.
 enum SharedIdentity {
     private static let rootName = Array("root".utf8)
     private static let certificateName = Array("certificate".utf8)
     private static let secretsName = Array("secrets".utf8)
+    private static let leftName = Array("left".utf8)
 
-    static func notes(of identity: DataDirectory.Identity) -> [PostgresNotes.Note] {
+    static func notes(of directory: DataDirectory) throws -> [PostgresNotes.Note] {
+        let identity = try directory.identity()
         var secrets = WireWriter()
         for change in identity.secrets.changes { secrets.medium(change.encoded) }
-        return [
+        let left: [PostgresNotes.Note] = directory.hasLeft ? [(leftName, [1])] : []
+        return left + [
             (rootName, identity.root.carried), (certificateName, identity.certificate.encoded),
             (secretsName, secrets.bytes),
         ]
@@ -27,6 +30,10 @@ enum SharedIdentity {
         _ notes: [PostgresNotes.Note], into directory: DataDirectory
     ) throws -> DataDirectory.Identity {
         func value(_ name: [UInt8]) -> [UInt8] { notes.first { $0.name == name }?.value ?? [] }
+        guard value(leftName).isEmpty else {
+            try directory.markLeft()
+            throw StoreError.unusable("this server has left the mesh, so its standby stops")
+        }
         let old = try directory.identity()
         var root = old.root
         if let next = try? RootDocument(carried: value(rootName), of: root.meshID),

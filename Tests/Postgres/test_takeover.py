@@ -28,6 +28,14 @@ class Takeover(StoreTest):
         self.assertEqual(second.stop(), 0)
         self.assertIs(centre.holder(), third)
 
+    def test_a_standby_stops_when_its_server_has_left(self):
+        centre, first = self.serve(standbys=1)
+        self.mesh.join("heir").start("--mesh-seeds", centre.seeds)
+        eventually(lambda: first.admin("POST", "/v1/leave").status == 200, "the server to leave")
+        standby = centre.hosts[1]
+        eventually(lambda: standby.process.poll() is not None or "meshd: ready" in standby.log.read_text(), "the end")
+        self.assertIn("has left the mesh", standby.log.read_text())
+
     def test_a_holder_that_froze_inside_a_transaction_cannot_commit(self):
         proxy = self.proxy()
         centre, first = self.serve(url_of(proxy), standbys=1)
