@@ -50,6 +50,8 @@ package struct FleetChangesView: Codable, Sendable {
     package var changes: [String]
     /// By site and name.
     package var servers: [Server]
+    /// The ranges of sites that `servers` lacks because their partition did not respond.
+    package var missing: [MissingRange]?
 
     package init(changes: [String], servers: [Server]) {
         (self.changes, self.servers) = (changes, servers)

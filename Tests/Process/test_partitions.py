@@ -240,6 +240,12 @@ class OneFleet(unittest.TestCase):
             self.assertIn(f"{HIGH[1]} dark", centre.ctl("check", "--fleet", check=False).stdout)
         eventually(lambda: self.low.ctl("check", check=False).returncode == 0, "a healthy shop")
 
+    def test_changes_of_groups_and_seeds_show_the_sites_of_every_partition(self):
+        groups = json.loads(self.p1.ctl("group", "list", "north", "--output=json", check=False).stdout)["groups"]
+        servers = json.loads(self.p1.ctl("seeds", "show", "--output=json", check=False).stdout)["servers"]
+        for rows in (groups, servers):
+            self.assertLessEqual({LOW[0], HIGH[0]}, {row["site"] for row in rows})
+
     def test_views_are_partial_while_a_partition_is_down(self):
         self.p2.process.send_signal(signal.SIGSTOP)
         frozen = self.p1.http("GET", "/v1/peers")

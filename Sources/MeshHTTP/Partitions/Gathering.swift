@@ -86,6 +86,16 @@ struct Gathering: Sendable {
         return parts.marking(.json { view.write(to: &$0) })
     }
 
+    func fleetChanges() async throws -> Response {
+        let parts = try await parts(FleetChangesView.self)
+        var view = parts.local
+        view.servers.removeAll { $0.role != "central" }
+        view.servers += parts.owned(\.servers, site: \.site).filter { $0.role != "central" }
+        view.servers.sort { ($0.site, $0.node) < ($1.site, $1.node) }
+        view.missing = parts.gaps
+        return parts.marking(try .json(view))
+    }
+
     func content() async throws -> Response {
         let parts = try await parts(ContentView.self)
         var view = parts.local

@@ -55,6 +55,7 @@ enum Placement: Sendable {
         },
         "GET /v1/sites": .gathered { try await $0.sites() },
         "GET /v1/peers": .gathered { try await $0.peers() },
+        "GET /v1/fleet-changes": .gathered { try await $0.fleetChanges() },
         "GET /v1/content": .gathered { try await $0.content() },
         "GET /v1/certificates": .gathered { try await $0.certificates() },
         "GET /v1/enrolments": .gathered { try await $0.enrolments() },

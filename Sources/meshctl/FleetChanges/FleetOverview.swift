@@ -15,6 +15,8 @@ struct FleetOverview {
     let state: FleetState
     /// The server's word, which no signature proves.
     let servers: [Server]
+    /// Whether `servers` lacks the sites of an unavailable partition.
+    let isPartial: Bool
 
     /// - Parameter root: from the key directory. Without it, the server's own is used.
     init(_ client: NodeClient, root trusted: RootDocument? = nil) async throws {
@@ -35,6 +37,7 @@ struct FleetOverview {
             .compactMap { try? FleetChange(decoding: $0, root: root) }
         state = FleetState(changes.filter { $0.isValid(under: root) })
         servers = view.servers
+        isPartial = view.missing != nil
     }
 
     /// The changes that verify; none if the server's release has no fleet changes.

@@ -149,13 +149,14 @@ struct GroupCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try connection.client()
             try await output.show {
-                let rows = GroupRow.all(try await FleetOverview(client))
-                    .filter { group == nil || $0.group == group }
+                let fleet = try await FleetOverview(client)
+                let rows = GroupRow.all(fleet).filter { group == nil || $0.group == group }
                 if let group, rows.isEmpty {
                     throw Failure("no site is in group '\(group)'", code: 4)
                 }
                 try show(rows)
-                return rows.allSatisfy(\.servers.isEmpty) ? .success : ExitCode(2)
+                return rows.allSatisfy(\.servers.isEmpty) && !fleet.isPartial
+                    ? .success : ExitCode(2)
             }
         }
 

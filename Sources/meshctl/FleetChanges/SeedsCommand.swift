@@ -94,7 +94,8 @@ struct SeedsCommand: AsyncParsableCommand {
                         Row(site: $0.site, node: $0.node, status: $0.seedsStatus)
                     })
                 try show(report)
-                return report.servers.allSatisfy { $0.status == .applied } ? .success : ExitCode(2)
+                let isApplied = report.servers.allSatisfy { $0.status == .applied }
+                return isApplied && !fleet.isPartial ? .success : ExitCode(2)
             }
         }
 
