@@ -41,7 +41,9 @@ class Purging(StoreTest):
         self.assertNotIn(b"alice".hex(), self.dump())
         (erasure,) = (line.split()[1] for line in erasure.splitlines() if line.startswith("erasure "))
         servers = hq.admin("GET", f"/v1/erasures/{erasure}").json()["servers"]
-        self.assertEqual({each["name"]: each["state"] for each in servers}, {"hq/hq": "rows_deleted", "s1/shop": "done"})
+        self.assertEqual(
+            {each["name"]: each["state"] for each in servers}, {"hq/hq": "rows_deleted", "s1/shop": "done"}
+        )
 
         # The database remembers that its feed has lost deletions.
         hq.stop()
