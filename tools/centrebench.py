@@ -50,9 +50,13 @@ class Subject:
         return self.server.cpu_seconds() + (self.database.cpu_seconds() if self.database else 0)
 
     def metric(self, name: str) -> int:
-        found = re.search(rf"{name} (\d+)$", self.server.http("GET", "/metrics").body.decode(), re.MULTILINE)
-        assert found, name
-        return int(found[1])
+        def scrape() -> re.Match[str] | None:
+            response = self.server.http("GET", "/metrics")
+            if response.status != 200:
+                print(f"{self.server.name}: /metrics: {response.body.decode().strip()}", file=sys.stderr)
+            return re.search(rf"{name} (\d+)$", response.body.decode(), re.MULTILINE)
+
+        return int(eventually(scrape, name)[1])
 
     def peak_mib(self) -> float:
         status = Path(f"/proc/{self.server.process.pid}/status").read_text()
