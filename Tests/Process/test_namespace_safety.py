@@ -65,8 +65,9 @@ class OneServer(unittest.TestCase):
             lines = self.server.ctl("namespace", "list", *flags).stdout.splitlines()
             return sorted(line.split()[3:] for line in lines if line.startswith("typo"))
 
-        self.assertEqual(rows(), [["log", "local"]])
-        self.assertEqual(rows("-o", "wide"), [["log", "local", "current"], ["register", "local", "replaced"]])
+        self.assertEqual(rows(), [["log", "local", "forever"]])
+        wide = [["log", "local", "current", "forever"], ["register", "local", "replaced", "forever"]]
+        self.assertEqual(rows("-o", "wide"), wide)
 
     def test_a_token_that_may_only_add_is_told_that_a_log_key_exists(self):
         self.mesh.namespace(self.server, "orders", "log")
