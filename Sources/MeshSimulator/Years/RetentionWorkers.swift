@@ -38,8 +38,6 @@ struct RetentionWorkers {
         let eraser = Eraser(store)
         let pending = try eraser.pending()
         if pending.isEmpty { return }
-        // Only a connected consumer hears of an erasure, and a reboot may have disconnected it.
-        try notify()
         for (scope, erasures) in pending { try eraser.removeRows(of: scope, erasures) {} }
         let end = store.lastPosition
         try notify()
