@@ -143,7 +143,8 @@ class Groups(Fleet):
         self.assertEqual(server.admin("POST", "/v1/query/offers", {}).status, 403)
         self.assertEqual(server.admin("POST", "/v1/sql", {"sql": "select * from offers"}).status, 400)
         self.assertEqual(server.admin("GET", "/v1/export/offers").status, 404)
-        for feed in (server.admin("GET", "/v1/changes?follow=false"), server.admin("POST", "/v1/changes", {})):
+        paged = server.admin("POST", "/v1/changes", {"follow": False})
+        for feed in (server.admin("GET", "/v1/changes?follow=false"), paged):
             self.assertIn(b"menu", feed.body)
             self.assertNotIn(b"offers", feed.body)
         eventually(lambda: server.http("GET", "/content/board/index.html").status == 404, "the channel to stop")
