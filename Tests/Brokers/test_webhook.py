@@ -159,4 +159,6 @@ class WebhookTests(suite.SinkSuite, unittest.TestCase):
         for program in ("meshd", "meshctl", "meshbridge"):
             linked = self.sandbox.run("/usr/bin/ldd", self.sandbox.programs / program).stdout
             for library in ("libpq.", "libnats.", "librabbitmq.", "librdkafka."):
-                self.assertEqual(library in linked, program == "meshbridge", f"{program}: {library}")
+                # With the trait Postgres, meshd has a use of its own for libpq.
+                if (program, library) != ("meshd", "libpq."):
+                    self.assertEqual(library in linked, program == "meshbridge", f"{program}: {library}")
