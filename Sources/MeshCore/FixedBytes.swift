@@ -16,11 +16,11 @@ public struct Bytes32: Hashable, Comparable, Sendable {
     private init() {}
 
     /// Copies exactly 32 bytes; nil for any other count.
-    public init?(_ bytes: some Collection<UInt8>) {
+    @inlinable public init?(_ bytes: some Collection<UInt8>) {
         guard bytes.count == 32 else { return nil }
-        var copy = Bytes32()
-        copy.withUnsafeMutableBytes { $0.copyBytes(from: bytes) }
-        self = copy
+        self.init(filling: {
+            UnsafeMutableRawBufferPointer(start: $0, count: 32).copyBytes(from: bytes)
+        })
     }
 
     /// Fills 32 bytes in place, for a C function that writes its result.

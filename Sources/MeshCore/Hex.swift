@@ -3,7 +3,7 @@
 /// Hexadecimal text, as people and logs see bytes.
 public enum Hex {
     /// Lower-case hexadecimal of `bytes`.
-    public static func encode(_ bytes: some Collection<UInt8>) -> String {
+    @inlinable public static func encode(_ bytes: some Collection<UInt8>) -> String {
         String(unsafeUninitializedCapacity: 2 * bytes.count) { text in
             var count = 0
             for byte in bytes {
@@ -15,7 +15,7 @@ public enum Hex {
         }
     }
 
-    private static func digit(_ value: UInt8) -> UInt8 {
+    @inlinable static func digit(_ value: UInt8) -> UInt8 {
         value < 10 ? UInt8(ascii: "0") + value : UInt8(ascii: "a") + value - 10
     }
 

@@ -86,6 +86,8 @@ public struct Scope: Hashable, Comparable, Sendable {
 
     /// Parses `orders@site/s12`; nil if either part is malformed.
     public init?(_ text: some StringProtocol) {
+        // A concrete type lets the compiler specialize the rest.
+        let text = String(text)
         guard let at = text.firstIndex(of: "@"), Name.isValidNamespace(text[..<at]),
             let audience = Audience(text[at...])
         else { return nil }

@@ -57,7 +57,15 @@ public struct WireReader {
     public mutating func u32() throws(WireError) -> UInt32 { UInt32(try little(4)) }
 
     /// Eight bytes, little endian.
-    public mutating func u64() throws(WireError) -> UInt64 { try little(8) }
+    public mutating func u64() throws(WireError) -> UInt64 {
+        guard left >= 8 else { throw .truncated(wanted: 8, left: left) }
+        let start = offset
+        offset += 8
+        return UInt64(
+            littleEndian: bytes.withUnsafeBytes {
+                $0.loadUnaligned(fromByteOffset: start, as: UInt64.self)
+            })
+    }
 
     private mutating func little(_ count: Int) throws(WireError) -> UInt64 {
         guard count <= left else { throw .truncated(wanted: count, left: left) }
@@ -98,8 +106,15 @@ public struct WireReader {
     }
 
     /// 32 bytes, of the meaning that is wanted.
-    public mutating func bytes32<Value: FixedBytes>() throws(WireError) -> Value {
-        guard let value = Value(try take(32)) else { throw .invalid("32 bytes") }
+    @inlinable public mutating func bytes32<Value: FixedBytes>() throws(WireError) -> Value {
+        Value(try takeBytes32())
+    }
+
+    @usableFromInline mutating func takeBytes32() throws(WireError) -> Bytes32 {
+        guard left >= 32, let value = Bytes32(bytes[offset..<offset + 32]) else {
+            throw .truncated(wanted: 32, left: left)
+        }
+        offset += 32
         return value
     }
 

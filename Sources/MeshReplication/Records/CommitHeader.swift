@@ -104,7 +104,9 @@ package struct CommitHeader: Hashable, Sendable {
         root = try reader.bytes32()
         policy = PolicyID(try reader.bytes32())
         var inherits: [Inheritance] = []
-        for _ in 0..<(try reader.count("inherited lives", limit: Self.inheritsMax)) {
+        let inheritedCount = try reader.count("inherited lives", limit: Self.inheritsMax)
+        inherits.reserveCapacity(inheritedCount)
+        for _ in 0..<inheritedCount {
             let entry = Inheritance(
                 life: Life(try reader.u64()), through: try reader.shortSequence())
             if inherits.contains(where: { $0.life == entry.life }) {
