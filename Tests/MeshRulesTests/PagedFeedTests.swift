@@ -5,6 +5,7 @@ import MeshReplication
 import MeshRules
 import MeshStore
 import MeshTesting
+import MeshTrust
 import Testing
 
 private let prices = Scope("prices@site/s1")!
@@ -99,6 +100,24 @@ private struct Consumer {
         #expect(try consumer.read(two, at: [.zero, patience - .seconds(1)]) == ["y=1"])
         #expect(try consumer.read(two, at: [.zero, patience]) == ["reset", "a=1", "complete"])
         withExtendedLifetime(mesh) {}
+    }
+
+    @Test(arguments: [false, true])
+    func `resets a scope whose shorter log this server writes itself`(isWriter: Bool) {
+        let (author, other) = (
+            Author(node: TestMesh.bytes(1, 0), life: Life(1)),
+            Author(node: TestMesh.bytes(1, 0), life: Life(2))
+        )
+        var progress = ScopeProgress(filter: 0)
+        progress.advance(author, to: 5)
+        var follower = ScopeFollower(orders, progress)
+        let head = LogHead(frontier: 2, id: TestMesh.bytes(2, 0), inherits: [])
+        let survey = ScopeSurvey(
+            heads: [(LogName(scope: orders, author: author), head)], sealed: [:],
+            revoked: RevokedLogs(), isRepairing: false, writer: isWriter ? author : other)
+        let items = follower.plan(survey, at: .zero) { _, _ in nil }
+        #expect(items.map { "\($0.kind)" } == (isWriter ? ["reset"] : []))
+        #expect(follower.scanPosition == (isWriter ? Dot(author: author, sequence: 0) : nil))
     }
 
     @Test func `does not pass a corrupt entry, and sends it once it is repaired`() async throws {

@@ -10,13 +10,16 @@ package struct ScopeSurvey {
     let sealed: [Author: UInt64]
     let revoked: RevokedLogs
     let isRepairing: Bool
+    let writer: Author
 
-    /// - Parameter heads: In the order in which the logs are to be scanned.
+    /// - Parameters:
+    ///   - heads: In the order in which the logs are to be scanned.
+    ///   - writer: This server in its current life.
     package init(
         heads: [(log: LogName, head: LogHead)], sealed: [Author: UInt64], revoked: RevokedLogs,
-        isRepairing: Bool
+        isRepairing: Bool, writer: Author
     ) {
-        (self.heads, self.sealed) = (heads, sealed)
+        (self.heads, self.sealed, self.writer) = (heads, sealed, writer)
         (self.revoked, self.isRepairing) = (revoked, isRepairing)
     }
 }
@@ -88,7 +91,11 @@ package struct ScopeFollower: Sendable {
         _ survey: ScopeSurvey, at now: Duration, commit: (LogName, UInt64) throws -> Digest?
     ) rethrows -> [FeedItem] {
         let cuts = progress.retract(in: scope, by: survey.revoked)
-        let isSame = try progress.compare(with: survey.heads, sealed: survey.sealed, commit: commit)
+        // No server lags in the log that it writes, unless it was rewound and reuses the numbers.
+        let written = survey.heads.first { $0.log.author == survey.writer }?.head.frontier ?? 0
+        let isSame =
+            try progress.compare(with: survey.heads, sealed: survey.sealed, commit: commit)
+            && progress.highest(of: survey.writer) <= written
         var items = cuts.map { FeedItem(retractionAfter: $0, in: scope) }
         // A reset that this connection began goes on unless there is a new cause.
         let needsReset =

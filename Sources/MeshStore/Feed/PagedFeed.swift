@@ -161,7 +161,8 @@ package struct PagedFeed: Sendable {
         let survey = ScopeSurvey(
             heads: heads.reversed(), sealed: try snapshot.sealedLogs(in: scope),
             revoked: try snapshot.facts(Needs()).revoked,
-            isRepairing: try store.repairs?.isRepairing(scope, in: snapshot) ?? false)
+            isRepairing: try store.repairs?.isRepairing(scope, in: snapshot) ?? false,
+            writer: store.author)
         if skips {
             followers[scope]?.skip(survey)
         } else {
