@@ -286,8 +286,15 @@ public struct NodeClient: Sendable {
         try await lines("/v1/export/\(Self.escape(namespace))")
     }
 
-    private func lines(_ path: String) async throws -> AnswerLines {
-        let call = Call(path: path, headers: [("Accept", "application/x-ndjson")])
+    /// The same, for what one partition of the centre holds.
+    public func signedExport(_ namespace: String, partition: String) async throws -> AnswerLines {
+        try await lines("/v1/export/\(Self.escape(namespace))", [("Mesh-Partition", partition)])
+    }
+
+    private func lines(_ path: String, _ headers: [(String, String)] = []) async throws
+        -> AnswerLines
+    {
+        let call = Call(path: path, headers: [("Accept", "application/x-ndjson")] + headers)
         return AnswerLines(parts: try await connection.parts(call))
     }
 

@@ -219,6 +219,9 @@ class OneFleet(unittest.TestCase):
 
         eventually(lambda: self.p2.admin("GET", "/v1/erasures").json()["total"] == 3, "the erasures")
         eventually(lambda: done() >= {"p1", "p2", LOW[0], HIGH[0]}, "all receipts")
+        rotation = self.p1.ctl("keys", "rotate", "enrol", "--keys=keys", "--dry-run").stdout
+        for erasure in self.p1.admin("GET", "/v1/erasures").json()["erasures"]:
+            self.assertEqual(rotation.count(erasure["id"]), 1, erasure["scope"])
 
     def test_a_response_of_one_partition_says_so(self):
         everything = "/v1/changes?follow=false&namespace="

@@ -16,6 +16,8 @@ struct KeyValues {
     var values: [Value]
     /// The state of the key on the server.
     var etag = ""
+    /// Whether an erasure covers what the backup holds of the key.
+    var isErased = false
 }
 
 /// How one key differs between a backup and a server, and the writes that undo it.

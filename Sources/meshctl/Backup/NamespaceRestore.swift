@@ -81,16 +81,24 @@ struct NamespaceRestore {
         guard !scopes.isEmpty else {
             throw Failure("the backup has no records of \(wanted)", code: 4)
         }
+        let root = try RootDocument(carried: Hex.decode(try await client.root().document) ?? [])
+        let erasures = Dictionary(
+            grouping: try await ErasureDocuments(client: client, root: root).all(), by: \.scope)
         var all: [(Scope, Counts)] = []
         for scope in scopes {
             var counts = Counts()
-            try await ScopeComparison(
+            let erasedCount = try await ScopeComparison(
                 backup: backup, client: client, scope: scope, prefix: options.prefix ?? "",
-                merge: policy.merge
+                merge: policy.merge,
+                erasures: ErasureSet(erasures[scope] ?? [], of: scope, mesh: root.meshID)
             ).run { difference in
                 counts[difference.kind, default: 0] += 1
                 guard undoes(difference.kind) else { return }
                 for write in difference.writes { try plan.add(write, site: scope.siteName) }
+            }
+            if erasedCount > 0 {
+                let keys = erasedCount == 1 ? "key" : "keys"
+                Console.complain("leaving out \(erasedCount) erased \(keys) of \(scope)")
             }
             all.append((scope, counts))
         }

@@ -39,16 +39,26 @@ struct ScopeComparison {
     let scope: Scope
     let prefix: String
     let merge: MergeKind
+    let erasures: ErasureSet
 
-    func run(visit: (KeyDifference) throws -> Void) async throws {
+    /// An erased key counts as absent from the backup.
+    ///
+    /// - Returns: The number of such keys.
+    func run(visit: (KeyDifference) throws -> Void) async throws -> Int {
+        var erasedCount = 0
         var (old, live) = (
             Cursor { try oldPage(after: $0) }, Cursor { try await livePage(after: $0) }
         )
         while true {
             let heads = [try await old.peek(), try await live.peek()].compactMap(\.self)
             guard let key = heads.min(by: { $0.lexicographicallyPrecedes($1) }) else { break }
-            try visit(
-                KeyDifference(key: key, old: old.take(key), live: live.take(key), merge: merge))
+            var saved = old.take(key)
+            let current = live.take(key)
+            if saved?.isErased == true {
+                (saved, erasedCount) = (nil, erasedCount + 1)
+                if current == nil { continue }
+            }
+            try visit(KeyDifference(key: key, old: saved, live: current, merge: merge))
         }
         // A missing record would pass for a key that was added since.
         backup.settle()
@@ -56,6 +66,7 @@ struct ScopeComparison {
             throw Failure(
                 "the backup lacks records of \(scope) that were corrupt; use another backup")
         }
+        return erasedCount
     }
 
     private func oldPage(after: String?) throws -> (page: [KeyValues], next: String?) {
@@ -67,7 +78,7 @@ struct ScopeComparison {
                 key: state.key.utf8,
                 values: state.listed.map {
                     KeyValues.Value(contentType: $0.record.contentType, body: $0.record.body)
-                })
+                }, isErased: state.stored.contains { erasures.covers($0.record, at: $0.dot) })
         }
         return (page, states.count == Self.pageSize ? states.last?.key.description : nil)
     }

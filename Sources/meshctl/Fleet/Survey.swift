@@ -66,7 +66,7 @@ struct Survey {
         case .enrol:
             try await lookAtServers(client)
             try await lookAtPolicies(client)
-            for erasure in try await Erasures.documents(at: client, root: root) {
+            for erasure in try await ErasureDocuments(client: client, root: root).all() {
                 note(
                     "erasures", erasure.body, context: .erasure,
                     text: "\(erasure.scope), \(Console.date(erasure.before)): \(erasure.id)")

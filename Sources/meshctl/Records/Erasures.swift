@@ -4,10 +4,6 @@ import ArgumentParser
 import Foundation
 import MeshAPI
 import MeshClient
-import MeshCore
-import MeshCrypto
-import MeshReplication
-import MeshTrust
 
 /// Shows the progress of erasures.
 struct Erasures: AsyncParsableCommand {
@@ -66,22 +62,6 @@ struct Erasures: AsyncParsableCommand {
             [view.scope, $0.name, $0.state, notes[$0.state] ?? ""]
         }
         Console.table(["SCOPE", "SERVER", "STATE", "NOTE"], rows, noHeaders: noHeaders)
-    }
-
-    /// Every valid erasure that a server holds. Needs the admin socket if there are any.
-    static func documents(at client: NodeClient, root: RootDocument) async throws -> [Erasure] {
-        let scopes = try await client.status().scopes.compactMap { Scope($0.scope) }
-        guard scopes.contains(where: { $0.namespace == Erasure.namespace }) else { return [] }
-        var erasures: [Erasure] = []
-        for try await line in try await client.signedExport(Erasure.namespace) {
-            let fields = try MeshJSON.decode([String: String].self, from: Data(line))
-            guard fields["kind"] == "commit" else { continue }
-            var reader = WireReader(Hex.decode(fields["bytes"] ?? "") ?? [])
-            erasures += try Commit(from: &reader).records.compactMap {
-                try? Erasure(decoding: Record(decoding: $0).body, root: root)
-            }
-        }
-        return erasures.filter { $0.stands(under: root) }
     }
 
     private static let notes = [
