@@ -20,6 +20,7 @@ package struct Engine: ~Copyable {
     let tuning: EngineTuning
     var entropy: SeededGenerator
     var links: [LinkID: LinkState] = [:]
+    var linkIndex = LinkIndex()
     /// What each link has of the room for records.
     var linkPart: Int
     var dials: DialPlan
@@ -264,10 +265,10 @@ extension Engine {
             counters.add(.linkOverLimit)
             return turnAway(id, peer.certificate, reason: .tooMany)
         }
-        let twins = links.filter { $0.value.node == peer.certificate.node }.keys.sorted()
-        for other in twins where !resolve(id, origin, other: other) { return }
+        if let twin = link(to: peer.certificate.node), !resolve(id, origin, other: twin) { return }
         let peer = regrouped(peer)
         links[id] = LinkState(peer, origin, home: own.ticket.site, limits: limits, now: now)
+        linkIndex.add(id, to: peer.certificate)
         exchanges[peer.certificate.node, default: Exchange(peer)].version = peer.version
         exchanges[peer.certificate.node]?.began(at: totals)
         share(with: id)
@@ -289,29 +290,10 @@ extension Engine {
         if origin.dialled != nil { beginSync(id, now) }
     }
 
-    /// Of two links with one peer both ends keep the one that the lower identity dialled.
-    ///
-    /// - Returns: whether the new one stays.
-    private mutating func resolve(
-        _ id: LinkID, _ origin: LinkOrigin, other: LinkID
-    ) -> Bool {
-        guard let old = links[other] else { return true }
-        counters.add(.linkDuplicate)
-        let isSameDirection = (old.origin.dialled == nil) == (origin.dialled == nil)
-        let lowerDialled = (own.node < old.node) == (origin.dialled != nil)
-        // A peer that dials again has lost the first link, whatever this end still thinks of it.
-        if isSameDirection || lowerDialled {
-            links[other] = nil
-            turnAway(other, old.peer.certificate, reason: .twin)
-            return true
-        }
-        turnAway(id, old.peer.certificate, reason: .twin)
-        return false
-    }
-
     mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
         calls[id] = nil
         guard let link = links.removeValue(forKey: id) else { return }
+        linkIndex.remove(id, to: link.peer.certificate)
         testimony.forget(id)
         if !link.losers.isResting { losersShown[link.node] = nil }
         exchanges[link.node]?.ended(at: totals)

@@ -329,6 +329,16 @@ package struct Certificate: Hashable, Sendable {
         return ticket.grants.contains { $0.covers(verb, scope) }
     }
 
+    /// The sites whose scopes the node may read; nil if its grants do not name them one by one.
+    package var readableSites: Set<String>? {
+        var sites: Set<String> = []
+        for grant in ticket.grants where grant.verb == .read {
+            guard let audience = grant.audience else { return nil }
+            if case .site(let site) = audience { sites.insert(site) }
+        }
+        return sites
+    }
+
     /// The ticket's groups after the overrides, ascending.
     package var groups: [String] {
         Set(ticket.groups + groupOverrides.keys).filter { groupOverrides[$0] ?? true }.sorted()

@@ -3,6 +3,7 @@
 import MeshCore
 @testable import MeshEngine
 import MeshLink
+import MeshReplication
 import MeshStore
 import MeshTesting
 import MeshTrust
@@ -71,5 +72,61 @@ import Testing
         #expect(sent == 2)
         _ = bench.give(.message(id, LinkMessage.window(.max).encoded))
         #expect(bench.give(.committed([big])).sent.count == 1)
+    }
+}
+
+@Suite struct `A centre with many links` {
+    private let mesh: TestMesh
+
+    init() throws { mesh = try TestMesh() }
+
+    @Test func `pushes a site's commit to exactly the links that may read it`() throws {
+        let own = mesh.identity("centre", site: "hq", central: true).certificate
+        var bench = Bench(own)
+        let auditor = Grant.edge(site: "s3", groups: []) + [Grant(.read, audience: .site("s1"))]
+        let peers = [
+            mesh.identity("a", site: "s1"), mesh.identity("b", site: "s2"),
+            mesh.identity("c", site: "s3", grants: auditor),
+            mesh.identity("d", site: "s4", grants: [Grant(.read, namespace: "prices")]),
+            mesh.identity("e", site: "hq2", central: true),
+        ].map(\.certificate)
+        var ids = peers.map { bench.link($0, dialled: false).0 }
+        let message = try mesh.message(own)
+        func receivers() -> [LinkID] {
+            bench.give(.committed([message])).sent.compactMap {
+                if case .commits = $0.message { $0.id } else { nil }
+            }
+        }
+        #expect(receivers() == [ids[0], ids[2], ids[3], ids[4]])
+        _ = bench.give(.linkDown(ids[2], reason: .transport("closed")))
+        ids[0] = bench.link(peers[0], dialled: false).0
+        #expect(receivers() == [ids[3], ids[4], ids[0]])
+    }
+
+    @Test func `compares only the scopes of a site and the shared ones`() {
+        let names = ["a@all", "a@site/s1", "a@site/s10", "b@site/s1", "b@group/g", "c@site/s2"]
+        let directory = ScopeDirectory(names.reversed().map { Scope($0)! })
+        let sites = mesh.identity("a", site: "s1").certificate.readableSites
+        #expect(
+            sites.map { directory.scopes(ofSites: $0).map(\.description) }
+                == ["a@all", "a@site/s1", "b@site/s1", "b@group/g"])
+    }
+
+    @Test(arguments: [UInt8(1), 3])
+    func `pauses descents with a peer that cannot purge`(wireVersion: UInt8) throws {
+        var bench = Bench(mesh.identity("centre", site: "hq", central: true).certificate)
+        let peer = mesh.identity("a", site: "s1").certificate
+        let (id, _) = bench.link(peer, dialled: false, wireVersion: wireVersion)
+        let message = try mesh.message(peer)
+        var outcome = IngestOutcome()
+        outcome.hasPurged = true
+        _ = bench.judge(id, message, outcome)
+        let summary = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
+        let session = bench.give(.message(id, LinkMessage.syncTurn(summary.encoded).encoded))
+            .session
+        #expect(session?.withoutDescent == (wireVersion < 3 ? [message.scope] : []))
+        let later = bench.now.advanced(by: DescentPauses.length)
+        let paused = bench.engine.links[id]?.descentPauses.scopes(at: later)
+        #expect(paused == [])
     }
 }

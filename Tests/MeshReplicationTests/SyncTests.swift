@@ -126,6 +126,25 @@ private struct ManyScopes: RecordIndex {
         return (session, salt.short(Blake2b.hash(writer.bytes)))
     }
 
+    @Test(arguments: [false, true])
+    func `descends only where that is not paused`(isPaused: Bool) throws {
+        var (session, tag) = try session()
+        if isPaused { session.withoutDescent = [Scope("menu@all")!] }
+        let log = SyncPart.AuthorEntry(tag: tag, frontier: 5000, hash: 9, isHeld: false)
+        let node = SyncPart.SubtreeEntry(index: 0, children: [UInt64](repeating: 7, count: 16))
+        let leaf = SyncPart.LeafEntry(leaf: 0, bits: LeafBits(3))
+        for part in [
+            SyncPart.authors(scope: 0, path: .root, isAnswer: false, [log]),
+            .subtrees(scope: 0, author: tag, level: 1, [node]),
+            .leaves(scope: 0, author: tag, [leaf]),
+        ] {
+            #expect(try session.answer(SyncTurn([part]), OneLog()).reply.parts.isEmpty == isPaused)
+        }
+        let behind = SyncPart.AuthorEntry(tag: tag, frontier: 10, hash: 9, isHeld: false)
+        let turn = SyncTurn([.authors(scope: 0, path: .root, isAnswer: false, [behind])])
+        #expect(try session.answer(turn, OneLog()).streams.count == 1)
+    }
+
     @Test func `finds nothing at a node or a leaf beyond the log's end`() throws {
         let index: UInt64 = 1 << 56
         let node = SyncPart.SubtreeEntry(index: index, children: [UInt64](repeating: 7, count: 16))

@@ -5,6 +5,7 @@ import json
 import os
 import pty
 import random
+import re
 import shutil
 import subprocess
 import threading
@@ -145,6 +146,20 @@ class ErasingKeys(Fleet):
         self.assertEqual(set(statuses), {200, 201})
         for server in (self.centre, self.shop):
             eventually(lambda server=server: count(server) == 600 + len(statuses) // 2, "the rebuilt index")
+
+    def test_restoring_values_from_an_older_backup_leaves_erased_keys_out(self):
+        self.namespace("guests")
+        for key in ("erased", "rewritten", "deleted"):
+            put(self.centre, f"guests/{key}", "old")
+        backup = self.sandbox.path / "guests.tar"
+        self.centre.ctl("backup", backup)
+        self.erase("guests", "erased", "rewritten", "--yes", "--wait=60")
+        put(self.centre, "guests/rewritten", "new")
+        self.centre.http("DELETE", "/v1/records/guests/deleted")
+        result = self.centre.ctl("restore", backup, "--namespace=guests", "--yes")
+        records = self.centre.http("GET", "/v1/records/guests").json()["records"]
+        self.assertEqual({one["key"]: one["value"] for one in records}, {"deleted": "old", "rewritten": "new"})
+        self.assertIn("leaving out 2 erased keys of guests@all", result.stderr)
 
     def test_preview_confirmation_and_refusals(self):
         self.namespace("notes", audience="site")
@@ -302,7 +317,13 @@ class RollingUpgrade(Fleet):
         self.await_states(
             erasure, {"hq/centre": "done", "s1/shop": "done", "s2/neighbour": "pending", "s2/old": "too_old"}
         )
-        old.ctl("sync", check=False)
+        for number in range(5):
+            old.ctl("sync", check=False)
+            put(self.centre, f"members/round-{number}", "later")
+            eventually(lambda number=number: status(old, f"members/round-{number}") == 200, "a later write")
+        # The two erased records come back only in the comparisons that were under way.
+        metrics = self.centre.http("GET", "/metrics").body.decode()
+        self.assertLess(int(re.search(r"^\w+purged_refused\w* (\d+)$", metrics, re.MULTILINE)[1]), 10)
         put(self.centre, "members/ken", "later")
         eventually(lambda: status(old, "members/ken") == 200, "a later write")
         self.assert_gone([self.centre, self.shop], ["judy"])

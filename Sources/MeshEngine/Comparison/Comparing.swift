@@ -23,10 +23,13 @@ extension Engine {
         with link: LinkState, _ role: SyncSession.Role, round: Int, _ now: Instant
     ) -> SyncSession {
         let (own, peer) = (own, link.peer)
-        return SyncSession(
+        var session = SyncSession(
             role: role, salt: link.peer.salt, round: round,
             held: waits.held(now: now), wasShared: everShared(with: peer),
             mayShare: { own.allows(.read, $0) && peer.replicates($0) })
+        session.sites = peer.certificate.readableSites
+        session.withoutDescent = link.descentPauses.scopes(at: now)
+        return session
     }
 
     /// Something is missing here: a comparison is wanted soon, but not one for each of many

@@ -193,7 +193,15 @@ extension Engine {
     /// Tells a report that is news to all who may know how its server is.
     private mutating func pass(_ report: ServerReport, from source: LinkID?, _ now: Instant) {
         let bytes = report.encoded
-        for id in links.keys.sorted() where id != source {
+        let candidates =
+            if report.node != own.node, let member = membership.member(report.node),
+                !member.isCentral
+            {
+                linkIndex.links(concerning: member.site)
+            } else {
+                links.keys.sorted()
+            }
+        for id in candidates where id != source {
             guard let peer = links[id]?.node, peer != report.node,
                 membership.mayKnow(peer, about: report.node)
             else { continue }

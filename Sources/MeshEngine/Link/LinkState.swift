@@ -38,6 +38,7 @@ struct LinkState {
     private var role: Role
     var wish = Wish()
     var coverage = Coverage()
+    var descentPauses = DescentPauses()
     /// Whether the comparison that goes on began before the last write was taken, so that it is no
     /// proof for a node that leaves.
     var isProofTooOld = false

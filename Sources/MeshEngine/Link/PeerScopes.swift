@@ -11,10 +11,13 @@ extension LinkMachine.Peer {
     /// Whether the peer knows of groups other than those in tickets.
     var followsFleetChanges: Bool { wireVersion >= LinkSpecification.fleetChangesVersion }
 
+    /// Whether the peer receives purge lists and erasures.
+    var canPurge: Bool { wireVersion >= 3 }
+
     /// Whether a scope's records may be exchanged with this peer.
     func replicates(_ scope: Scope) -> Bool {
         certificate.allows(.read, scope)
-            && (wireVersion >= 3 || !scope.isOfMesh
+            && (canPurge || !scope.isOfMesh
                 || !Self.laterNamespaces.contains(scope.namespace))
     }
 }

@@ -22,7 +22,7 @@ extension Engine {
         links[id]?.asking?.progressed(now: now)
         // What follows a message that waits, waits behind it.
         if let need = links[id]?.parked.holds(message) {
-            links[id]?.parked.add(ticket, need, now: now)
+            park(id, ticket, until: need, now: now)
         } else {
             emit(.ingest(id, ticket))
         }
@@ -34,6 +34,9 @@ extension Engine {
         let message = ticket.message
         let isNews = outcome.stored > 0 || outcome.hasAdvanced
         if isNews { links[id]?.asking?.moved() }
+        if outcome.hasPurged, links[id]?.peer.canPurge == false {
+            links[id]?.descentPauses.pause(message.scope, now: now)
+        }
         // Part of a message may be taken though the rest has to wait.
         if outcome.hasAdvanced { advanced(message.log, to: outcome.frontier) }
         if isNews, message.scope == NamespacePolicy.scope { policiesCame() }
@@ -146,14 +149,21 @@ extension Engine {
                 links[id]?.introductions.want(author, atMost: Certificate.perNodeMax)
                 send(id, .wantCertificate(author))
             }
-            links[id]?.parked.add(ticket, .certificate(author), now: now)
+            park(id, ticket, until: .certificate(author), now: now)
             return true
         }
         guard let dependency = outcome.waits else { return false }
         // One that has been held before is not on its way: it is fetched when its time comes.
         guard waits.all[ticket.message.log] == nil else { return false }
-        links[id]?.parked.add(ticket, .other(dependency), now: now)
+        park(id, ticket, until: .other(dependency), now: now)
         return true
+    }
+
+    private mutating func park(
+        _ id: LinkID, _ ticket: IngestTicket, until need: ParkedMessages.Need, now: Instant
+    ) {
+        links[id]?.parked.add(ticket, need, now: now)
+        linkIndex.parking.insert(id)
     }
 
     /// A log has shown how far it goes, though it waits or what stood there is lost: what waited
@@ -209,8 +219,9 @@ extension Engine {
     }
 
     private mutating func retry(_ isReady: (ParkedMessages.Need) -> Bool) {
-        for id in links.keys.sorted() where links[id]?.parked.isEmpty == false {
+        for id in linkIndex.parking.sorted() {
             for ticket in links[id]?.parked.take(where: isReady) ?? [] { emit(.ingest(id, ticket)) }
+            if links[id]?.parked.isEmpty != false { linkIndex.parking.remove(id) }
         }
     }
 

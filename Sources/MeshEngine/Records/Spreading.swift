@@ -27,7 +27,13 @@ extension Engine {
         let sourceSite = source.flatMap { links[$0]?.site }
         let isWide = membership.isWide
         var encoded: [UInt8]?
-        for id in links.keys.sorted() where id != source {
+        let candidates =
+            if case .site(let site) = message.scope.audience {
+                linkIndex.links(concerning: site)
+            } else {
+                links.keys.sorted()
+            }
+        for id in candidates where id != source {
             guard let link = links[id], link.node != message.author.node,
                 link.peer.replicates(message.scope)
             else { continue }

@@ -80,7 +80,7 @@ extension Engine {
 
     /// A link is gone; its peer with it, unless another link has taken its place.
     mutating func part(_ link: LinkState, _ now: Instant) {
-        guard !links.values.contains(where: { $0.node == link.node }) else { return }
+        guard self.link(to: link.node) == nil else { return }
         membership.unlinked(link.node, isOrderly: link.isLeaving, now: now)
     }
 
@@ -163,7 +163,5 @@ extension Engine {
         return networks.contains { $0.contains(host) }
     }
 
-    func link(to node: NodeID) -> LinkID? {
-        links.filter { $0.value.node == node }.keys.min()
-    }
+    func link(to node: NodeID) -> LinkID? { linkIndex.link(to: node) }
 }

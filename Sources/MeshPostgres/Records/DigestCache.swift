@@ -10,17 +10,27 @@ final class DigestCache: Sendable {
         var logs: [Scope: ComparedLogs] = [:]
         var dirty: [Scope: Set<Place>] = [:]
         var dirtyLeaves = 0
-        /// Every anti-entropy round lists the scopes.
+        /// Every anti-entropy round lists scopes. Both are rebuilt when they are nil.
         var sorted: [Scope]?
+        var directory: ScopeDirectory?
+
+        var scopes: Set<Scope> { Set(dirty.keys).union(logs.keys) }
     }
 
     private let state = Mutex(State())
 
     var scopes: [Scope] {
         state.withLock { state in
-            let sorted = state.sorted ?? Set(state.dirty.keys).union(state.logs.keys).sorted()
+            let sorted = state.sorted ?? state.scopes.sorted()
             state.sorted = sorted
             return sorted
+        }
+    }
+
+    func scopes(ofSites sites: Set<String>) -> [Scope] {
+        state.withLock { state in
+            if state.directory == nil { state.directory = ScopeDirectory(Array(state.scopes)) }
+            return state.directory?.scopes(ofSites: sites) ?? []
         }
     }
 
@@ -39,7 +49,10 @@ final class DigestCache: Sendable {
         state.withLock { state in
             for leaf in leaves {
                 let scope = leaf.log.scope
-                if state.logs[scope] == nil, state.dirty[scope] == nil { state.sorted = nil }
+                if state.logs[scope] == nil, state.dirty[scope] == nil {
+                    state.sorted = nil
+                    state.directory?.add(scope)
+                }
                 if state.dirty[scope, default: []].insert(leaf).inserted { state.dirtyLeaves += 1 }
             }
         }
@@ -61,10 +74,14 @@ final class DigestCache: Sendable {
             }
             for scope in shrunk where state.logs[scope]?.trie.states.isEmpty ?? true {
                 state.logs[scope] = nil
-                state.sorted = nil
+                (state.sorted, state.directory) = (nil, nil)
             }
             for scope in scopes {
-                state.dirtyLeaves -= state.dirty.removeValue(forKey: scope)?.count ?? 0
+                let leaves = state.dirty.removeValue(forKey: scope)
+                state.dirtyLeaves -= leaves?.count ?? 0
+                if leaves != nil, state.logs[scope] == nil {
+                    (state.sorted, state.directory) = (nil, nil)
+                }
             }
         }
     }

@@ -19,6 +19,8 @@ final class DigestIndex: RecordIndex {
 
     func scopes() -> [Scope] { records.digests.scopes }
 
+    func scopes(ofSites sites: Set<String>) -> [Scope] { records.digests.scopes(ofSites: sites) }
+
     func trie(of scope: Scope) throws -> AuthorTrie {
         try refresh(scope)
         return records.digests.trie(of: scope)

@@ -22,6 +22,8 @@ package struct IngestOutcome: Sendable {
     package var provenTo: UInt64?
     /// Records that are new here and live.
     package var stored = 0
+    /// Whether it had records that a purge list or an erasure covers, which were discarded.
+    package var hasPurged = false
     /// Whether something that lies before the message is not known here: nothing of it was kept.
     package var hasGap = false
     /// Whether the frontier moved.

@@ -7,6 +7,9 @@ package protocol RecordIndex {
     /// The scopes in which anything is known, ascending.
     func scopes() throws -> [Scope]
 
+    /// The same, without the scopes of other sites than these.
+    func scopes(ofSites sites: Set<String>) throws -> [Scope]
+
     /// What is known of the logs of a scope.
     func trie(of scope: Scope) throws -> AuthorTrie
 
@@ -15,6 +18,13 @@ package protocol RecordIndex {
 
     /// The live sequences of a leaf.
     func liveBits(of author: Author, in scope: Scope, leaf: UInt64) throws -> LeafBits
+}
+
+extension RecordIndex {
+    /// Lists all scopes first. An index that may hold many sites keeps a `ScopeDirectory`.
+    package func scopes(ofSites sites: Set<String>) throws -> [Scope] {
+        ScopeDirectory(try scopes()).scopes(ofSites: sites)
+    }
 }
 
 /// Records that one end is to send the other.

@@ -4,12 +4,38 @@ internal import MeshCore
 internal import MeshCrypto
 
 extension SyncSession {
+    mutating func open(
+        _ state: LogState, in scope: Scope, at number: Int, _ index: some RecordIndex,
+        outcome: inout Outcome
+    ) throws {
+        guard !withoutDescent.contains(scope) else { return }
+        let level = DigestTree.height(of: state.frontier)
+        let tag = tag(state.author, in: scope)
+        if level == 0 {
+            let bits = try index.liveBits(of: state.author, in: scope, leaf: 0)
+            add(
+                .leaves(scope: number, author: tag, [SyncPart.LeafEntry(leaf: 0, bits: bits)]),
+                &outcome)
+        } else {
+            let entry = try subtree(state.author, in: scope, level: level, index: 0, index)
+            add(.subtrees(scope: number, author: tag, level: level, [entry]), &outcome)
+        }
+    }
+
+    func subtree(
+        _ author: Author, in scope: Scope, level: Int, index: UInt64, _ records: some RecordIndex
+    ) throws -> SyncPart.SubtreeEntry {
+        let children = try records.children(of: author, in: scope, level: level, index: index)
+        return SyncPart.SubtreeEntry(index: index, children: children.map(short))
+    }
+
     mutating func compare(
         subtrees theirs: [SyncPart.SubtreeEntry], _ level: Int, of tag: UInt64, at number: Int,
         _ records: some RecordIndex, outcome: inout Outcome
     ) throws {
         let scope = try scope(number)
-        guard let state = try state(of: tag, in: scope, records) else { return }
+        guard !withoutDescent.contains(scope), let state = try state(of: tag, in: scope, records)
+        else { return }
         // The peer's log may have grown since the frontiers were compared: what lies beyond ours is
         // for the next round.
         guard level <= DigestTree.height(of: state.frontier) else { return }
@@ -46,7 +72,8 @@ extension SyncSession {
         _ records: some RecordIndex, _ outcome: inout Outcome
     ) throws {
         let scope = try scope(number)
-        guard let state = try state(of: tag, in: scope, records) else { return }
+        guard !withoutDescent.contains(scope), let state = try state(of: tag, in: scope, records)
+        else { return }
         let last = DigestTree.last(at: 0, of: state.frontier)
         var send: [SyncPart.LeafEntry] = []
         var want: [SyncPart.LeafEntry] = []

@@ -43,6 +43,11 @@ package struct SyncSession: Sendable {
     /// How many turns were taken; bounded by `SyncTuning.turnsMax`.
     package private(set) var turns = 0
 
+    /// If set, no scope of another site is or was shared, so the index need not list those.
+    package var sites: Set<String>?
+    /// Scopes in which only frontiers are compared. Both ends still send the tails of their logs.
+    package var withoutDescent: Set<Scope> = []
+
     let salt: Salt
     private let mayShare: @Sendable (Scope) -> Bool
     private let wasShared: @Sendable (Scope) -> Bool
@@ -78,7 +83,7 @@ package struct SyncSession: Sendable {
 
     /// The initiator's first turn.
     package mutating func begin(_ index: some RecordIndex) throws -> SyncTurn {
-        window = SyncWindow(round: round, scopes: try index.scopes().count(where: mayShare))
+        window = SyncWindow(round: round, scopes: try scopes(index).count(where: mayShare))
         summarised = listed(try roots(index))
         return SyncTurn([.summary(salt.tag(summarised), window)])
     }
@@ -103,9 +108,13 @@ package struct SyncSession: Sendable {
         return outcome
     }
 
+    private func scopes(_ index: some RecordIndex) throws -> [Scope] {
+        try sites.map(index.scopes(ofSites:)) ?? index.scopes()
+    }
+
     private func roots(_ index: some RecordIndex) throws -> [(scope: Scope, root: Digest)] {
         var roots: [(scope: Scope, root: Digest)] = []
-        for scope in try index.scopes() where mayShare(scope) && window.holds(scope) {
+        for scope in try scopes(index) where mayShare(scope) && window.holds(scope) {
             roots.append((scope, try index.trie(of: scope).root))
         }
         return Array(roots.prefix(SyncSpecification.scopesMax))
@@ -116,7 +125,7 @@ package struct SyncSession: Sendable {
     private func unwantedScopes(
         beside roots: [(scope: Scope, root: Digest)], _ index: some RecordIndex
     ) throws -> [(scope: Scope, root: Digest)] {
-        let left = try index.scopes().filter { wasShared($0) && !mayShare($0) }
+        let left = try scopes(index).filter { wasShared($0) && !mayShare($0) }
         let others = Set(held.keys.filter(mayShare) + left).subtracting(roots.map(\.scope))
             .filter(window.holds)
         return others.sorted().prefix(SyncSpecification.scopesMax - roots.count).map {
@@ -206,7 +215,7 @@ package struct SyncSession: Sendable {
     }
 
     /// The name of a log on this link, which later parts use.
-    private mutating func tag(_ author: Author, in scope: Scope) -> UInt64 {
+    mutating func tag(_ author: Author, in scope: Scope) -> UInt64 {
         var writer = WireWriter(reserving: 64 + Author.byteCount)
         writer.scope(scope)
         writer.author(author)
@@ -364,30 +373,6 @@ extension SyncSession {
             return
         }
         for state in damaged { try open(state, in: scope, at: number, index, outcome: &outcome) }
-    }
-
-    private mutating func open(
-        _ state: LogState, in scope: Scope, at number: Int, _ index: some RecordIndex,
-        outcome: inout Outcome
-    ) throws {
-        let level = DigestTree.height(of: state.frontier)
-        let tag = tag(state.author, in: scope)
-        if level == 0 {
-            let bits = try index.liveBits(of: state.author, in: scope, leaf: 0)
-            add(
-                .leaves(scope: number, author: tag, [SyncPart.LeafEntry(leaf: 0, bits: bits)]),
-                &outcome)
-        } else {
-            let entry = try subtree(state.author, in: scope, level: level, index: 0, index)
-            add(.subtrees(scope: number, author: tag, level: level, [entry]), &outcome)
-        }
-    }
-
-    func subtree(
-        _ author: Author, in scope: Scope, level: Int, index: UInt64, _ records: some RecordIndex
-    ) throws -> SyncPart.SubtreeEntry {
-        let children = try records.children(of: author, in: scope, level: level, index: index)
-        return SyncPart.SubtreeEntry(index: index, children: children.map(short))
     }
 }
 

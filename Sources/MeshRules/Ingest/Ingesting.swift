@@ -116,7 +116,9 @@ extension RecordTransaction {
             if message.isRun, commit.header.last <= head.frontier, !isOffer(message) { continue }
             do throws(Obstacle) {
                 let whole = try judge(commit, list, certificates: certificates, policies: policies)
-                admitted.append(withoutPurged(whole))
+                let rest = withoutPurged(whole)
+                admitted.append(rest)
+                if rest.records.count < whole.records.count { outcome.hasPurged = true }
                 conclusion.counts.verifications += 1
             } catch {
                 switch error {

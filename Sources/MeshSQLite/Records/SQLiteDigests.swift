@@ -14,6 +14,9 @@ struct SQLiteDigests {
     /// Nodes of trees that could not be stored.
     var unsaved = DigestRefresh()
     private(set) var areBuilt = false
+    /// Every scope that has a row, including those that hold nothing.
+    private(set) var directory = ScopeDirectory()
+    private var lastScopeID: Int64 = 0
 
     /// Reads every log, once a process.
     mutating func build(_ db: Database) throws {
@@ -43,13 +46,24 @@ struct SQLiteDigests {
         for (scope, logs) in states where logs.contains(where: \.author.life.isSeal) {
             for seal in try SQLiteLogs.seals(in: scope, db) { scopes[scope]?.set(seal: seal) }
         }
+        try addNewScopes(db)
         areBuilt = true
         // A root that rotted is computed again from the level below it.
         for key in doubtful { try note(try DigestRefresh(rootOf: key, db), db) }
     }
 
+    /// Rows of `scope` are only appended.
+    private mutating func addNewScopes(_ db: Database) throws {
+        let rows = try db.rows(
+            "SELECT id, name FROM scope WHERE id > ? ORDER BY id", .int(lastScopeID)
+        ) { (id: $0.int(0), scope: Scope($0.text(1))) }
+        for scope in rows.compactMap(\.scope) { directory.add(scope) }
+        lastScopeID = rows.last?.id ?? lastScopeID
+    }
+
     /// Notes logs that changed.
     mutating func note(_ refresh: DigestRefresh, _ db: Database) throws {
+        try addNewScopes(db)
         let caches = SQLiteCaches()
         for (key, log) in refresh.logs {
             guard let author = try caches.author(db, key.author) else { continue }
@@ -67,13 +81,21 @@ struct SQLiteDigests {
 
 /// What a comparison reads.
 extension SQLiteSnapshot {
+    private static let usedScopes = """
+        SELECT name FROM scope WHERE (EXISTS (SELECT 1 FROM log WHERE log.scope = scope.id)
+        OR EXISTS (SELECT 1 FROM record WHERE record.scope = scope.id AND gone IS NULL))
+        """
+    private static let usedScope = usedScopes + " AND name = ?"
+
     func scopes() throws -> [Scope] {
-        try db.rows(
-            """
-            SELECT name FROM scope WHERE EXISTS (SELECT 1 FROM log WHERE log.scope = scope.id)
-            OR EXISTS (SELECT 1 FROM record WHERE record.scope = scope.id AND gone IS NULL)
-            """
-        ) { Scope($0.text(0)) }.compactMap { $0 }.sorted()
+        try db.rows(Self.usedScopes) { Scope($0.text(0)) }.compactMap { $0 }.sorted()
+    }
+
+    func scopes(ofSites sites: Set<String>) throws -> [Scope] {
+        guard digests.areBuilt else { return ScopeDirectory(try scopes()).scopes(ofSites: sites) }
+        return try digests.directory.scopes(ofSites: sites).filter { scope in
+            try db.first(Self.usedScope, .text(scope.description)) { _ in true } != nil
+        }
     }
 
     func trie(of scope: Scope) throws -> AuthorTrie {
