@@ -60,6 +60,15 @@ package struct Family: Sendable {
             lives.set(life, inherits: head.inherits, forksAt: head.forksAt)
         }
     }
+
+    /// Replaces the heads of some logs; nil removes a log.
+    package mutating func replace(_ changed: [Life: LogHead?]) {
+        for (life, head) in changed {
+            set(life, head ?? .none)
+            if head == nil { heads[life] = nil }
+        }
+        isWhole = heads.values.allSatisfy(\.isWhole)
+    }
 }
 
 /// A record that is held, live or superseded.

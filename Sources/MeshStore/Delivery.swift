@@ -6,17 +6,32 @@ internal import MeshRules
 
 /// What a restart needs to count the records that have not reached the centre.
 extension Store {
+    /// Each takes a transaction, and a start waits for them.
+    private static let forgottenAtOnce = 64
+
     /// Stores how far the centre has confirmed some logs.
     package func keep(delivered positions: [LogName: UInt64]) throws {
         try notes.keep(
             .delivered,
             positions.sorted { $0.key < $1.key }.map { log, position in
-                var (name, value) = (WireWriter(), WireWriter())
-                name.scope(log.scope)
-                name.author(log.author)
+                var value = WireWriter()
                 value.u64(position)
-                return (name.bytes, value.bytes)
+                return (Self.noteName(of: log), value.bytes)
             })
+    }
+
+    /// Deletes the confirmations of spent logs, a limited number at a time.
+    package func forget(delivered logs: Set<LogName>) throws {
+        for log in logs.sorted().prefix(Self.forgottenAtOnce) {
+            try notes.keep(.delivered, Self.noteName(of: log), value: nil)
+        }
+    }
+
+    private static func noteName(of log: LogName) -> [UInt8] {
+        var name = WireWriter()
+        name.scope(log.scope)
+        name.author(log.author)
+        return name.bytes
     }
 
     /// The stored confirmations.

@@ -238,11 +238,8 @@ extension Store {
     /// Where a log ends, and by which commit; nil where nothing of it is here, two machines wrote
     /// it, or something of it has rotted.
     package func end(of log: LogName) throws -> HeldRun? {
-        let name = FamilyName(scope: log.scope, node: log.author.node)
-        var needs = Needs()
-        needs.families = [name]
-        let head = try read { try $0.facts(needs) }.families[name]?.heads[log.author.life]
-        guard let head, head.isWhole, head.frontier > 0 else { return nil }
+        let head = try read { try $0.head(of: log) }
+        guard head.isWhole, head.frontier > 0 else { return nil }
         return HeldRun(after: 0, through: head.frontier, commit: head.id)
     }
 

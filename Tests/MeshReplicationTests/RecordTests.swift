@@ -311,29 +311,6 @@ private func author(_ node: UInt8, _ life: UInt64 = 1) -> Author {
     }
 }
 
-@Suite struct `The lives of a node` {
-    private func inherits(_ life: UInt64, _ through: UInt64) -> Inheritance {
-        Inheritance(life: Life(life), through: through)
-    }
-
-    @Test func `know what they say that they inherit, and nothing else`() {
-        var lives = Lives()
-        lives.add(Life(2), inherits: [inherits(1, 80)])
-        lives.add(Life(3), inherits: [inherits(2, 5), inherits(1, 100)])
-        lives.add(Life(4), inherits: [inherits(1, 80)])
-        func dot(_ life: UInt64, _ sequence: UInt64) -> Dot {
-            Dot(author: author(1, life), sequence: sequence)
-        }
-        #expect(lives.reaches(dot(2, 1), dot(1, 80)))
-        #expect(!lives.reaches(dot(2, 9), dot(1, 81)))
-        #expect(lives.reaches(dot(3, 1), dot(1, 100)))
-        #expect(lives.reaches(dot(3, 1), dot(2, 5)))
-        #expect(!lives.reaches(dot(3, 1), dot(2, 6)))
-        #expect(!lives.reaches(dot(4, 1), dot(2, 1)))
-        #expect(!lives.reaches(dot(2, 1), dot(4, 1)))
-    }
-}
-
 @Suite struct `A policy` {
     @Test func `admits who any of its certificates admits, and nobody else`() throws {
         let mesh = try TestMesh()

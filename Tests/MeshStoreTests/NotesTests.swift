@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import MeshCore
 @testable import MeshSQLite
 import MeshStore
 import MeshTesting
@@ -19,6 +20,20 @@ import Testing
         let notes = try SQLiteNotes(path: file.path)
         try notes.keep(.deposit, [3], value: [4])
         #expect(try notes.all(.deposit).map(\.value) == [[2], [4]])
+    }
+
+    @Test func `forget the confirmations of some logs only`() throws {
+        let mesh = try TestMesh()
+        defer { withExtendedLifetime(mesh) {} }
+        let store = try mesh.store(mesh.identity("a"))
+        let logs = (1...3).map {
+            LogName(
+                scope: Scope("orders@site/s1")!,
+                author: Author(node: store.author.node, life: Life($0)))
+        }
+        try store.keep(delivered: [logs[0]: 1, logs[1]: 2, logs[2]: 3])
+        try store.forget(delivered: [logs[0], logs[2]])
+        #expect(try store.deliveredPositions() == [logs[1]: 2])
     }
 
     @Test func `open whichever byte of their first page has rotted`() throws {

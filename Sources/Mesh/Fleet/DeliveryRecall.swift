@@ -14,7 +14,10 @@ extension Store {
         let site = Set(try certificates().filter { $0.ticket.site == ticket.site }.map(\.node))
         let confirmed = (try? deliveredPositions()) ?? [:]
         let now = milliseconds
-        return try userLogs { site.contains($0) }.map { log, frontier in
+        let logs = try userLogs { site.contains($0) }
+        // A full disk only postpones this to the next start.
+        try? forget(delivered: Set(confirmed.keys).subtracting(logs.map(\.log)))
+        return logs.map { log, frontier in
             let position = confirmed[log] ?? 0
             let written = position < frontier ? try? firstStamp(of: log, after: position) : nil
             let age = now - min(now, written?.milliseconds ?? now)

@@ -51,7 +51,7 @@ package struct PurgeList: Hashable, Sendable {
     /// The union of the versions of a list. Admission has refused malformed ones.
     package init(uniting versions: some Sequence<Record>) {
         for list in versions.compactMap({ try? PurgeList(decoding: $0.body) }) {
-            logs.merge(list.logs) { $0.union($1) }
+            logs = logs.isEmpty ? list.logs : logs.merging(list.logs) { $0.union($1) }
             knownCount = max(knownCount, list.knownCount)
         }
     }

@@ -34,11 +34,14 @@ package struct SequenceSet: Hashable, Sendable {
     }
 
     /// The members of either set.
-    package func union(_ other: SequenceSet) -> SequenceSet { SequenceSet(ranges + other.ranges) }
+    package func union(_ other: SequenceSet) -> SequenceSet {
+        other.ranges.isEmpty || other == self ? self : SequenceSet(ranges + other.ranges)
+    }
 
     /// The members up to a sequence number.
     package func prefix(through end: UInt64) -> SequenceSet {
-        SequenceSet(ranges.filter { $0.lowerBound <= end }.map { $0.clamped(to: 0...end) })
+        if last <= end { return self }
+        return SequenceSet(ranges.filter { $0.lowerBound <= end }.map { $0.clamped(to: 0...end) })
     }
 
     func encode(to writer: inout WireWriter) {

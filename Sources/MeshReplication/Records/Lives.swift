@@ -26,10 +26,7 @@ package struct Inheritance: Hashable, Sendable {
 package struct Lives: Hashable, Sendable {
     /// What the first commit of each life says, the oldest life first.
     private var known: [Life: [Inheritance]] = [:]
-    /// Which seals list a life, and at which index.
-    private var seals: [Life: [Life: Int]] = [:]
-    /// How far they say that it went. A liar may sign very many seals of one life.
-    private var sealedEnds: [Life: UInt64] = [:]
+    private var listings: [Life: SealListing] = [:]
     private var forks: [Life: UInt64] = [:]
 
     /// No life inherits anything.
@@ -39,6 +36,7 @@ package struct Lives: Hashable, Sendable {
     ///
     /// - Parameter forks: from which place on a life is known to have been written twice.
     package init(_ firsts: [Life: [Inheritance]], forks: [Life: UInt64] = [:]) {
+        listings.reserveCapacity(firsts.reduce(0) { $0 + ($1.key.isSeal ? $1.value.count : 0) })
         for (life, list) in firsts { add(life, inherits: list) }
         self.forks = forks
     }
@@ -48,18 +46,17 @@ package struct Lives: Hashable, Sendable {
         if life.isSeal {
             for entry in inherited(by: life) { unlist(entry.life, from: life) }
             for (index, entry) in list.enumerated() {
-                seals[entry.life, default: [:]][life] = index
-                sealedEnds[entry.life] = max(sealedEnd(of: entry.life), entry.through)
+                listings[entry.life, default: SealListing()]
+                    .add(seal: life, index: index, through: entry.through)
             }
         }
         known[life] = list.isEmpty ? nil : list
     }
 
     private mutating func unlist(_ life: Life, from seal: Life) {
-        seals[life]?[seal] = nil
-        let (known, end) = (known, sealedEnd(of: life))
-        let ends = (seals[life] ?? [:]).lazy.map { seal, index in known[seal]?[index].through ?? 0 }
-        if !ends.contains(end) { sealedEnds[life] = ends.max() }
+        guard var listing = listings.removeValue(forKey: life) else { return }
+        listing.remove(seal: seal) { seal, index in known[seal]?[index].through ?? 0 }
+        if !listing.isEmpty { listings[life] = listing }
     }
 
     /// Notes anew what is known of a life.
@@ -75,16 +72,17 @@ package struct Lives: Hashable, Sendable {
     func inherited(by life: Life) -> [Inheritance] { known[life] ?? [] }
 
     /// How far seals say that a life went; 0 if none lists it.
-    package func sealedEnd(of life: Life) -> UInt64 { sealedEnds[life] ?? 0 }
+    package func sealedEnd(of life: Life) -> UInt64 { listings[life]?.end ?? 0 }
 
     /// Everything that a version vector covers by naming a life, according to any header.
     func ancestors(of life: Life) -> [Inheritance] {
-        inherited(by: life) + (seals[life] ?? [:]).flatMap { inherited(by: $0.key)[..<$0.value] }
+        inherited(by: life)
+            + (listings[life]?.places ?? []).flatMap { inherited(by: $0.seal)[..<$0.index] }
     }
 
     /// Whether a seal says of a life what its own first commit says.
     package func isRepeated(_ life: Life) -> Bool {
-        seals[life]?.contains { seal, index in
+        listings[life]?.contains { seal, index in
             inherited(by: seal)[..<index] == inherited(by: life)[...]
         } ?? false
     }
@@ -99,9 +97,7 @@ package struct Lives: Hashable, Sendable {
     package func reaches(_ later: Dot, _ earlier: Dot) -> Bool {
         let life = later.author.life
         if life == earlier.author.life { return earlier.sequence <= later.sequence }
-        guard let listing = seals[life], !listing.isEmpty else {
-            return inherited(by: life).covers(earlier)
-        }
+        guard let listing = listings[life] else { return inherited(by: life).covers(earlier) }
         return listing.contains { seal, index in inherited(by: seal)[..<index].covers(earlier) }
     }
 

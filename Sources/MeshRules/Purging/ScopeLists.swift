@@ -12,15 +12,12 @@ package struct ScopeLists: Sendable {
     private var lists: [RecordKey: PurgeList] = [:]
     /// The listed sequence numbers of each log.
     package private(set) var listed: [Author: SequenceSet] = [:]
-    /// Changes whenever a list does.
-    package let etag: String
     /// The list that arrived last, with its position; nil if there is none.
     package private(set) var newest: (list: PurgeList, position: FeedPosition)?
 
     /// - Parameter states: The records of the lists.
     package init(of scope: Scope, _ states: [KeyState]) {
         self.scope = scope
-        etag = EntityTag.of(states.flatMap { $0.versions.map(\.dot) })
         for state in states {
             guard let node = PurgeList.node(of: state.key) else { continue }
             let list = PurgeList(uniting: state.versions.map(\.record))
@@ -45,6 +42,7 @@ package struct ScopeLists: Sendable {
     ) throws(Overflow) -> [WriteRequest] {
         var grown: [RecordKey: PurgeList] = [:]
         for (author, set) in additions {
+            if let known = listed[author], known.union(set) == known { continue }
             for (key, part) in split(set, of: LogName(scope: scope, author: author)) {
                 grown[key, default: lists[key] ?? PurgeList()].add(part, of: author.life)
             }

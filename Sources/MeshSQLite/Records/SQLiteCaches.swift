@@ -13,7 +13,7 @@ final class SQLiteCaches {
     private var scopeNames: [Int64: Scope] = [:]
     private var authors: [Author: Int64] = [:]
     private var authorNames: [Int64: Author] = [:]
-    var families: [FamilyName: Family] = [:]
+    var families = FamilyCache()
     /// How much is kept of each share of superseded records; nil as long as nobody has asked.
     var undoShares: [UndoShare: UndoUsage]?
 
@@ -23,14 +23,14 @@ final class SQLiteCaches {
         scopeNames = [:]
         authors = [:]
         authorNames = [:]
-        families = [:]
+        families = FamilyCache()
         undoShares = nil
     }
 
     /// Keeps to the limits.
     func trim() {
         if authors.count > StoreLimits.cached { (authors, authorNames) = ([:], [:]) }
-        if families.count > StoreLimits.cached { families = [:] }
+        families.trim()
     }
 
     func scopeID(_ db: Database, _ scope: Scope) throws -> Int64? {

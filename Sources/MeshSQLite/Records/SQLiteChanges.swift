@@ -101,13 +101,15 @@ final class SQLiteChanges {
             let key = try caches.makeKey(db, header.log)
             try SQLiteMending.write(
                 header, signature, proof: proof, parity: parity, of: key, db: db)
-            if header.first == 1, !header.inherits.isEmpty { forgetFamily(header.log) }
+            if header.first == 1, !header.inherits.isEmpty {
+                caches.families.invalidate(header.log)
+            }
         case .removeCommit(let log, let first):
             let key = try caches.makeKey(db, log)
             try db.run(
                 "DELETE FROM batch WHERE scope = ? AND author = ? AND first = ?", .int(key.scope),
                 .int(key.author), .sequence(first))
-            if first == 1 { forgetFamily(log) }
+            if first == 1 { caches.families.invalidate(log) }
         case .head(let log, let head, let header, let signature):
             try set(log, head, header: header, signature: signature, db: db)
         case .removeLog(let log):
@@ -118,11 +120,11 @@ final class SQLiteChanges {
                     .int(key.author))
             }
             try dirty.mark(key, 1, db: db)
-            forgetFamily(log)
+            caches.families.invalidate(log)
         case .mend(let log, let sequence, let id): try mend(log, sequence, id: id, db: db)
         case .hole(let log, _), .doubt(let log, _), .filled(let log, _):
             try note(change, db)
-            forgetFamily(log)
+            caches.families.invalidate(log)
         case .discard(let number): try discard(number, db)
         case .notice(let name):
             try tell(try caches.makeScope(db, name.scope), name.key.utf8, db: db)
@@ -149,10 +151,6 @@ final class SQLiteChanges {
                 "INSERT INTO epoch VALUES(?, ?, 0)", .bytes(name), .sequence(counters.arrival))
             try Meta.set(db, "epoch", value: name)
         }
-    }
-
-    func forgetFamily(_ log: LogName) {
-        caches.families[FamilyName(scope: log.scope, node: log.author.node)] = nil
     }
 
     // MARK: Records
@@ -303,7 +301,7 @@ final class SQLiteChanges {
                 "DELETE FROM \(table) WHERE scope = ? AND author = ? AND \(column) >= ?",
                 .int(key.scope), .int(key.author), .sequence(first))
         }
-        forgetFamily(log)
+        caches.families.invalidate(log)
     }
 
     private func mend(_ log: LogName, _ sequence: UInt64, id: Digest, db: Database) throws {
@@ -353,13 +351,7 @@ final class SQLiteChanges {
             "INSERT OR REPLACE INTO log VALUES(?, ?, ?, ?, ?, ?, ?)", .int(key.scope),
             .int(key.author), .sequence(head.frontier), .bytes(bytes), .bytes(signature.bytes),
             .fixed(head.id), .bits(sum))
-        let name = FamilyName(scope: log.scope, node: log.author.node)
-        // The one log that moved, as most do, costs no look at the others.
-        if caches.families[name]?.heads[log.author.life] != nil {
-            caches.families[name]?.set(log.author.life, head)
-        } else {
-            caches.families[name] = nil
-        }
+        caches.families.advance(log, to: head)
         // The root at a new height must be computed even where no leaf changed.
         try dirty.mark(key, head.frontier, db: db)
     }

@@ -29,7 +29,7 @@ extension SQLiteChanges {
         for one in all where one.header.map({ !kept.contains($0) }) ?? true {
             try db.run("DELETE FROM evidence WHERE id = ?", .int(one.number))
         }
-        show(log, LogHead.Shown(kept, in: trust.root.meshID))
+        caches.families.invalidate(log)
     }
 
     func forgetEvidence(_ log: LogName, _ db: Database) throws {
@@ -37,18 +37,7 @@ extension SQLiteChanges {
         try db.run(
             "DELETE FROM evidence WHERE scope = ? AND author = ?", .int(key.scope),
             .int(key.author))
-        show(log, nil)
-    }
-
-    /// Notes in the cached family what headers show: to read it anew would verify every header of
-    /// every life.
-    private func show(_ log: LogName, _ shown: LogHead.Shown?) {
-        let name = FamilyName(scope: log.scope, node: log.author.node)
-        guard var family = caches.families[name] else { return }
-        var head = family.heads[log.author.life] ?? .none
-        head.shown = shown
-        family.set(log.author.life, head)
-        caches.families[name] = family
+        caches.families.invalidate(log)
     }
 
     /// Keeps a commit that lost its place for its author, or what the author has done about it.

@@ -44,9 +44,10 @@ extension SQLiteSnapshot {
 
     func sealedLogs(in scope: Scope) throws -> [Author: UInt64] {
         guard let id = try caches.scopeID(db, scope) else { return [:] }
-        let listed = try SQLiteLogs.seals(in: id, db).flatMap { seal in
-            seal.inherits.map { (Author(node: seal.author.node, life: $0.life), $0.through) }
-        }
-        return Dictionary(listed, uniquingKeysWith: max)
+        if let known = sealedEnds[id] { return known }
+        let ends = try SQLiteLogs.seals(in: id, db).flatMap(\.inheritedEnds)
+        let sealed = Dictionary(ends.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
+        sealedEnds = [id: sealed]
+        return sealed
     }
 }

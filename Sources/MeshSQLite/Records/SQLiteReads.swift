@@ -114,7 +114,7 @@ extension SQLiteSnapshot {
         let firstHoles = Dictionary(holes, uniquingKeysWith: min)
         let withEvidence = Set(
             try db.rows("SELECT author FROM evidence WHERE scope = ?", .int(id)) { $0.int(0) })
-        let sealed = ScopeLives(seals: try SQLiteLogs.seals(in: id, db))
+        let sealed = try sealedLogs(in: scope)
         var heads: [(log: LogName, head: LogHead)] = []
         try db.each(
             """
@@ -132,7 +132,7 @@ extension SQLiteSnapshot {
                 return true
             }
             let isSpent =
-                try sealed.isSealed(author, through: row.sequence(3))
+                try sealed[author] ?? 0 >= max(row.sequence(3), 1)
                 && !SQLiteLogs.hasLiveRecords(key, db)
             if isSpent || author.life.isSeal { return true }
             let shown =

@@ -20,6 +20,8 @@ final class SQLiteSnapshot: RecordSnapshot {
     /// A record that a commit counts, that is no hole, and that its place does not lead to.
     private(set) var missed: (log: LogKey, sequence: UInt64)?
     let digests: SQLiteDigests
+    /// The last result of `sealedLogs`, by scope. Callers tend to ask for it beside the heads.
+    var sealedEnds: [Int64: [Author: UInt64]] = [:]
 
     init(
         _ db: Database, caches: SQLiteCaches, trust: TrustDirectory, seal: RowSeal,
@@ -335,38 +337,7 @@ final class SQLiteSnapshot: RecordSnapshot {
     }
 
     func family(_ name: FamilyName) throws -> Family {
-        if let known = caches.families[name] { return known }
-        guard let scope = try caches.scopeID(db, name.scope) else { return Family([:]) }
-        let authors = try db.rows(
-            """
-            SELECT id, life FROM author WHERE node = ?2 AND (
-                EXISTS (SELECT 1 FROM log WHERE scope = ?1 AND author = author.id)
-                OR EXISTS (SELECT 1 FROM evidence WHERE scope = ?1 AND author = author.id))
-            """, .int(scope), .fixed(name.node)
-        ) { (id: $0.int(0), life: Life($0.bits(1))) }
-        var heads: [Life: LogHead] = [:]
-        for (id, life) in authors {
-            let key = LogKey(scope: scope, author: id)
-            let log = LogName(
-                scope: name.scope, author: Author(node: name.node, life: life))
-            let shown = LogHead.Shown(try evidence(of: log).map(\.header), in: mesh)
-            guard let row = try logRow(key, log) else {
-                if shown != nil {
-                    heads[life] = LogHead(frontier: 0, id: .zero, inherits: [], shown: shown)
-                }
-                continue
-            }
-            let first =
-                row.header.first == 1
-                ? row.header : try commits(of: log, key, overlapping: 1...1).first?.header
-            heads[life] = LogHead(
-                frontier: row.frontier, id: row.head, inherits: first?.inherits ?? [],
-                shown: shown, firstHole: try firstHole(key))
-            heads[life]?.hasBeginning = first != nil
-        }
-        let family = Family(heads)
-        caches.families[name] = family
-        return family
+        try caches.families.current(name) ?? FamilyReader(snapshot: self, name: name).read()
     }
 
     func facts(_ needs: Needs) throws -> Facts { try SQLiteFacts(self).facts(needs) }

@@ -46,12 +46,11 @@ struct ScopePurge {
         PurgeRule(documents, root: store.identity.root, now: now)
     }
 
-    private func lists() throws -> ScopeLists {
+    private func listRecords() throws -> [KeyState] {
         try store.read(allOf: PurgeList.scope(for: scope)) { snapshot in
             let states = try snapshot.everything(
                 in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
-            guard snapshot.damage.isEmpty else { return nil }
-            return ScopeLists(of: scope, states)
+            return snapshot.damage.isEmpty ? states : nil
         } ?? { throw ScopeScan.Incomplete() }()
     }
 
@@ -78,7 +77,8 @@ struct ScopePurge {
         report(obstacle)
         guard obstacle == nil else { return retry }
         let listing = PurgeListing(
-            store: store, scope: scope, rule: try withTimeline(rule, evidence), lists: try lists(),
+            store: store, scope: scope, rule: try withTimeline(rule, evidence),
+            lists: ScopeLists(of: scope, try listRecords()),
             scan: try ScopeScan(scope, in: store, pause: pause), evidence: evidence)
         // A shop may be switched off at the hour at which rounds fall due.
         let mayWait = progress.listing.remaining(
@@ -119,11 +119,13 @@ struct ScopePurge {
     }
 
     private mutating func sweep() throws -> Duration {
-        let (rule, lists) = (rule(at: store.milliseconds), try lists())
+        let (rule, records) = (rule(at: store.milliseconds), try listRecords())
+        let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
         let revocations = try store.revocations().count
-        let input = Blake2b.hash(Array("\(policies.etag) \(lists.etag) \(revocations)".utf8)).array
+        let input = Blake2b.hash(Array("\(policies.etag) \(etag) \(revocations)".utf8)).array
         let remaining = progress.sweep.remaining(of: rule.interval, now: rule.now, input: input)
         guard remaining == .zero else { return remaining }
+        let lists = ScopeLists(of: scope, records)
         let scan = try ScopeScan(scope, in: store, pause: pause)
         if let newest = lists.newest, documents.first?.policy.merge != .log {
             if rule.mustWait(

@@ -32,9 +32,10 @@ struct ScopeScan {
         (self.store, self.pause) = (store, pause)
         let (sealed, families) = try store.read { snapshot in
             let sealed = try snapshot.sealedLogs(in: scope)
-            let authors = try snapshot.heads(in: scope, limit: .max).map(\.log.author) + sealed.keys
+            let nodes = Set(try snapshot.heads(in: scope, limit: .max).map(\.log.author.node))
+                .union(sealed.keys.lazy.map(\.node))
             var needs = Needs()
-            needs.families = Set(authors.map { FamilyName(scope: scope, node: $0.node) })
+            needs.families = Set(nodes.map { FamilyName(scope: scope, node: $0) })
             return (sealed, try snapshot.facts(needs).families)
         }
         self.sealed = sealed
