@@ -10,13 +10,15 @@ struct Resources: Sendable {
     let node: MeshNode
     let configuration: APIConfiguration
     let reports = ResponseCache()
+    /// Set while a polled report is built.
+    var sharedFleet: FleetService?
     let feeds: Allowance
     let meter: RequestMeter
     let sites: KnownSites
     /// Whether `http.legacy` is set.
     let isLegacy: Bool
 
-    var fleet: FleetResource { FleetResource(node: node) }
+    var fleet: FleetResource { FleetResource(node: node, service: sharedFleet ?? node.fleet) }
     var namespaces: NamespaceResource { NamespaceResource(service: node.namespaces) }
     var backups: BackupResource { BackupResource(backups: node.backups) }
     var metrics: MetricsResource { MetricsResource(fleet: node.fleet, meter: meter) }

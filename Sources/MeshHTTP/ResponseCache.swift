@@ -6,16 +6,16 @@ internal import MeshHTTPServer
 internal import NIOHTTP1
 internal import Synchronization
 
-/// Shares an expensive report among the clients that poll it with `max_age`.
+/// Shares expensive reports among the clients that poll them with `max_age`.
 ///
-/// A response is reused only for as long as its cost justifies, so a small site is always current
-/// and a large fleet costs the same for any number of clients. Use it only for responses that do
-/// not depend on the caller.
+/// The reports of one round come from one survey of the fleet. A round is reused only for as long
+/// as its cost justifies, so a small site is always current and a large fleet costs the same for
+/// any number of clients. Use it only for responses that do not depend on the caller.
 final class ResponseCache: Sendable {
     static let parameter = "max_age"
     static let secondsMax = 60
 
-    /// Building one report takes at most this fraction of the time, if `max_age` allows.
+    /// Building reports takes at most this fraction of the time, if `max_age` allows.
     private static let dutyCycle = 200
     private static let entriesMax = 16
 
@@ -24,45 +24,60 @@ final class ResponseCache: Sendable {
         /// Nil while the response is being built.
         var cost: Duration?
         let response: Task<Response, any Error>
+        let codedBodies = CodedBodies()
+    }
 
-        var age: Duration { .now - began }
+    private struct Round {
+        let began = ContinuousClock.now
+        let fleet: FleetService
+        var entries: [String: Entry] = [:]
 
         func isUsable(within limit: Duration) -> Bool {
-            age < min(limit, cost.map { $0 * ResponseCache.dutyCycle } ?? limit)
+            let costs = entries.values.compactMap(\.cost)
+            let justified =
+                costs.count < entries.count ? limit : costs.reduce(.zero, +) * dutyCycle
+            return .now - began < min(limit, justified)
         }
     }
 
-    private let entries = Mutex<[String: Entry]>([:])
+    private let round = Mutex<Round?>(nil)
 
-    /// - Parameter executor: where `build` runs.
+    /// - Parameter build: Runs on the node's reader threads.
     func response(
-        to call: Call, on executor: any TaskExecutor,
-        build: @escaping @Sendable () async throws -> Response
+        to call: Call, of node: MeshNode,
+        build: @escaping @Sendable (FleetService) async throws -> Response
     ) async throws -> Response {
-        guard let text = call.request.parameter(Self.parameter) else { return try await build() }
+        guard let text = call.request.parameter(Self.parameter) else {
+            return try await build(node.fleet)
+        }
         guard let seconds = Int(text), (0...Self.secondsMax).contains(seconds) else {
             throw Problem(.badQuery, "max_age must be 0 to \(Self.secondsMax), not '\(text)'")
         }
         let key = call.request.path + (call.site.map { "?" + $0 } ?? "")
-        let entry = entries.withLock { entries in
-            if let entry = entries[key], entry.isUsable(within: .seconds(seconds)) { return entry }
-            if entries[key] == nil, entries.count >= Self.entriesMax,
-                let oldest = entries.min(by: { $0.value.began < $1.value.began })
-            {
-                entries[oldest.key] = nil
-            }
-            let entry = Entry(response: Task(executorPreference: executor) { try await build() })
-            entries[key] = entry
-            return entry
+        let (entry, began) = round.withLock { round in
+            var current =
+                round.flatMap { $0.isUsable(within: .seconds(seconds)) ? $0 : nil }
+                ?? Round(fleet: node.fleet.sharingOneSurvey())
+            let fleet = current.fleet
+            let entry =
+                current.entries[key]
+                ?? Entry(
+                    response: Task(executorPreference: node.readers) { try await build(fleet) })
+            if current.entries.count < Self.entriesMax { current.entries[key] = entry }
+            round = current
+            return (entry, current.began)
         }
         let result = await entry.response.result
-        entries.withLock { entries in
-            guard let stored = entries[key], stored.response == entry.response else { return }
-            if case .failure = result { return entries[key] = nil }
-            entries[key]?.cost = stored.cost ?? stored.age
+        round.withLock { round in
+            guard let stored = round?.entries[key], stored.response == entry.response else {
+                return
+            }
+            if case .failure = result { return round = nil }
+            round?.entries[key]?.cost = stored.cost ?? .now - stored.began
         }
         var response = try result.get()
-        response.headers[FieldName("Age")] = "\(entry.age.components.seconds)"
+        response.codedBodies = entry.codedBodies
+        response.headers[FieldName("Age")] = "\((ContinuousClock.now - began).components.seconds)"
         return response
     }
 }
@@ -75,8 +90,10 @@ extension Route {
     ) -> Route {
         .later(.GET, template, query: parameters + [ResponseCache.parameter], for: need) {
             api, call in
-            try await api.reports.response(to: call, on: api.node.readers) {
-                try await build(api, call)
+            try await api.reports.response(to: call, of: api.node) { fleet in
+                var api = api
+                api.sharedFleet = fleet
+                return try await build(api, call)
             }
         }
     }

@@ -37,20 +37,29 @@ extension Response {
         }
         var response = self
         response.headers[.vary] = "Accept-Encoding"
-        guard let coding = ContentCoding.accepted(by: request),
-            let codec = ContentCodec(coding)
-        else { return response }
+        guard let coding = ContentCoding.accepted(by: request) else { return response }
+        if let known = codedBodies?[coding] {
+            (response.headers[.contentEncoding], response.body) = (coding.rawValue, .bytes(known))
+            return response
+        }
+        guard let codec = ContentCodec(coding) else { return response }
         response.headers[.contentEncoding] = coding.rawValue
         switch body {
         case .bytes(let buffer) where buffer.readableBytes <= ContentCoding.pieceByteCount:
-            response.body = .bytes(codec.encode(buffer, isLast: true))
+            let coded = codec.encode(buffer, isLast: true)
+            codedBodies?.store(coded, in: coding)
+            response.body = .bytes(coded)
         case .bytes(let buffer):
-            response.body = Self.coded(by: codec) { writer in
-                var rest = buffer
-                while rest.readableBytes > 0 {
-                    let count = min(rest.readableBytes, ContentCoding.pieceByteCount)
-                    if let piece = rest.readSlice(length: count) { try await writer.write(piece) }
+            response.body = .stream { [codedBodies] writer in
+                var (rest, whole) = (buffer, ByteBuffer())
+                while let piece = rest.readSlice(
+                    length: max(1, min(rest.readableBytes, ContentCoding.pieceByteCount)))
+                {
+                    let coded = codec.encode(piece, isLast: rest.readableBytes == 0)
+                    if codedBodies != nil { whole.writeImmutableBuffer(coded) }
+                    try await writer.write(coded)
                 }
+                codedBodies?.store(whole, in: coding)
             }
         case .stream(let produce): response.body = Self.coded(by: codec, produce)
         case .file: break

@@ -19,6 +19,8 @@ package struct Response: Sendable {
     package var body: Body
     /// Whether it goes on until the client or the server ends: a feed, of which there may be many.
     package var isEndless = false
+    /// Shared by copies of a response whose body never changes, which is then compressed once.
+    package var codedBodies: CodedBodies?
 
     package init(status: HTTPResponseStatus, headers: Fields = [:], body: Body = .none) {
         self.status = status

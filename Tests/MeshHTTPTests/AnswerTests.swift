@@ -4,7 +4,9 @@ import Foundation
 import MeshAPI
 import MeshCore
 @testable import MeshHTTPServer
+import NIOCore
 import NIOHTTP1
+import Synchronization
 import Testing
 
 @Suite("Answers and requests of the HTTP API")
@@ -106,6 +108,31 @@ struct AnswerTests {
         let head = HTTPRequestHead(
             version: .http1_1, method: .GET, uri: target, headers: HTTPHeaders(fields))
         return try Request(head, from: nil, on: ObjectIdentifier(Self.self as AnyObject))
+    }
+
+    @Test("A shared response is compressed once for each coding", arguments: [5000, 200_000])
+    func sharesCodedBodies(byteCount: Int) async throws {
+        var response = Response(
+            status: .ok, body: .bytes(ByteBuffer(repeating: 7, count: byteCount)))
+        response.codedBodies = CodedBodies()
+        for (coding, magic) in [("gzip", 0x1f as UInt8), ("zstd", 0x28)] {
+            let request = try request("/", [("Host", "h"), ("Accept-Encoding", coding)])
+            let sent = Mutex(ByteBuffer())
+            switch response.coded(for: request).body {
+            case .bytes(let buffer): sent.withLock { $0 = buffer }
+            case .stream(let produce):
+                try await produce(
+                    ResponseWriter { part in _ = sent.withLock { $0.writeImmutableBuffer(part) } })
+            case .file: Issue.record("no file was given")
+            }
+            let first = sent.withLock { $0 }
+            #expect(first.readableBytesView.first == magic)
+            var changed = response
+            changed.body = .bytes(ByteBuffer(repeating: 8, count: byteCount))
+            let second = changed.coded(for: request)
+            #expect(second.headers[.contentEncoding] == coding)
+            if case .bytes(first) = second.body {} else { Issue.record("it was compressed again") }
+        }
     }
 
     @Test("A target is split into path and query, whichever form it has")

@@ -15,6 +15,16 @@ package import MeshTrust
 /// The package-level methods read the database. Call them on the store's reader threads.
 public struct FleetService: Sendable {
     let node: MeshNode
+    var sharedSurvey: SharedSurvey?
+
+    /// A service whose `statusView`, `peers` and `sites` all report the moment of the first call.
+    package func sharingOneSurvey() -> FleetService {
+        FleetService(node: node, sharedSurvey: SharedSurvey(of: node))
+    }
+
+    private func survey() async throws -> FleetSurvey {
+        if let sharedSurvey { try await sharedSurvey.value } else { try await FleetSurvey(node) }
+    }
 
     /// The node's replication state and health issues. The node must be running.
     public func status() async throws(MeshError) -> MeshStatus {
@@ -23,7 +33,7 @@ public struct FleetService: Sendable {
 
     /// The response of `/v1/status`.
     package func statusView() async throws -> StatusView {
-        let survey = try await FleetSurvey(node)
+        let survey = try await survey()
         let (facts, snapshot, store) = (try survey.facts(), survey.snapshot, node.store)
         let (root, ticket) = (store.identity.root, node.certificate.ticket)
         let issues = Health.issues(facts).views
@@ -54,7 +64,7 @@ public struct FleetService: Sendable {
 
     /// The known servers of one site, or of all.
     package func peers(of site: String? = nil) async throws -> PeersView {
-        let survey = try await FleetSurvey(node)
+        let survey = try await survey()
         let content = try await contentStates()
         let peers = survey.servers.filter { site == nil || $0.facts.standing.site == site }.map {
             var view = peer($0, in: survey)
@@ -73,7 +83,7 @@ public struct FleetService: Sendable {
 
     /// All sites, the worst first.
     package func sites() async throws -> SitesView {
-        let servers = try await FleetSurvey(node).servers.map(\.facts.standing)
+        let servers = try await survey().servers.map(\.facts.standing)
         return SitesView(
             node: node.certificate.ticket.node,
             sites: SiteStanding.all(servers).map { SiteView($0) })

@@ -33,13 +33,16 @@ struct FleetSurvey {
         snapshot = await node.snapshot()
         let certificates = try node.store.certificates().map(node.store.fleet.state.current)
         names = Dictionary(certificates.map { ($0.node, $0.ticket.node) }) { first, _ in first }
-        let links = Dictionary(snapshot.peers.map { ($0.certificate.node, $0) }) { first, _ in first
+        // The elements are large, so neither the links nor the servers are moved more than once.
+        let links = Dictionary(zip(snapshot.peers.lazy.map(\.certificate.node), 0...)) { first, _ in
+            first
         }
+        servers.reserveCapacity(certificates.count)
         // A partition also knows the authors of shared records, but not how they are.
         let range = node.certificate.ticket.servedRange ?? .all
         for certificate in certificates
         where certificate.ticket.isCentral || range.contains(site: certificate.ticket.site) {
-            let link = links[certificate.node]
+            let link = links[certificate.node].map { snapshot.peers[$0] }
             let facts = certificate.node == node.certificate.node ? own : peer(certificate, link)
             servers.append(Server(certificate: certificate, facts: facts, link: link))
         }
@@ -79,7 +82,8 @@ struct FleetSurvey {
             facts.own.standing.state = .revoked
             facts.own.revocationReason = try revocationReason(of: certificate)
         }
-        facts.peers = servers.map(\.facts).filter { $0.id != certificate.node }
+        facts.peers = servers.map(\.facts)
+        facts.peers.removeAll { $0.id == certificate.node }
         (facts.centre, facts.addresses) = (snapshot.centre, addresses)
         (facts.unsent, facts.missing) = (snapshot.unsent, snapshot.missing)
         facts.directory = node.dataDirectory

@@ -10,31 +10,32 @@ internal import NIOHTTP1
 /// The operator's view of this server, its peers and their sites.
 struct FleetResource: Sendable {
     let node: MeshNode
+    let service: FleetService
 
-    func status() async throws -> Response { try .json(try await node.fleet.statusView()) }
+    func status() async throws -> Response { try .json(try await service.statusView()) }
 
     func peers(_ call: Call) async throws -> Response {
-        let view = try await node.fleet.peers(of: try Call.site(call.request.parameter("site")))
+        let view = try await service.peers(of: try Call.site(call.request.parameter("site")))
         return .json { view.write(to: &$0) }
     }
 
     func sites() async throws -> Response {
-        let view = try await node.fleet.sites()
+        let view = try await service.sites()
         return .json { view.write(to: &$0) }
     }
 
-    func discovery() async throws -> Response { try .json(try await node.fleet.discovery()) }
+    func discovery() async throws -> Response { try .json(try await service.discovery()) }
 
     func why(_ call: Call) async throws -> Response {
-        try .json(try await node.fleet.why(try Call.subject(call.last)))
+        try .json(try await service.why(try Call.subject(call.last)))
     }
 
     func digests(_ call: Call) throws -> Response {
-        try .json(try node.fleet.digests(of: call.names.first) { call.access.mayRead($0) })
+        try .json(try service.digests(of: call.names.first) { call.access.mayRead($0) })
     }
 
     func ask(_ call: Call) async throws -> Response {
-        let reply = try await node.fleet.inquiries.ask(
+        let reply = try await service.inquiries.ask(
             try Call.subject(call.last), topic: call.request.parameter("question") ?? "status",
             subject: call.request.parameter("subject"))
         let type = reply.status < 400 ? "application/json" : "application/problem+json"
@@ -45,7 +46,7 @@ struct FleetResource: Sendable {
 
     /// The certificate of the server that the rest of the path names.
     func server(_ call: Call) async throws -> Certificate {
-        try await node.fleet.certificate(of: try Call.subject(call.last))
+        try await service.certificate(of: try Call.subject(call.last))
     }
 
     func sync() -> Response {
