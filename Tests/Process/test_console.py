@@ -200,4 +200,6 @@ class MixedReleases(unittest.TestCase):
         new.http("PUT", "/v1/records/menu/soup", b"1")
         eventually(lambda: old.http("GET", "/v1/records/menu/soup", headers=actor).status == 200, "token and record")
         for route in ("GET /v1/status", *VIEWING, *ACTING, *ADMIN_ONLY, *SIGNED):
-            self.assertEqual(old.http(*route.split(), headers=actor).status, 403, route)
+            # That release has no route for changes of groups and seeds.
+            expected = 404 if route.endswith("/fleet-changes") else 403
+            self.assertEqual(old.http(*route.split(), headers=actor).status, expected, route)
