@@ -3,10 +3,10 @@
 """A central server on PostgreSQL beside one on SQLite; 'tools/bench centre' calls it.
 
 bulk      An empty centre replicates BENCH_RECORDS records of 300 bytes from another server.
-orders    For each count in BENCH_SITES, that many linked sites send BENCH_ORDERS orders in all, each in its own
-          commit. In a round every site sends one, and the next round starts when the last site's is stored.
-          No round starts after 20 seconds.
-idle      What those sites cost per link while they send nothing.
+orders    For each count in BENCH_SITES, that many linked sites send orders for BENCH_SECONDS, each in its own commit.
+          In a round every site sends one, and the next round starts when the last site's is stored. The default
+          spans two anti-entropy intervals; a shorter run may fall between two waves of comparisons.
+trading   What each of those sites costs while it sends one order every 5 seconds, for two anti-entropy intervals.
 takeover  The time from killing the holder, with the most sites, to the first write that its standby accepts.
 
 CPU includes PostgreSQL's processes; memory is the peak of meshd alone. The last line is one JSON object,
@@ -30,9 +30,9 @@ from pgcluster import Centre, Database, url_of
 
 PROGRAMS = Path(os.environ.get("BENCH_BIN", TOP / ".build/release")).resolve()
 RECORDS = int(os.environ.get("BENCH_RECORDS", "200000"))
-ORDERS = int(os.environ.get("BENCH_ORDERS", "10000"))
 SITES = [int(count) for count in os.environ.get("BENCH_SITES", "100,1000").split(",")]
-ORDER_SECONDS, IDLE_SECONDS = 20, 5
+ORDER_SECONDS = int(os.environ.get("BENCH_SECONDS", "30"))
+TRADING_ROUNDS, TRADING_PAUSE = 6, 5
 INGESTED = "store_records_ingested_total"
 
 Figures = dict[str, float]
@@ -123,17 +123,19 @@ def takeover_seconds(centre: Centre) -> float:
     return round(time.monotonic() - killed, 1)
 
 
-def idle_cpu_seconds(subject: Subject) -> float:
-    """CPU seconds per second."""
-    began, cpu = time.monotonic(), subject.cpu_seconds()
-    time.sleep(IDLE_SECONDS)
-    return (subject.cpu_seconds() - cpu) / (time.monotonic() - began)
-
-
 def send_round(hq: Server, crowd: Popen[bytes], sites: int, number: int) -> None:
     """Have every site send an order, and wait for the last site's. Polling /metrics would cost more than the orders."""
     crowd.send_signal(signal.SIGUSR1)
     poll(lambda: hq.http("GET", f"/v1/records/orders/o{number}?site=crowd-{sites - 1}").status == 200, 0.01)
+
+
+def trading_cpu_seconds(subject: Subject, crowd: Popen[bytes], sites: int, first_order: int) -> float:
+    """CPU seconds per second."""
+    began, cpu = time.monotonic(), subject.cpu_seconds()
+    for number in range(TRADING_ROUNDS):
+        send_round(subject.server, crowd, sites, first_order + number)
+        time.sleep(max(0, began + (number + 1) * TRADING_PAUSE - time.monotonic()))
+    return (subject.cpu_seconds() - cpu) / (time.monotonic() - began)
 
 
 def orders(store: str, sites: int) -> Figures:
@@ -150,7 +152,7 @@ def orders(store: str, sites: int) -> Figures:
         poll(lambda: subject.metric(INGESTED) >= ingested, 0.1)
         size = subject.metric("store_bytes")
         began, cpu, count = time.monotonic(), subject.cpu_seconds(), 0
-        while count < ORDERS and time.monotonic() - began < ORDER_SECONDS:
+        while time.monotonic() - began < ORDER_SECONDS:
             send_round(hq, crowd, sites, count // sites + 2)
             count += sites
         while True:
@@ -158,12 +160,14 @@ def orders(store: str, sites: int) -> Figures:
             if subject.metric(INGESTED) >= ingested + count:
                 break
             assert elapsed < 3 * ORDER_SECONDS, "the centre has not stored every order"
+        bytes_per_order = round((subject.metric("store_bytes") - size) / count)
+        trading = trading_cpu_seconds(subject, crowd, sites, count // sites + 2)
         figures = {
             "orders": count,
             "orders_per_s": round(count / elapsed),
             "cpu_us_per_order": round(1e6 * used / count, 1),
-            "bytes_per_order": round((subject.metric("store_bytes") - size) / count),
-            "idle_cpu_us_per_site_s": round(1e6 * idle_cpu_seconds(subject) / sites, 1),
+            "bytes_per_order": bytes_per_order,
+            "trading_cpu_us_per_site_s": round(1e6 * trading / sites),
             "peak_mib": subject.peak_mib(),
             "kib_per_site": round(1024 * (subject.peak_mib() - empty_mib) / sites),
         }
@@ -188,14 +192,18 @@ def goals(runs: dict[str, dict[str, Figures]]) -> dict[str, dict[str, float | bo
         return run["postgres"][rate] / run["sqlite"][rate]
 
     fewest, most = (runs[f"orders_{sites}_sites"] for sites in (min(SITES), max(SITES)))
-    growth = most["postgres"]["cpu_us_per_order"] / fewest["postgres"]["cpu_us_per_order"]
+
+    def growth(figure: str) -> float:
+        return most["postgres"][figure] / fewest["postgres"][figure]
+
     return {
         "bulk_of_sqlite": at_least(0.4, of_sqlite(runs["bulk"], "records_per_s")),
         "orders_of_sqlite": at_least(0.6, of_sqlite(most, "orders_per_s")),
         "takeover_s": at_most(10, most["postgres"]["takeover_s"]),
         "peak_mib": at_most(512, max(run["postgres"]["peak_mib"] for run in runs.values())),
         # A flat cost per site gives 1.
-        "cpu_per_order_most_to_fewest_sites": {"value": round(growth, 2)},
+        "cpu_per_site_most_to_fewest_sites": {"value": round(growth("trading_cpu_us_per_site_s"), 2)},
+        "cpu_per_order_most_to_fewest_sites": {"value": round(growth("cpu_us_per_order"), 2)},
     }
 
 

@@ -214,6 +214,16 @@ final class Crowd: Sendable {
                     let outcome = (try? result.get().first) ?? StoreWork.unavailable
                     feed.yield(.input(index, .ingested(link, ticket, outcome)))
                 }
+            case .compare(let link, var session, let turn):
+                let outcome = try? store.consult {
+                    let index = OrderIndex(base: $0, orders: member.orders)
+                    if let turn { return try session.answer(turn, index) }
+                    var first = SyncSession.Outcome()
+                    first.reply = try session.begin(index)
+                    return first
+                }
+                let result = outcome.map(ComparisonResult.outcome) ?? .failed
+                feed.yield(.input(index, .compared(link, session, result)))
             default:
                 if let work = StoreWork(effect), let answer = work.perform(on: store) {
                     feed.yield(.input(index, answer))

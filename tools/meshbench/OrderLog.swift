@@ -11,7 +11,9 @@ struct OrderLog {
     private let site: String
     private let key: SigningKey
     private let mesh: MeshID
-    private var last: CommitHeader?
+    private(set) var last: CommitHeader?
+    /// The identities of all orders so far.
+    private(set) var ids: [Digest] = []
 
     init(site: String, key: SigningKey, mesh: MeshID) {
         (self.site, self.key, self.mesh) = (site, key, mesh)
@@ -26,8 +28,10 @@ struct OrderLog {
             context: Context([]), contentType: "text/plain",
             body: Array(Hex.encode(Sodium.random(150)).utf8)
         ).encoded
+        let id = Record.id(of: record, in: mesh)
+        ids.append(id)
         let commit = Commit(
-            signing: [record], ids: [Record.id(of: record, in: mesh)], scope: scope, author: author,
+            signing: [record], ids: [id], scope: scope, author: author,
             first: sequence, previous: last?.id(in: mesh) ?? .zero,
             policy: policy.id(for: Self.namespace, in: mesh), inherits: [], key: key, mesh: mesh)
         last = commit.header
