@@ -14,6 +14,8 @@ struct YearsRuns: ParsableArguments {
     var retain = YearsSimulation.Options().retentionDays
     @Option(help: "With --years or --days: the orders of each shop in a day.")
     var orders = YearsSimulation.Options().ordersPerDay
+    @Flag(help: "With --years or --days: suspend the other servers overnight.")
+    var suspend = false
 
     @Option(help: "With --years or --days: a fault to leave out.", transform: Self.fault)
     var without: [YearsSimulation.Fault] = []
@@ -44,6 +46,7 @@ struct YearsRuns: ParsableArguments {
                 print("FAILED years: \(failure)")
                 print(
                     "  tools/meshsim --days \(options.days) --retain \(retain) --orders \(orders)"
+                        + (suspend ? " --suspend" : "")
                         + without.map { " --without \($0)" }.joined() + " --seed \(seed) --verbose")
             }
             fflush(nil)
@@ -77,6 +80,7 @@ struct YearsRuns: ParsableArguments {
         }
         guard 1...500 ~= orders else { throw ValidationError("--orders must be from 1 to 500") }
         (options.retentionDays, options.ordersPerDay) = (retain, orders)
+        options.suspends = suspend
         (options.omitted, options.narratedDays) = (Set(without), Set(showDay))
         return options
     }

@@ -14,6 +14,8 @@ struct ArchiveConsumer {
     private(set) var mirror: RetentionOracle.View = [:]
     /// How often it had to receive a whole scope again.
     private(set) var resets = 0
+    /// Whether to print every connection and event.
+    var narrates = false
 
     private var connection: (node: Int, process: Int, feed: PagedFeed)?
     private var cursor: String?
@@ -38,7 +40,10 @@ struct ArchiveConsumer {
                 feed = try connect(to: store)
                 continue
             }
-            for item in page.items { apply(item) }
+            for item in page.items {
+                if narrates { print("the consumer receives \(Self.describe(item))") }
+                apply(item)
+            }
             let (position, changes) = feed.takeProgress()
             cursor = position.text
             for (scope, entries) in changes {
@@ -50,6 +55,7 @@ struct ArchiveConsumer {
     }
 
     private func connect(to store: Store) throws -> PagedFeed {
+        if narrates { print("the consumer connects with cursor \(cursor ?? "none")") }
         var subscription = FeedSubscription()
         subscription.cursor = cursor.flatMap(PagedCursor.init)
         for (scope, entries) in progress {
@@ -61,6 +67,13 @@ struct ArchiveConsumer {
         }
         return try PagedFeed(
             store, subscription, filter: FeedSubscription.Filter(scopes: { !$0.isOfMesh }))
+    }
+
+    private static func describe(_ item: FeedItem) -> String {
+        guard case .change(let key, let version, _, _) = item.kind else {
+            return "\(item.scope) \(item.kind)"
+        }
+        return "\(item.scope) \(key) of \(version.map { "\($0.dot)" } ?? "no record")"
     }
 
     private mutating func apply(_ item: FeedItem) {

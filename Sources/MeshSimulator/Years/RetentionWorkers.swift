@@ -38,6 +38,8 @@ struct RetentionWorkers {
         let eraser = Eraser(store)
         let pending = try eraser.pending()
         if pending.isEmpty { return }
+        // Only a connected consumer hears of an erasure, and a clock jump ends its connection.
+        try notify()
         for (scope, erasures) in pending { try eraser.removeRows(of: scope, erasures) {} }
         let end = store.lastPosition
         try notify()

@@ -16,6 +16,7 @@ final class ShopChain {
     static let shops = ["s1", "s2"]
     private static let firstMorning: UInt64 = 1_700_000_000_000
     private static let day: UInt64 = 86_400_000
+    private static let beatMilliseconds = Int(Pulse.millisecondsMax) * 9 / 10
 
     let mesh: Simulation
     let firstCentre: SimulatedNode
@@ -100,9 +101,18 @@ final class ShopChain {
 
     // MARK: Time
 
-    func beginDay(_ number: Int) {
+    /// - Parameter wereSuspended: Whether the servers notice the night as a jump of their clocks.
+    func beginDay(_ number: Int, wereSuspended: Bool) {
+        let evening = trueTime
         (morning, morningInstant) = (Self.firstMorning + UInt64(number) * Self.day, mesh.now)
         mesh.report.steps = 0
+        for node in mesh.nodes where !wereSuspended && morning > evening {
+            guard let store = node.store else { continue }
+            let start = node.clock.wall
+            for elapsed in stride(from: 0, to: morning - evening, by: Self.beatMilliseconds) {
+                store.beat(at: start + elapsed)
+            }
+        }
         setClocks()
     }
 

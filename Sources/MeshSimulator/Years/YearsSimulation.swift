@@ -8,8 +8,7 @@ internal import MeshStore
 
 /// Runs a small chain of shops for years, on the real engine and store, under `RetentionOracle`.
 ///
-/// Every night one server reboots, in turn. The others start a new writer generation too, because
-/// their clocks jump. `FaultCalendar` has the faults.
+/// Every night one server reboots, in turn. `FaultCalendar` has the faults.
 package final class YearsSimulation {
     /// The size of a run.
     package struct Options: Sendable {
@@ -19,6 +18,9 @@ package final class YearsSimulation {
         package var retentionDays = 90
         /// For each shop.
         package var ordersPerDay = 2
+        /// Whether the servers that do not reboot are suspended overnight. All then start a new
+        /// writer generation every day.
+        package var suspends = false
         /// Faults to leave out. The others stay on their days.
         package var omitted: Set<Fault> = []
         /// Whether to print the faults.
@@ -123,8 +125,9 @@ package final class YearsSimulation {
 
     private func live(_ day: Int) throws {
         chain.mesh.narrates = options.narratedDays.contains(day)
+        consumer.narrates = chain.mesh.narrates
         clients.oracle.today = day
-        chain.beginDay(day)
+        chain.beginDay(day, wereSuspended: options.suspends)
         if let event = calendar.events[day] {
             if options.narrates { print("day \(day): \(event)") }
             try perform(event)
