@@ -191,7 +191,12 @@ public struct RetentionOracle: Sendable {
         var isShown = [Bool](repeating: false, count: writes.count)
         for (cell, ids) in view {
             try check(cell, shows: ids, at: server)
-            for id in ids { (isShown[id], writes[id].received[server]) = (true, true) }
+            for id in ids {
+                isShown[id] = true
+                // While a server catches up, a replaced value may stay a sibling of its successor.
+                let isSettled = isConverged || !ids.contains { precedes($0, id) }
+                if isSettled { writes[id].received[server] = true }
+            }
         }
         for id in writes.indices where writes[id].received[server] && !writes[id].purged[server] {
             if isConverged, let deadline = writes[id].deadline, today >= deadline {
@@ -236,6 +241,10 @@ public struct RetentionOracle: Sendable {
 
     private func isReplaced(_ id: WriteID, at server: ServerID) -> Bool {
         writes[id].successors.contains { writes[$0].received[server] || isReplaced($0, at: server) }
+    }
+
+    private func precedes(_ id: WriteID, _ other: WriteID) -> Bool {
+        writes[id].successors.contains { $0 == other || ($0 < other && precedes($0, other)) }
     }
 
     private func isRetained(_ write: Write) -> Bool {

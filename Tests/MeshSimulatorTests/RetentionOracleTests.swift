@@ -39,6 +39,18 @@ import Testing
         #expect(audit(day: 9000, shows: [])?.hasPrefix("has lost") == true)
     }
 
+    @Test mutating func `allows a replaced value as a sibling only while a server catches up`() {
+        let old = write(.value)
+        let new = write(.value, saw: [write(.value, saw: [old])])
+        for _ in 0..<2 { #expect(audit(day: 1, shows: [old, new], isConverged: false) == nil) }
+        let catchingUp = oracle
+        #expect(audit(day: 1, shows: [old, new])?.hasSuffix("was replaced") == true)
+        oracle = catchingUp
+        #expect(audit(day: 1, shows: [new], isConverged: false) == nil)
+        #expect(
+            audit(day: 1, shows: [old, new], isConverged: false)?.hasSuffix("was replaced") == true)
+    }
+
     @Test mutating func `allows a deleted value only until a restored server has converged`() {
         let id = write(.value)
         #expect(audit(day: 1, shows: [id]) == nil)
