@@ -43,6 +43,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case databaseRebuilt = "database_rebuilt"
     case writesLost = "writes_lost"
     case retryUnverified = "retry_unverified"
+    case housekeepingFailed = "housekeeping_failed"
     case writtenTwice = "written_twice"
     case folderUnused = "folder_unused"
     case erasureDone = "erasure_done"
@@ -91,7 +92,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .fleetChanged, .fleetNotSaved: .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
-            .retentionFailed:
+            .retentionFailed, .housekeepingFailed:
             .records
         case .erasureDone, .erasureDelayed: .records
         case .backupSent, .backupFailed: .records
@@ -120,7 +121,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .contentUnreadable, .contentChanged, .contentRefused, .probeNotRun, .certificateUnread,
             .settingsWrong:
             .error
-        case .databaseRebuilt, .retryUnverified, .retentionFailed: .warning
+        case .databaseRebuilt, .retryUnverified, .retentionFailed, .housekeepingFailed: .warning
         case .backupSent: .notice
         case .backupFailed: .error
         case .fleetChanged: .notice

@@ -37,8 +37,9 @@ struct StorageMonitor {
         var transactions = node.store.writtenCount
         var nextRecount = ContinuousClock.now
         var unverified = 0
+        var failure: String?
         while (try? await Task.sleep(for: Self.interval, tolerance: Self.interval / 4)) != nil {
-            storage.maintain(isIdle: transactions == node.store.writtenCount)
+            maintain(isIdle: transactions == node.store.writtenCount, lastFailure: &failure)
             transactions = node.store.writtenCount
             if restartIfCorrupt() { return }
             node.queryEngine.index.maintain()
@@ -51,6 +52,18 @@ struct StorageMonitor {
             }
             nextRecount = .now + Self.recountInterval
             for loss in losses { node.logger.log(.writesLost, "After the rebuild, \(loss)") }
+        }
+    }
+
+    /// Logs a failure once, however long it lasts. Corruption has its own report.
+    private func maintain(isIdle: Bool, lastFailure: inout String?) {
+        do {
+            try node.storage.maintain(isIdle: isIdle)
+            lastFailure = nil
+        } catch {
+            guard "\(error)" != lastFailure, node.storage.corruption == nil else { return }
+            lastFailure = "\(error)"
+            node.logger.log(.housekeepingFailed, "Database housekeeping failed: \(error)")
         }
     }
 

@@ -77,7 +77,7 @@ package protocol NodeStorage: Sendable {
     /// Periodic upkeep, called about once a second.
     ///
     /// - Parameter isIdle: Whether nothing was written since the previous call.
-    func maintain(isIdle: Bool)
+    func maintain(isIdle: Bool) throws
 
     /// Nil if the backend cannot make backups.
     var backups: (any BackupSource)? { get }

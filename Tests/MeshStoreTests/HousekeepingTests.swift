@@ -31,11 +31,11 @@ import Testing
         defer { server.store.close() }
         try await freePages(22, in: server)
         let before = try server.store.diskBytes()
-        server.storage.maintain(isIdle: false)
+        try server.storage.maintain(isIdle: false)
         #expect(try (before - server.store.diskBytes()) / Self.mebibyte == 4)
-        for _ in 0..<3 { server.storage.maintain(isIdle: false) }
+        for _ in 0..<3 { try server.storage.maintain(isIdle: false) }
         #expect(try server.store.diskBytes() > 15 * Self.mebibyte)
-        for _ in 0..<2 { server.storage.maintain(isIdle: true) }
+        for _ in 0..<2 { try server.storage.maintain(isIdle: true) }
         #expect(try fileSize(server) < Self.mebibyte && fileSize(server, "-wal") == 0)
         #expect(try server.listed().count == 200 && server.storage.corruption == nil)
     }
@@ -45,7 +45,7 @@ import Testing
         defer { server.store.close() }
         try await freePages(18, in: server)
         try server.mesh.rot(server.identity, "PRAGMA wal_checkpoint(TRUNCATE)")
-        server.storage.maintain(isIdle: false)
+        try server.storage.maintain(isIdle: false)
         try server.mesh.rot(
             server.identity,
             """
@@ -62,6 +62,43 @@ import Testing
         }
         defer { rebuilt.store.close() }
         #expect(try isRebuilt && rebuilt.store.liveCount(in: server.scope) == 0)
+    }
+
+    @Test(arguments: [
+        "log VALUES(1, 100, 1, x'', x'', x'', 0)", "beginning VALUES(1, 100, x'', x'')",
+        "root VALUES(1, 100, x'', 0)", "batch VALUES(1, 100, 1, 1, x'', x'', x'', x'', 0)",
+        "node VALUES(1, 100, 0, 0, x'', 0)", "dirty VALUES(1, 100, 0)", "damage VALUES(1, 100, 1)",
+        "evidence VALUES(1, 1, 100, 1, x'', x'')",
+        "record VALUES(1, 1, 100, 1, 'k', x'', x'', 0, NULL, NULL, NULL, NULL, 0)",
+        "record VALUES(1, 1, 1, 99, 'k', x'', x'', 0, 1, 0, 100, 1, 0)",
+    ])
+    func `an author stays while a row refers to it`(row: String) async throws {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        let authors = (100...102).map { "(\($0), x'00', \($0), 0)" }.joined(separator: ",")
+        try server.mesh.rot(
+            server.identity, "INSERT INTO author VALUES\(authors); INSERT INTO \(row)")
+        try server.storage.maintain(isIdle: false)
+        // Only the unused number is free again. The highest one always stays.
+        let free = (100...102).filter { id in
+            let insertion = "INSERT INTO author VALUES(\(id), x'01', \(id), 0)"
+            return (try? server.mesh.rot(server.identity, insertion)) != nil
+        }
+        #expect(free == [101])
+    }
+
+    @Test func `a failed task is reported and does not hold up the vacuum`() async throws {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        try await freePages(4, in: server)
+        try server.mesh.rot(
+            server.identity,
+            """
+            INSERT INTO author VALUES(100, x'00', 1, 0), (101, x'00', 2, 0);
+            CREATE TRIGGER fault BEFORE DELETE ON author BEGIN SELECT RAISE(ABORT, 'fault'); END
+            """)
+        #expect(throws: StoreError.self) { try server.storage.maintain(isIdle: true) }
+        #expect(try fileSize(server) < Self.mebibyte)
     }
 
     @Test func `bulk changes keep the caches of other scopes`() async throws {

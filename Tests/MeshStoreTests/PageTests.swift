@@ -60,7 +60,7 @@ import Testing
             try log.seek(toOffset: UInt64(key.lowerBound))
             try log.write(contentsOf: [UInt8(ascii: "j")])
         }
-        storage.maintain(isIdle: true)
+        try storage.maintain(isIdle: true)
         #expect(storage.needsRestart)
         storage.store.close()
         let rebuilt = try mesh.recovering(identity)

@@ -122,7 +122,7 @@ import Testing
         defer { running.store.close() }
         try await running.store.put(menu, "last", "order")
         running.store.settle()
-        running.maintain(isIdle: isCheckpointed)
+        try running.maintain(isIdle: isCheckpointed)
         // The files after a power cut, without the log and its index.
         let (source, copy) = (mesh.path(identity), mesh.directory + "/copy.sqlite")
         for suffix in ["", "-uncheckpointed"]

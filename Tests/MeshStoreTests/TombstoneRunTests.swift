@@ -135,7 +135,7 @@ struct MenuServer {
                 REPLACE INTO meta SELECT * FROM progress
                 """)
         #expect(try server.listed() == ["k10004"] && server.loadedCount() == 9)
-        server.storage.maintain(isIdle: true)
+        try server.storage.maintain(isIdle: true)
         #expect(try server.listed() == ["k10004"] && server.loadedCount() == 1)
     }
 

@@ -3,7 +3,9 @@
 
 import os
 import signal
+import sqlite3
 import unittest
+from contextlib import closing
 
 from harness import Mesh, Sandbox, eventually
 
@@ -58,3 +60,25 @@ class Housekeeping(unittest.TestCase):
         self.assertEqual(found(), keys[-1:])
         eventually(lambda: self.size("index.sqlite") < before // 4, "the index to shrink")
         self.assertEqual(found(), keys[-1:])
+
+    def test_authors_without_records_are_deleted(self):
+        def writers():
+            with closing(sqlite3.connect(f"file:{self.server.data}/mesh.sqlite?mode=ro", uri=True)) as db:
+                return db.execute("SELECT count(DISTINCT node) FROM author").fetchone()[0]
+
+        self.mesh.namespace(self.server, "prices", "register")
+        shops = [self.mesh.join(name, name) for name in ("stolen", "honest")]
+        for shop in shops:
+            shop.start("--mesh-seeds", self.server.address)
+            path = f"/v1/records/prices/{shop.name}"
+            eventually(lambda s=shop, p=path: s.http("PUT", p, b"1").status == 201, "the namespace")
+            eventually(lambda p=path: self.server.http("GET", p).status == 200, "the price")
+            shop.stop()
+        self.assertEqual(writers(), 3)
+        discard = ["--since=2020-01-01T00:00:00Z", "--erase", "--confirm=stolen"]
+        self.server.ctl("revoke", "stolen/stolen", f"--keys={self.mesh.keys}", *discard)
+        self.server.ctl("digest")
+        self.server.stop()
+        self.server.start()
+        eventually(lambda: writers() == 2, "the author to be deleted")
+        self.assertEqual(self.server.http("GET", "/v1/records/prices/honest").status, 200)

@@ -21,15 +21,16 @@ final class SQLiteCaches {
     func forget() {
         scopes = [:]
         scopeNames = [:]
-        authors = [:]
-        authorNames = [:]
+        forgetAuthors()
         families = FamilyCache()
         undoShares = nil
     }
 
+    func forgetAuthors() { (authors, authorNames) = ([:], [:]) }
+
     /// Keeps to the limits.
     func trim() {
-        if authors.count > StoreLimits.cached { (authors, authorNames) = ([:], [:]) }
+        if authors.count > StoreLimits.cached { forgetAuthors() }
         families.trim()
     }
 

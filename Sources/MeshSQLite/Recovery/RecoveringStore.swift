@@ -34,6 +34,7 @@ package struct RecoveringStore: NodeStorage {
     private let files: DatabaseFiles
     private let records: SQLiteRecords
     private let corruptionGuard: CorruptionGuard
+    private let housekeeper: Housekeeper
 
     /// Opens or creates the database, and rebuilds it first if it is corrupt.
     ///
@@ -59,7 +60,8 @@ package struct RecoveringStore: NodeStorage {
                 store: try makeStore(records, notes), journal: journal,
                 backups: DatabaseSnapshot(
                     files: files, records: records, notes: notes, corruptionGuard: corruptionGuard),
-                files: files, records: records, corruptionGuard: corruptionGuard)
+                files: files, records: records, corruptionGuard: corruptionGuard,
+                housekeeper: Housekeeper(records: records, files: files))
         }
 
         func rebuildAndOpen(after corruption: Corruption) throws -> RecoveringStore {
@@ -115,35 +117,10 @@ package struct RecoveringStore: NodeStorage {
     package var needsRestart: Bool { corruption != nil && files.hasSpaceForRebuild }
 
     /// Probes the disk, does bounded housekeeping, and checkpoints if the store is idle.
-    package func maintain(isIdle: Bool) {
+    package func maintain(isIdle: Bool) throws {
         probeDisk()
-        // A full disk only postpones these, and corruption shows in `corruption`.
-        try? backfillTombstoneRuns(steps: isIdle ? 32 : 4)
-        try? vacuum(SpaceReclaimer(isIdle: isIdle))
-        if isIdle { checkpoint() }
-    }
-
-    private func backfillTombstoneRuns(steps: Int) throws {
-        for _ in 0..<steps {
-            let hasAdvanced = try records.housekeep { changes, db in
-                guard var backfill = try TombstoneBackfill(db), !backfill.isFinished else {
-                    return false
-                }
-                try backfill.advance(changes, db)
-                return true
-            }
-            if !hasAdvanced { return }
-        }
-    }
-
-    /// The file shrinks at the next checkpoint.
-    private func vacuum(_ reclaimer: SpaceReclaimer) throws {
-        for _ in 0..<reclaimer.stepCount {
-            let hasReleased = try records.housekeep { _, db in
-                try reclaimer.release(in: db, diskSpace: files.freeSpace)
-            }
-            if !hasReleased { return }
-        }
+        defer { if isIdle { checkpoint() } }
+        try housekeeper.run(isIdle: isIdle)
     }
 
     /// Notices removed files and changes in free space without waiting for a write.
