@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshEngine
-internal import MeshStore
+package import MeshEngine
+package import MeshStore
 internal import MeshTrust
 
 extension Store {
     /// This site's logs with what the centre had confirmed before the start. The unsent records
     /// are counted from the logs themselves, so a crash cannot hide any.
-    func storedDelivery() throws -> [StoredDelivery] {
+    package func storedDelivery() throws -> [StoredDelivery] {
         let ticket = identity.certificate.ticket
         guard !ticket.isCentral else { return [] }
         let site = Set(try certificates().filter { $0.ticket.site == ticket.site }.map(\.node))

@@ -5,6 +5,7 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQLite
 internal import MeshStore
 internal import MeshTrust
 
@@ -82,7 +83,10 @@ final class ShopChain {
     }
 
     /// Shuts a server down in good order, and its machine with it.
-    func switchOff(_ node: SimulatedNode) {
+    ///
+    /// A real server does its housekeeping every second. Here it is done once, at the end.
+    func switchOff(_ node: SimulatedNode) throws {
+        try node.storage?.maintain(isIdle: true)
         if let store = node.store,
             let unsaved = node.engine?.takeUnsaved(now: mesh.now, isStopping: true)
         {
@@ -93,10 +97,11 @@ final class ShopChain {
     }
 
     /// Switches a machine off and on again.
-    func reboot(_ node: SimulatedNode, whileOff: () -> Void = {}) {
-        switchOff(node)
+    func reboot(_ node: SimulatedNode, whileOff: () -> Void = {}) throws {
+        try switchOff(node)
         whileOff()
         mesh.start(node)
+        mesh.post(node, .recalledDelivery(try store(of: node).storedDelivery()))
     }
 
     // MARK: Time

@@ -41,7 +41,7 @@ struct ShopOperator {
     mutating func perform(_ event: FaultCalendar.Event) throws {
         switch event {
         case .depart:
-            try tradeUnplugged(at: chain.absentee) { chain.switchOff(chain.absentee) }
+            try tradeUnplugged(at: chain.absentee) { try chain.switchOff(chain.absentee) }
         case .comeBack: mesh.start(chain.absentee)
         case .cutWAN: mesh.network.cut = [pick(ShopChain.shops)]
         case .healWAN:
@@ -71,7 +71,7 @@ struct ShopOperator {
         case .eraseCustomer: try erase("customer/", in: ShopClients.customers)
         case .addCentre: mesh.start(chain.secondCentre)
         case .revokeCentre: try revokeFirstCentre()
-        case .retireCentre: chain.switchOff(chain.firstCentre)
+        case .retireCentre: try chain.switchOff(chain.firstCentre)
         }
     }
 
@@ -94,7 +94,7 @@ struct ShopOperator {
     }
 
     /// Has a shop's server take writes that no other server sees for now.
-    private func tradeUnplugged(at node: SimulatedNode, then: () -> Void = {}) throws {
+    private func tradeUnplugged(at node: SimulatedNode, then: () throws -> Void = {}) throws {
         mesh.cable(node, isOut: true)
         try clients.takeOrders(at: node)
         for _ in 0..<3 { try clients.updateCustomers(at: node) }
@@ -102,13 +102,13 @@ struct ShopOperator {
         for end in node.ends.values.sorted(by: { $0.number < $1.number }) {
             for side in [end.other, end].compactMap(\.self) { mesh.close(side, "unplugged") }
         }
-        then()
+        try then()
         mesh.cable(node, isOut: false)
     }
 
     private func restore(_ image: Image, at node: SimulatedNode) throws {
         mesh.say("\(node.name) is restored from an image")
-        chain.reboot(node) { node.disk.restore(image.disk) }
+        try chain.reboot(node) { node.disk.restore(image.disk) }
         clients.oracle.restore(image.known)
         if node.site == "centre" {
             // What it receives again starts a new period.

@@ -133,7 +133,7 @@ package final class YearsSimulation {
             try perform(event)
         }
         let running = chain.running
-        chain.reboot(running[day % running.count])
+        try chain.reboot(running[day % running.count])
         try chain.runUntilLinked()
         try trade()
         try work(for: .milliseconds(200))
@@ -145,7 +145,7 @@ package final class YearsSimulation {
         } else if day % (options.retentionDays / 4) == 0 {
             try converge()
         }
-        if day % 365 == 0 { measureDisks(year: day / 365) }
+        if day % 365 == 0 { try measureDisks(year: day / 365) }
     }
 
     private func perform(_ event: FaultCalendar.Event) throws {
@@ -237,7 +237,7 @@ package final class YearsSimulation {
     }
 
     /// Measures after housekeeping and a clean stop. Of the central servers, the one in use counts.
-    private func measureDisks(year: Int) {
+    private func measureDisks(year: Int) throws {
         for node in chain.mesh.nodes where node.site != "centre" || node === chain.centre {
             let name = node === chain.centre ? "centre" : node.name
             func measure() {
@@ -245,8 +245,7 @@ package final class YearsSimulation {
                 report.diskUse[name, default: []].append(bytes)
                 keepFiles(of: node, as: "year\(year)-\(name)")
             }
-            node.storage?.maintain(isIdle: true)
-            if node.isUp { chain.reboot(node, whileOff: measure) } else { measure() }
+            if node.isUp { try chain.reboot(node, whileOff: measure) } else { measure() }
         }
     }
 
