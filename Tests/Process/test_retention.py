@@ -1,14 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """Retention, tombstone collection and dropped namespaces, on real servers with periods of seconds."""
 
+import itertools
 import json
 import os
+import shutil
 import sqlite3
+import subprocess
 import unittest
 from contextlib import closing
 from pathlib import Path
 
-from harness import Mesh, Sandbox, eventually
+from harness import Mesh, Sandbox, Server, eventually
 from test_feed import Consumer, lines, put_all
 
 
@@ -160,6 +163,34 @@ class Tombstones(Site):
 
         put_all(absent, "prices", ["deleted"])
         self.wait_for_keys("prices", ["changed", "deleted", "kept", "offline"], self.centre, site=None)
+
+
+class FullDisk(Site):
+    def test_expiry_frees_a_disk_that_orders_have_filled(self):
+        self.create("orders", "log")
+        shop = Server(self.sandbox, "small")
+        shop.data.mkdir()
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=16m,mode=700", "tmpfs", shop.data]).returncode:
+            self.skipTest("mounting a small disk needs root")
+        self.addCleanup(subprocess.run, ["umount", "--lazy", str(shop.data)], check=True)
+        shop.ctl("join", self.mesh.ticket("small", "s1"), f"--data={shop.data}")
+        shop.start("--mesh-seeds", self.centre.address, "--store-volatile")
+        self.wait_for_keys("orders", [], shop)
+
+        numbers = itertools.count()
+
+        def order(size):
+            return shop.http("PUT", f"/v1/records/orders/{next(numbers)}", bytes(size)).status
+
+        for size in (60_000, 1000):
+            while (status := order(size)) == 201:
+                pass
+            self.assertEqual(status, 507)
+        self.create("orders", "log", "--retain=3s", "--change")
+        self.wait_for_rows("orders", [], shop)
+        eventually(lambda: shutil.disk_usage(shop.data).used < 4 << 20, "the files to shrink")
+        self.assertEqual(order(60_000), 201)
+        eventually(lambda: shop.http("GET", "/readyz").status == 200, "readiness")
 
 
 class Drop(Site):

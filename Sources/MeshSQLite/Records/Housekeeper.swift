@@ -15,13 +15,14 @@ final class Housekeeper: Sendable {
 
     /// Does one round. A task that fails does not hold up the others.
     ///
+    /// - Parameter isThorough: Whether to take more steps and to keep no free pages in reserve.
     /// - Throws: The first failure, except a full disk, which has its own report.
-    func run(isIdle: Bool) throws {
-        let steps = isIdle ? 32 : 4
+    func run(isThorough: Bool) throws {
+        let steps = isThorough ? 32 : 4
         let results = [
             Result { try backfillTombstoneRuns(steps: steps) },
             Result { try authors.withLock { try $0.advance(in: records, steps: steps) } },
-            Result { try vacuum(SpaceReclaimer(isIdle: isIdle)) },
+            Result { try vacuum(SpaceReclaimer(isIdle: isThorough)) },
         ]
         for case .failure(let error) in results where StoreError(translating: error) != .diskFull {
             throw error

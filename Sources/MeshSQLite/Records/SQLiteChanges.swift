@@ -21,6 +21,8 @@ final class SQLiteChanges {
     var dirty: DirtyLeaves
     /// What came to live and what went, of this transaction.
     var tally = Tally.Delta()
+    /// Whether this transaction has stored a record outside the mesh's own namespaces.
+    var hasApplicationRecords = false
     var keys: ChangedKeys
     /// Records that cuts took away, since it was asked.
     private var cutCount = 0
@@ -85,6 +87,7 @@ final class SQLiteChanges {
     func begin(wall: UInt64) {
         self.wall = wall
         tally = Tally.Delta()
+        hasApplicationRecords = false
     }
 
     private func apply(_ change: Change, _ db: Database) throws {

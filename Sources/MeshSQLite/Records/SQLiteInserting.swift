@@ -68,6 +68,7 @@ extension SQLiteChanges {
         _ record: NewRecord, of log: LogKey, to values: inout [SQLValue], _ db: Database
     ) throws {
         counters.advance(at: wall)
+        hasApplicationRecords = hasApplicationRecords || !record.log.scope.isOfMesh
         var place = RecordPlace(
             log: log, sequence: record.sequence, id: record.id, merge: record.merge.rawValue,
             gone: nil)

@@ -32,6 +32,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         var changes: SQLiteChanges?
         /// The start that is still to be written, because the disk was full when it was made.
         var unsaved: WriterLease?
+        var reserve: SpaceReserve?
     }
 
     /// Opens or creates the database.
@@ -61,7 +62,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         } catch { throw StoreError(translating: error) }
     }
 
-    func attach(_ observer: CorruptionGuard) throws {
+    func attach(_ observer: CorruptionGuard, reserve: SpaceReserve) throws {
+        writer.withLock { $0.reserve = reserve }
         try corruptionGuard.storeIfNil(observer).attach()
     }
 
@@ -126,7 +128,9 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     private func perform(
         _ transaction: RecordTransaction, _ lease: WriterLease
     ) throws -> Committed {
-        try writer.withLock { writer in
+        let reserve = writer.withLock { $0.reserve?.isScarce == true ? $0.reserve : nil }
+        if reserve?.isLogTooLong == true { checkpointIfPossible() }
+        return try writer.withLock { writer in
             guard let changes = writer.changes else { throw StoreError.closed }
             if watch.isFenced, let found = corruptionGuard.load()?.corruption { throw found.error }
             let before = changes.counters
@@ -134,7 +138,9 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 let committed = try pool.change { db in
                     if let unsaved = writer.unsaved { try SQLiteStart.save(unsaved, db) }
                     guard try SQLiteStart.holds(lease, db) else { throw StoreError.leaseLost }
-                    return try run(transaction, changes, db: db)
+                    let committed = try run(transaction, changes, db: db)
+                    if changes.hasApplicationRecords { try reserve?.check(db) }
+                    return committed
                 }
                 try corruptionGuard.load()?.checkPaths()
                 corruptionGuard.load()?.markLog()
@@ -258,6 +264,14 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 }
             }
         }
+    }
+
+    /// A busy reader or a full disk only postpones it, and corruption shows in the guard.
+    func checkpointIfPossible() {
+        guard let reserve = writer.withLock({ $0.reserve }),
+            !reserve.isScarce || (try? guarded { try pool.look(reserve.allowsCheckpoint) }) == true
+        else { return }
+        try? checkpoint()
     }
 
     /// Lends the writing connection, outside any transaction, while all other writes wait.

@@ -23,7 +23,8 @@ package struct SQLiteHost: Sendable {
 /// A server's store, rebuilt on opening if its database is corrupt.
 package struct RecoveringStore: NodeStorage {
     /// The disk counts as full below the first amount, until the second can be allocated.
-    private static let (lowSpace, sufficientSpace) = (64 << 10, 1 << 20)
+    private static let lowSpace = SpaceReserve.byteCount + (64 << 10)
+    private static let sufficientSpace = SpaceReserve.byteCount + (1 << 20)
 
     /// The open store.
     package let store: Store
@@ -54,7 +55,7 @@ package struct RecoveringStore: NodeStorage {
             let records = try SQLiteRecords(
                 path: path, trust: TrustDirectory(root: identity.root, own: identity.certificate),
                 seal: seal, hasThread: host.hasThread)
-            try records.attach(corruptionGuard)
+            try records.attach(corruptionGuard, reserve: SpaceReserve(files: files))
             let notes = try SQLiteNotes(path: path + "-notes", on: host.disk)
             return RecoveringStore(
                 store: try makeStore(records, notes), journal: journal,
@@ -117,10 +118,14 @@ package struct RecoveringStore: NodeStorage {
     package var needsRestart: Bool { corruption != nil && files.hasSpaceForRebuild }
 
     /// Probes the disk, does bounded housekeeping, and checkpoints if the store is idle.
+    ///
+    /// While space is scarce, it does not wait for an idle moment.
     package func maintain(isIdle: Bool) throws {
         probeDisk()
-        defer { if isIdle { checkpoint() } }
-        try housekeeper.run(isIdle: isIdle)
+        let isThorough = isIdle || SpaceReserve(files: files).isScarce
+        // A flipped bit can be corrected in the database file, but not in the write-ahead log.
+        defer { if isThorough, files.logSize > 0 { records.checkpointIfPossible() } }
+        try housekeeper.run(isThorough: isThorough)
     }
 
     /// Notices removed files and changes in free space without waiting for a write.
@@ -130,22 +135,14 @@ package struct RecoveringStore: NodeStorage {
         let statistics = store.statistics
         let isSuspect =
             statistics.isDiskFull.load(ordering: .relaxed) || files.freeSpace < Self.lowSpace
-        let isFull =
-            isSuspect && !files.disk.canAllocate(Self.sufficientSpace, beside: files.database)
+        let isFull = isSuspect && !hasSufficientSpace
         statistics.isOutOfSpace.store(isFull, ordering: .relaxed)
         statistics.isDiskFull.store(isFull, ordering: .relaxed)
     }
 
-    /// Moves the write-ahead log into the database file, where a flipped bit can be corrected.
-    private func checkpoint() {
-        guard files.logSize > 0, files.freeSpace > files.logSize || !needsToGrow else { return }
-        // A busy reader only postpones it, and corruption shows in `corruption`.
-        try? records.checkpoint()
-    }
-
-    /// Whether a checkpoint would extend the database file.
-    private var needsToGrow: Bool {
-        (try? records.read { try $0.byteCount() }) ?? .max > files.disk.size(of: files.database)
-            ?? 0
+    /// A trial allocation that is bound to fail would take the reserve for a moment.
+    private var hasSufficientSpace: Bool {
+        files.freeSpace >= Self.sufficientSpace
+            && files.disk.canAllocate(Self.sufficientSpace, beside: files.database)
     }
 }

@@ -6,7 +6,13 @@ internal import MeshRules
 
 /// Carries out the purge lists of one scope at this server. `PurgeRule` decides.
 struct PurgeSweep {
+    private typealias Step = (row: StoredRow, action: PurgeRule.Action)
+
     private static let restoresPerJob = 256
+    /// What one job may write to the write-ahead log. It has to fit on a disk that is nearly full.
+    private static let bytesPerJob = 2 << 20
+    /// The index pages that a row is assumed to change.
+    private static let overheadPerRow = 6 << 10
 
     let store: Store
     let scope: Scope
@@ -32,13 +38,29 @@ struct PurgeSweep {
                 }
                 let mayBeSpent = page.rows.isEmpty && scan.sealed[log.author] != nil
                 if !actions.isEmpty || page.hasEmptyCommits || mayBeSpent {
-                    try store.purge(.rows(log, page.range, actions))
+                    for part in Self.split(actions) {
+                        try store.purge(.rows(log, page.range, part))
+                    }
                 }
                 return true
             }
             if head.firstHole != nil { try store.purge(.forgetHoles(log, listed)) }
         }
         return isComplete
+    }
+
+    /// Returns at least one part, which may be empty.
+    private static func split(_ steps: [Step]) -> [[Step]] {
+        var (parts, byteCount): ([[Step]], Int) = ([[]], 0)
+        for step in steps {
+            if byteCount >= bytesPerJob {
+                parts.append([])
+                byteCount = 0
+            }
+            parts[parts.count - 1].append(step)
+            byteCount += step.row.bytes.count + overheadPerRow
+        }
+        return parts
     }
 
     /// Restores the rows that were hidden for lists which a revocation has cut off.
