@@ -39,6 +39,10 @@ class ManualChecks(unittest.TestCase):
         self.write("README.md", "`Sources/Documentation/` and `tools/gone --flag`\n")
         self.assertEqual(links.check_file_names(self.root), ["README.md:1: there is no tools/gone"])
 
+    def test_a_repeated_section_is_reported(self):
+        self.write("README.md", "## One\n### Limits\n## Two\n### Limits\n## One\n")
+        self.assertEqual(links.check_sections(self.root), ["README.md: repeated section 'One'"])
+
     def test_installed_pages_keep_links_to_pages_only(self):
         self.write("Sources/Main.swift", "")
         self.write("README.md", "[manual](Sources/Documentation/README.md), [`Main`](Sources/Main.swift)\n")

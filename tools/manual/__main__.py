@@ -24,7 +24,7 @@ def main() -> int:
 
     problems: list[str] = []
     if options.command in (None, "links"):
-        problems += links.check(TOP) + links.check_file_names(TOP)
+        problems += links.check(TOP) + links.check_file_names(TOP) + links.check_sections(TOP)
     if options.command in (None, "tables", "generate"):
         problems += tables.update(write=options.command == "generate")
     if options.command in (None, "tutorials"):

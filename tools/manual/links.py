@@ -2,6 +2,7 @@
 """Links between pages, in the repository and in a package. Links to other hosts are not followed."""
 
 import re
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
@@ -57,6 +58,16 @@ def check_file_names(root: Path) -> list[str]:
             if name and not any(root.glob(name[0].rstrip("/"))):
                 line = markdown.line_number(text, span.start())
                 problems.append(f"{page.relative_to(root)}:{line}: there is no {name[0]}")
+    return problems
+
+
+def check_sections(root: Path) -> list[str]:
+    """Report sections that a page has twice, as a bad merge leaves them."""
+    problems = []
+    for page in markdown.pages(root):
+        counts = Counter(re.findall(r"^## +(.*)$", markdown.without_blocks(page.read_text()), re.MULTILINE))
+        repeated = [title for title, count in counts.items() if count > 1]
+        problems += [f"{page.relative_to(root)}: repeated section '{title}'" for title in repeated]
     return problems
 
 
