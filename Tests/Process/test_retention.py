@@ -165,6 +165,18 @@ class Tombstones(Site):
         self.wait_for_keys("prices", ["changed", "deleted", "kept", "offline"], self.centre, site=None)
 
 
+class Revocation(Site):
+    def test_the_preview_warns_when_it_discards_purge_lists(self):
+        self.create("orders", "log", "--retain=3s")
+        self.start(self.shop)
+        self.wait_for_keys("orders", [], self.shop)
+        put_all(self.shop, "orders", ["a"])
+        self.wait_for_rows("orders", [], self.shop)
+        preview = ["revoke", "hq/centre", f"--keys={self.mesh.keys}", "--dry-run"]
+        self.assertNotIn("purge lists", self.shop.ctl(*preview).stderr)
+        self.assertIn("purge lists", self.shop.ctl(*preview, "--since=2020-01-01T00:00:00Z").stderr)
+
+
 class FullDisk(Site):
     def test_expiry_frees_a_disk_that_orders_have_filled(self):
         self.create("orders", "log")

@@ -5,6 +5,7 @@ import Foundation
 import MeshClient
 import MeshCore
 import MeshCrypto
+import MeshReplication
 import MeshTrust
 
 /// Takes a server out of the mesh, whether it agrees or not.
@@ -144,6 +145,12 @@ struct Revoke: AsyncParsableCommand {
         }
         if plan.logs.contains(where: { $0.through < $0.known }) {
             warn("! acknowledged records will be discarded")
+        }
+        let cut = plan.logs.filter { $0.through < $0.known }.compactMap { Scope($0.scope) }
+        if cut.contains(where: { $0.namespace == PurgeList.namespace }) {
+            warn(
+                "! purge lists will be discarded: a server that has been offline since before a deletion or an expiry can then bring the record back. Let such servers catch up first"
+            )
         }
     }
 }
