@@ -101,7 +101,8 @@ private final class DeafPeer: ChannelInboundHandler {
 }
 
 @Suite struct `A port for datagrams` {
-    @Test(.timeLimit(.minutes(1)))
+    // The limit includes the wait for a thread, which the other tests can hold for minutes.
+    @Test(.timeLimit(.minutes(10)))
     func `goes on sending after a datagram that the system refuses`() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let (heard, told) = AsyncStream.makeStream(of: [UInt8].self)
