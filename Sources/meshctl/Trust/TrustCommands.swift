@@ -149,7 +149,7 @@ struct Revoke: AsyncParsableCommand {
         let cut = plan.logs.filter { $0.through < $0.known }.compactMap { Scope($0.scope) }
         if cut.contains(where: { $0.namespace == PurgeList.namespace }) {
             warn(
-                "! purge lists will be discarded: a server that has been offline since before a deletion or an expiry can then bring the record back. Let such servers catch up first"
+                "! purge lists will be discarded: a server that has missed a deletion or an expiry can then bring the record back, even if it has caught up in the last 30 days. Omit --since unless the thief has written"
             )
         }
     }
