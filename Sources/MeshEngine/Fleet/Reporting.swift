@@ -6,17 +6,6 @@ internal import MeshLink
 package import MeshMembership
 internal import MeshTrust
 
-/// How this host is, as its shell sees it.
-package struct HostState: Sendable {
-    /// The program's version, for people.
-    package var program = ""
-    /// The disk of the records; nil where it could not be asked.
-    package var disk: ServerReport.Disk?
-
-    /// Nothing is known.
-    package init() {}
-}
-
 /// How much a store holds, and what is wrong with it.
 package struct Holdings: Sendable {
     /// How many records of each scope are known, the superseded among them.
@@ -133,11 +122,6 @@ extension Engine {
             counts.merge(entry.report.content.known) { max($0, $1) }
         }
         return counts.filter { !$0.key.isOfMesh && own.allows(.read, $0.key) }
-    }
-
-    /// How far peers agree that their clocks are before this host's; nil where it is well.
-    package var clockError: Duration? {
-        HostClock.error(by: links.values.compactMap(\.liveness.clockOffset))
     }
 
     /// Whether another process runs with this node's key.

@@ -53,6 +53,11 @@ struct HostClock {
 }
 
 extension Engine {
+    /// How far peers agree that their clocks are before this host's; nil where it is well.
+    package var clockError: Duration? {
+        HostClock.error(by: links.values.compactMap(\.liveness.clockOffset))
+    }
+
     /// Asks all peers what their clocks show where this host's has been set.
     mutating func look(atClock wall: UInt64, _ now: Instant) {
         guard clock.shows(wall, now: now) else { return }
