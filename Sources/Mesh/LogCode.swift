@@ -16,6 +16,8 @@ package enum LogCode: String, CaseIterable, Sendable {
     case fleetChanged = "fleet_changed"
     case fleetNotSaved = "fleet_not_saved"
     case memberChanged = "member_changed"
+    case gatewayBypassed = "gateway_bypassed"
+    case gatewayRestored = "gateway_restored"
     case clockCorrected = "clock_corrected"
     case addressTaken = "address_taken"
     case addressGiven = "address_given"
@@ -89,6 +91,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .approvalRefused, .approvalNotKept, .approvalWanted, .revoked, .ticketUsedTwice,
             .locked, .keyHanded:
             .trust
+        case .gatewayBypassed, .gatewayRestored: .links
         case .fleetChanged, .fleetNotSaved: .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
@@ -122,6 +125,8 @@ package enum LogCode: String, CaseIterable, Sendable {
             .settingsWrong:
             .error
         case .databaseRebuilt, .retryUnverified, .retentionFailed, .housekeepingFailed: .warning
+        case .gatewayBypassed: .warning
+        case .gatewayRestored: .notice
         case .backupSent: .notice
         case .backupFailed: .error
         case .fleetChanged: .notice
@@ -163,6 +168,8 @@ extension Notice {
         case .ticketUsedTwice: .ticketUsedTwice
         case .waitsForApproval: .approvalWanted
         case .keyHanded: .keyHanded
+        case .gatewayBypassed: .gatewayBypassed
+        case .gatewayRestored: .gatewayRestored
         }
     }
 }

@@ -271,6 +271,7 @@ public final class MeshNode: Sendable {
                 let roll = engine.membership.roll
                 let owned = partitions.update(engine.partitions, gateway: engine.membership.gateway)
                 contentLane.tick(roll.neighbours, gone: roll.gone, owned: owned)
+                post(.downloading(contentLane.downloads))
             case .neighbours(let continuation):
                 let linked = Set(engine.peers.map(\.certificate.node))
                 let site = engine.membership.members.filter {

@@ -58,8 +58,7 @@ package struct Engine: ~Copyable {
     var testimony = Testimony()
     /// Where an address that a peer tells may be; nil for anywhere.
     var networks: [IPNetwork]?
-    var farPath = FarPath()
-    var fitness = StoreFitness()
+    var gateway = GatewayRole()
     private var beacons: BeaconTimer
     /// When links are looked at next, where there are very many.
     private var nextLook = Instant(nanoseconds: 0)
@@ -110,16 +109,10 @@ package struct Engine: ~Copyable {
         case .linkUp(let id, let peer, let origin): linkUp(id, peer, origin: origin, now: now)
         case .linkDown(let id, let reason): linkDown(id, reason, now: now)
         case .message(let id, let bytes): receive(id, bytes, now: now)
-        case .progress(let id): progressed(id, now)
-        case .committed(let messages):
-            for message in messages {
-                noteSeen(message)
-                for commit in message.commits { acknowledgements.wrote(commit.header) }
-                push(message, from: nil, nil)
-                advanced(message.log, to: message.through)
-                track(message.log, to: message.through, from: nil, now)
-                if message.scope == NamespacePolicy.scope { policiesCame() }
-            }
+        case .progress(let id):
+            progressed(id, now)
+            noteTransfer(on: id, now)
+        case .committed(let messages): for message in messages { committed(message, now) }
         case .ingested(let id, let ticket, let outcome):
             ingested(id, ticket, outcome: outcome, now: now)
         case .compared(let id, let session, let result):
@@ -162,6 +155,7 @@ package struct Engine: ~Copyable {
         case .heardTwin: reporting.twinHeard = now
         case .host(let state): reporting.host = state
         case .looked(let holdings): looked(holdings, now)
+        case .downloading(let releases): gateway.downloading(releases, now: now)
         case .recalledDelivery(let logs):
             for log in logs { reporting.ledger.restore(log, now: now) }
         case .syncNow: for id in links.keys.sorted() { wantSync(id) }
@@ -172,6 +166,15 @@ package struct Engine: ~Copyable {
         performMembership(now)
         defer { effects = [] }
         return effects
+    }
+
+    private mutating func committed(_ message: CommitsMessage, _ now: Instant) {
+        noteSeen(message)
+        for commit in message.commits { acknowledgements.wrote(commit.header) }
+        push(message, from: nil, nil)
+        advanced(message.log, to: message.through)
+        track(message.log, to: message.through, from: nil, now)
+        if message.scope == NamespacePolicy.scope { policiesCame() }
     }
 
     mutating func emit(_ effect: Effect) { effects.append(effect) }
@@ -286,7 +289,7 @@ extension Engine {
         offerLosers(id, now)
         tellReports(to: id, now)
         // The neighbours hear at once that there is a link, before they compare over one of theirs.
-        if links[id]?.site != own.ticket.site { tellFarPath(now) }
+        if links[id]?.site != own.ticket.site { announceUplink(now) }
         if origin.dialled != nil { beginSync(id, now) }
     }
 
@@ -372,7 +375,7 @@ extension Engine {
         case .meteredReport(let age, let bytes):
             receive(id, report: bytes, age: age, isMetered: true, now)
         case .metered: links[id]?.meter()
-        case .delivered(let positions): receive(id, delivered: positions)
+        case .delivered(let positions): receive(id, delivered: positions, now)
         case .referral(let certificates): receive(id, referral: certificates, now)
         // The root document is settled before a link is one.
         case .root, .key, .noKey, .relay, .unknown: counters.add(.messageUnknown)

@@ -89,10 +89,6 @@ package struct EngineTuning: Sendable {
     package var nearFactor = 4
     /// How long a neighbour may take to answer on its link.
     package var nearPatience = Duration.seconds(5)
-    /// How long a gateway may be without a link to another site before it says so.
-    package var gatewayPatience = Duration.seconds(3)
-    /// How long a node that is not the gateway takes its broken path for broken.
-    package var gatewayPenance = Duration.seconds(60)
     /// A node of a large site with fewer links takes any neighbour.
     package var linksWanted = 4
     /// How old a link must be before it is closed because the rings do not ask for it.

@@ -75,6 +75,8 @@ package enum Input: Sendable {
     case host(HostState)
     /// How much is known here, and what is wrong with it.
     case looked(Holdings)
+    /// The bytes that have arrived of each release that may be downloaded now, by manifest.
+    case downloading([Digest: UInt64])
     /// How much of this site's logs the centre had confirmed before this process started.
     case recalledDelivery([StoredDelivery])
     /// An operator asks for a comparison with everyone.
@@ -278,6 +280,10 @@ package enum Notice: Sendable, CustomStringConvertible {
     case waitsForApproval(Certificate)
     /// A locked server has got its key.
     case keyHanded(Certificate)
+    /// This server uses its own link to the centre, because data stalled at the gateway.
+    case gatewayBypassed(name: String, reason: String)
+    /// A bypassed server has proven itself, and may be the gateway again.
+    case gatewayRestored(name: String)
 
     /// For a person.
     package var description: String {
@@ -292,6 +298,8 @@ package enum Notice: Sendable, CustomStringConvertible {
         case .ticketUsedTwice(let double): double.description
         case .keyHanded(let card):
             "Released the encryption key to the locked server \(card.ticket.site)/\(card.ticket.node)"
+        case .gatewayBypassed(let name, let reason): "Bypassing the gateway \(name): \(reason)"
+        case .gatewayRestored(let name): "\(name) works again and is no longer bypassed"
         case .waitsForApproval(let card):
             "\(card.ticket.site)/\(card.ticket.node) is waiting for approval (run: meshctl approve)"
         }

@@ -44,6 +44,8 @@ package struct Membership: Sendable {
     var linkedNodes: Set<NodeID> = []
     var unsettled: Set<NodeID> = []
     var knownGateway: NodeID?
+    /// The neighbours that this server has found to stall as gateways.
+    var bypassed: Set<NodeID> = []
     var named: [ShortID: NodeID] = [:]
     var early: EarlyWords
     var retellings: Retellings

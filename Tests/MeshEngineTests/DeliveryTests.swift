@@ -107,10 +107,10 @@ import Testing
         let (id, _) = bench.link(centre, dialled: true)
         _ = bench.give(.committed([write]))
         #expect(positions(bench.wait(1), to: id).isEmpty)
-        bench.engine.confirmBySync(id)
+        bench.engine.confirmBySync(id, bench.now)
         #expect(count(bench) == 1)
         bench.engine.noteSyncStart(id)
-        bench.engine.confirmBySync(id)
+        bench.engine.confirmBySync(id, bench.now)
         #expect(count(bench) == 0)
     }
 

@@ -13,41 +13,6 @@ private let start = Instant(nanoseconds: 0)
 private func value(_ result: Bool) -> Bool { result }
 private let tuning = EngineTuning()
 
-@Suite struct `The path to other sites` {
-    private var path = FarPath()
-
-    private mutating func judge(
-        _ seconds: Int, hasLink: Bool = false, isGateway: Bool = true, hasAddress: Bool = true
-    ) -> Presence.WAN? {
-        path.judge(
-            hasLink: hasLink, isGateway: isGateway, hasAddress: hasAddress, tuning,
-            now: start.advanced(by: .seconds(seconds)))
-    }
-
-    @Test mutating func `is broken for a gateway that has had no link for a while`() {
-        #expect(judge(0) == .untried)
-        #expect(judge(3) == nil)
-        #expect(judge(4) == .broken)
-        #expect(judge(5) == nil)
-        #expect(judge(6, hasLink: true) == .linked)
-    }
-
-    @Test mutating func `is not broken where there is no other site`() {
-        for second in 0..<100 { #expect(judge(second, hasAddress: false) != .broken) }
-    }
-
-    @Test mutating func `is tried again after a penance, and broken again after a fresh wait`() {
-        _ = judge(0)
-        #expect(judge(4) == .broken)
-        #expect(judge(10, isGateway: false) == nil)
-        #expect(judge(65, isGateway: false) == .untried)
-        #expect(judge(66) == .untried)
-        #expect(judge(67) == nil, "it waits anew")
-        #expect(judge(70) == .broken)
-        #expect(judge(71, isGateway: false) == nil, "its penance begins anew")
-    }
-}
-
 @Suite struct `A name` {
     @Test func `is held by the newest ticket, whoever shows it first`() throws {
         let mesh = try TestMesh()

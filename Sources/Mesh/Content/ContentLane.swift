@@ -33,6 +33,7 @@ final class ContentLane: Sendable {
         var farBytes: UInt64 = 0
         var nearBytes: UInt64 = 0
         var isBusy = true
+        var downloads: [Digest: UInt64] = [:]
     }
 
     private final class Flag: Sendable {
@@ -75,6 +76,9 @@ final class ContentLane: Sendable {
 
     /// Whether a transfer, an activation or a probe is under way, so ticks should be frequent.
     var isBusy: Bool { snapshot.withLock { $0.isBusy } }
+
+    /// The bytes that have arrived of each release that peers are expected to send now.
+    var downloads: [Digest: UInt64] { snapshot.withLock { $0.downloads } }
 
     /// For metrics, by their stable names.
     var counters: [String: UInt64] {
@@ -122,7 +126,8 @@ final class ContentLane: Sendable {
         let next = Snapshot(
             served: output.served ?? served, workerEvents: worker.events,
             exchangeEvents: worker.exchange.counters, farBytes: worker.exchange.farBytes,
-            nearBytes: worker.exchange.nearBytes, isBusy: worker.isBusy)
+            nearBytes: worker.exchange.nearBytes, isBusy: worker.isBusy,
+            downloads: worker.exchange.downloads.filter { worker.uploads[$0.key] == nil })
         // Before any probe starts, because a probe may request the new release over HTTP.
         snapshot.withLock { $0 = next }
         for link in output.linksToClose { around.connection(link)?.close() }

@@ -102,6 +102,11 @@ package struct ContentExchange: Sendable {
         fetches[manifest].map { ($0.bytesHere, $0.layout == nil ? .max : $0.missing) }
     }
 
+    /// The bytes that have arrived of each wanted release; empty outside the download hours.
+    package var downloads: [Digest: UInt64] {
+        isFarOpen ? fetches.mapValues { $0.bytesHere &+ UInt64($0.manifestBytes.count) } : [:]
+    }
+
     /// Places of a release that are not here, in order.
     package func missing(_ manifest: Digest) -> [Range<Int>] {
         guard let fetch = fetches[manifest] else { return [] }

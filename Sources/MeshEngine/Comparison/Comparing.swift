@@ -9,7 +9,8 @@ internal import MeshTrust
 extension Engine {
     /// Begins a comparison, if none goes on; only the end that dialled does.
     mutating func beginSync(_ id: LinkID, _ now: Instant) {
-        guard let link = links[id], let asking = link.asking, asking.isResting, mayCompare(id)
+        guard let link = links[id], let asking = link.asking, asking.isResting,
+            mayCompare(id, now)
         else { return }
         noteSyncStart(id)
         links[id]?.asking?.begin(now: now)

@@ -52,9 +52,9 @@ extension Engine {
     package func unsent(now: Instant) -> [Scope: PendingRecords]? {
         guard !own.ticket.isCentral, reporting.ledger.isComplete else { return nil }
         // A version 1 gateway passes on no confirmations.
-        let gateway = link(to: membership.gateway).flatMap { links[$0] }
+        let relay = link(to: membership.gateway).flatMap { links[$0] }
         let isDirect = links.values.contains { $0.peer.certificate.ticket.isCentral }
-        guard isDirect || gateway?.peer.wireVersion != 1 else { return nil }
+        guard isDirect || relay?.peer.wireVersion != 1 else { return nil }
         return reporting.ledger.backlog(now: now)
     }
 
@@ -93,8 +93,9 @@ extension Engine {
     }
 
     /// Adopts the positions that are ahead of ours, and answers those that are behind.
-    mutating func receive(_ id: LinkID, delivered positions: [LogName: UInt64]) {
+    mutating func receive(_ id: LinkID, delivered positions: [LogName: UInt64], _ now: Instant) {
         guard let peer = links[id]?.peer else { return }
+        if positions.isEmpty, isNeighbour(id) { return gateway.monitor.saturated(now: now) }
         let wasShared = everShared(with: peer)
         let positions = positions.filter {
             peer.certificate.allows(.read, $0.key.scope) || wasShared($0.key.scope)
@@ -106,9 +107,9 @@ extension Engine {
             }
             if !newer.isEmpty { send(id, .delivered(newer)) }
         } else if isCentral(id) {
-            confirm(positions, from: id)
+            confirm(positions, from: id, now)
         } else if isNeighbour(id) {
-            confirm(positions, from: id)
+            confirm(positions, from: id, now)
             let ours = reporting.ledger.confirmed
             sendConfirmed(positions.filter { ours[$0.key] ?? 0 > $0.value }.map(\.key), to: id)
         }
@@ -121,17 +122,20 @@ extension Engine {
         links[id]?.unsentAtSync = frontiers
     }
 
-    mutating func confirmBySync(_ id: LinkID) {
+    mutating func confirmBySync(_ id: LinkID, _ now: Instant) {
         guard let positions = links[id]?.unsentAtSync else { return }
         links[id]?.unsentAtSync = nil
         // A round does not cover a group that this site has left.
-        confirm(positions.filter { own.allows(.read, $0.key.scope) }, from: id)
+        confirm(positions.filter { own.allows(.read, $0.key.scope) }, from: id, now)
     }
 
-    private mutating func confirm(_ positions: [LogName: UInt64], from source: LinkID) {
+    private mutating func confirm(
+        _ positions: [LogName: UInt64], from source: LinkID, _ now: Instant
+    ) {
         var news: [LogName] = []
         for (log, end) in positions where reporting.ledger.confirm(log, through: end) {
             news.append(log)
+            gateway.monitor.progressed(.upload(log.scope), now: now)
         }
         // In a small site the gateway reaches every server itself.
         guard !news.isEmpty, isCentral(source) || membership.isWide else { return }

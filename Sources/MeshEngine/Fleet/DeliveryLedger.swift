@@ -18,7 +18,7 @@ package struct StoredDelivery: Sendable {
 
 /// Tracks which records of this site's logs the centre has not confirmed, and since when.
 ///
-/// The figures serve monitoring only. Nothing is deleted or acknowledged because of them.
+/// The figures serve monitoring and routing. Nothing is deleted or acknowledged because of them.
 struct DeliveryLedger {
     /// Consecutive records of a log, and when the first of them arrived.
     private struct Run {

@@ -44,7 +44,7 @@ extension Engine {
     // MARK: Speaking
 
     mutating func looked(_ holdings: Holdings, _ now: Instant) {
-        if holdings.isDiskFull { fitness.failed(now: now) }
+        if holdings.isDiskFull { gateway.uplink.storeFailed(now: now) }
         reporting.book.look(holdings.known, now: now)
         if let effect = takeUnsaved(now: now) { emit(effect) }
         let reported = reportedCounts(now)

@@ -24,8 +24,13 @@ extension Engine {
         if let need = links[id]?.parked.holds(message) {
             park(id, ticket, until: need, now: now)
         } else {
-            emit(.ingest(id, ticket))
+            ingest(id, ticket)
         }
+    }
+
+    private mutating func ingest(_ id: LinkID, _ ticket: IngestTicket) {
+        gateway.uplink.ingestSubmitted()
+        emit(.ingest(id, ticket))
     }
 
     mutating func ingested(
@@ -33,7 +38,11 @@ extension Engine {
     ) {
         let message = ticket.message
         let isNews = outcome.stored > 0 || outcome.hasAdvanced
-        if isNews { links[id]?.asking?.moved() }
+        gateway.uplink.ingestCompleted()
+        if isNews {
+            links[id]?.asking?.moved()
+            gateway.monitor.progressed(.download(message.scope), now: now)
+        }
         if outcome.hasPurged, links[id]?.peer.canPurge == false {
             links[id]?.descentPauses.pause(message.scope, now: now)
         }
@@ -125,7 +134,7 @@ extension Engine {
         switch refusal {
         case .badSignature, .malformed: strike(id, .records, now: now)
         case .unavailable:
-            fitness.failed(now: now)
+            gateway.uplink.storeFailed(now: now)
             wantSync(id)
         default: break
         }
@@ -220,7 +229,7 @@ extension Engine {
 
     private mutating func retry(_ isReady: (ParkedMessages.Need) -> Bool) {
         for id in linkIndex.parking.sorted() {
-            for ticket in links[id]?.parked.take(where: isReady) ?? [] { emit(.ingest(id, ticket)) }
+            for ticket in links[id]?.parked.take(where: isReady) ?? [] { ingest(id, ticket) }
             if links[id]?.parked.isEmpty != false { linkIndex.parking.remove(id) }
         }
     }
@@ -303,7 +312,7 @@ extension Engine {
         guard links[id] != nil else { return }
         let node = card.node
         let ready = links[id]?.parked.take { $0 == .certificate(node) } ?? []
-        for ticket in ready { emit(.ingest(id, ticket)) }
+        for ticket in ready { ingest(id, ticket) }
         // What one certificate did not allow another may: they add up.
         let isFreed = waits.free { log, cause in
             if case .blocked = cause { return log.author.node == node }

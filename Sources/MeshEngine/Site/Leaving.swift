@@ -89,7 +89,7 @@ extension Engine {
 
     /// All that both may read was proven to be equal.
     mutating func agreed(_ id: LinkID, _ node: NodeID, now: Instant) {
-        confirmBySync(id)
+        confirmBySync(id, now)
         exchanges[node]?.agreed(now: now)
         guard let link = links[id], !link.isToLeave else { return }
         if leaving.agreed(own, link.peer.certificate) { emit(.handedOver(.to(node))) }

@@ -5,59 +5,12 @@ internal import MeshDiscovery
 internal import MeshMembership
 internal import MeshTrust
 
-/// One node of a site carries its links to other sites; the others get everything from it.
+/// Chooses the servers to dial, and the links to give up.
 extension Engine {
-    /// Says how this node's path to other sites does, and gives way to the gateway once that works.
-    mutating func steer(_ now: Instant) {
-        tellFarPath(now)
-        keepOnePartition()
-        guard isRelieved else { return }
-        let home = own.ticket.site
-        let far = links.filter { $0.value.site != home }.keys.sorted()
-        for id in far { close(id, .otherGateway) }
-    }
-
-    /// Says how this node's path to other sites does, where that has changed.
-    mutating func tellFarPath(_ now: Instant) {
-        guard fitness.isFit(now: now) else {
-            farPath = FarPath()
-            return membership.declare(wan: .broken, now: now)
-        }
-        let home = own.ticket.site
-        let wan = farPath.judge(
-            hasLink: links.contains { $0.value.site != home },
-            isGateway: membership.gateway == own.node, hasAddress: hasFarAddresses, tuning,
-            now: now)
-        if let wan { membership.declare(wan: wan, now: now) }
-    }
-
-    /// Whether another server keeps the site's links to others. One whose records are sealed links
-    /// with the centre all the same until that keeps its key: with the site's power off nobody else
-    /// has it.
-    private var isRelieved: Bool {
-        membership.isRelieved && (keeping.own == nil || keeping.isWithCentre)
-    }
-
-    /// Whether a link is to stay, so that what is compared over it is not compared twice. One that
-    /// is not is closed within a moment; one that stays after all is compared over then.
-    func mayCompare(_ id: LinkID) -> Bool { links[id]?.site == own.ticket.site || !isRelieved }
-
-    private var hasFarAddresses: Bool {
-        let home = own.ticket.site
-        for target in dials.known {
-            if let node = target.node {
-                if let member = membership.member(node), member.site != home { return true }
-            } else if target.rung == .seed, target.lastFailure?.cause != .ownAddress {
-                return true
-            }
-        }
-        return false
-    }
-
     /// Dials what is due; other sites only as their gateway, and each of them once.
     mutating func dial(_ now: Instant) {
         guard dials.mayBeDue(now: now) else { return }
-        let isRelieved = isRelieved
+        let isRelieved = isRelieved(now)
         let home = own.ticket.site
         let (members, gone) = (membership, revoked)
         let linkedSites = Set(links.values.map(\.site).filter { $0 != home })

@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Something that a server is waiting for and that has to cross the WAN.
+enum Demand: Hashable, Comparable, CustomStringConvertible {
+    /// The gateway answers promptly on a replication link, and the centre answers the gateway.
+    case route
+    /// The centre confirms the site's records.
+    case upload(Scope)
+    /// Records arrive that other servers report.
+    case download(Scope)
+    /// The files of a release arrive.
+    case release(Digest)
+    /// A signed report of the centre arrives. Without one, missing records would go unnoticed.
+    case centreReport
+
+    /// How long it may make no progress. A gateway reads its own copy of a release's unchanged
+    /// files before it passes on the first chunk.
+    var timeout: Duration {
+        if case .release = self { .seconds(20) } else { .seconds(12) }
+    }
+
+    var description: String {
+        switch self {
+        case .route: "there is no working route through it"
+        case .upload(let scope): "the centre does not confirm the records of \(scope)"
+        case .download(let scope): "the records of \(scope) do not arrive"
+        case .release: "the files of a release do not arrive"
+        case .centreReport: "the centre's reports do not arrive"
+        }
+    }
+}

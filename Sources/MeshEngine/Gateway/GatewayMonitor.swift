@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Decides whether a server may rely on its gateway, from evidence that data flows through it.
+///
+/// A stall starts a trial, in which the server dials the centre itself. If that gets the data
+/// moving, the gateway is at fault and is bypassed until it has proven itself. If not, the fault
+/// is elsewhere, and the second link goes again. `MembershipProtocol` has the rules.
+struct GatewayMonitor {
+    struct Observation {
+        /// The neighbour that this server relies on; nil if it relies on none.
+        var gateway: NodeID?
+        var demands: Set<Demand> = []
+        /// Whether this server has its own link to the centre.
+        var hasUplink: Bool = false
+        /// Whether the gateway's traffic is relayed by other neighbours, as in a large site.
+        var isIndirect: Bool = false
+    }
+
+    /// What is known of a neighbour that is bypassed.
+    enum Evidence {
+        /// It has left the site or stopped, so the election ignores it anyway.
+        case absent
+        case unresponsive
+        case responsive
+        /// It is responsive, and the report that it made at this time shows no missing record.
+        case inSync(Instant)
+    }
+
+    enum Event: Equatable {
+        case bypassed(NodeID, Demand)
+        case restored(NodeID)
+    }
+
+    private struct Trial {
+        let gateway: NodeID
+        var demands: Set<Demand>
+        /// The demands that have made progress since the last step.
+        var advanced: Set<Demand> = []
+        var hasUplink: Bool = false
+    }
+
+    private static let interval: Duration = .seconds(1)
+    /// A longer gap between steps means that this process did not run, which is not the gateway's
+    /// fault.
+    private static let gapMax: Duration = .seconds(5)
+    /// The gateway's progress notices do not reach a server without a link to it.
+    private static let indirectFactor: Int = 6
+
+    private var detector: StallDetector = StallDetector()
+    private var gateway: NodeID?
+    private var trial: Trial?
+    private var lastStep: Instant?
+    private var holdDowns: [NodeID: HoldDown] = [:]
+    /// The neighbours that are bypassed, and since when.
+    private(set) var bypassed: [NodeID: Instant] = [:]
+
+    /// Whether this server needs its own link, whoever is the gateway.
+    var isInTrial: Bool { trial != nil }
+
+    /// Whether a trial or a bypass is under way.
+    var isActive: Bool { trial != nil || !bypassed.isEmpty }
+
+    func isDue(now: Instant) -> Bool { lastStep.map { now.since($0) >= Self.interval } ?? true }
+
+    mutating func progressed(_ demand: Demand, now: Instant) {
+        detector.progressed(demand, now: now)
+        if trial?.demands.contains(demand) == true { trial?.advanced.insert(demand) }
+    }
+
+    mutating func saturated(now: Instant) { detector.saturated(now: now) }
+
+    mutating func step(
+        _ observation: Observation, evidence: [NodeID: Evidence], now: Instant
+    ) -> [Event] {
+        let wasPaused: Bool = lastStep.map { now.since($0) > Self.gapMax } ?? false
+        lastStep = now
+        detector.observe(observation.demands, now: now)
+        if wasPaused || (trial == nil && observation.gateway != gateway) {
+            detector.restart(now: now)
+        }
+        gateway = observation.gateway
+        let restored: [Event] = review(evidence, now: now)
+        if let trial {
+            return restored + advance(trial, hasUplink: observation.hasUplink, now: now)
+        }
+        let factor: Int = observation.isIndirect ? Self.indirectFactor : 1
+        let stalled: Set<Demand> = detector.stalled(factor: factor, now: now)
+        if let gateway, !stalled.isEmpty { trial = Trial(gateway: gateway, demands: stalled) }
+        return restored
+    }
+
+    /// Ends a trial without a verdict, when the election has taken the matter over.
+    mutating func cancelTrial(of isCancelled: (NodeID) -> Bool) {
+        if let trial, isCancelled(trial.gateway) { self.trial = nil }
+    }
+
+    private mutating func advance(_ current: Trial, hasUplink: Bool, now: Instant) -> [Event] {
+        var next: Trial = current
+        let met: Set<Demand> = current.demands.filter {
+            current.advanced.contains($0) || !detector.isOpen($0)
+        }
+        next.advanced = []
+        if hasUplink, !current.hasUplink { detector.restart(now: now) }
+        next.hasUplink = hasUplink
+        // An own link is a working route by itself.
+        if hasUplink, let demand = met.union(current.demands.intersection([.route])).min() {
+            trial = nil
+            bypassed[current.gateway] = now
+            holdDowns[current.gateway, default: HoldDown()].failed(now: now)
+            return [.bypassed(current.gateway, demand)]
+        }
+        next.demands.subtract(met)
+        if hasUplink {
+            for demand in next.demands.intersection(detector.stalled(now: now)) {
+                detector.mute(demand, now: now)
+                next.demands.remove(demand)
+            }
+        }
+        trial = next.demands.isEmpty ? nil : next
+        return []
+    }
+
+    /// Ends the bypass of each neighbour that was responsive for a whole hold-down period and has
+    /// caught up. A download that has begun on this server's link finishes there.
+    private mutating func review(_ evidence: [NodeID: Evidence], now: Instant) -> [Event] {
+        var events: [Event] = []
+        for (node, since) in bypassed.sorted(by: { $0.key < $1.key }) {
+            switch evidence[node] ?? .absent {
+            case .absent: bypassed[node] = nil
+            case .unresponsive: holdDowns[node]?.extend(now: now)
+            case .responsive: break
+            case .inSync(let reported):
+                guard reported > since, holdDowns[node]?.isOver(now: now) == true,
+                    !detector.awaitsRelease
+                else { break }
+                bypassed[node] = nil
+                events.append(.restored(node))
+            }
+        }
+        return events
+    }
+}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Finds the demands that have stopped making progress. It knows nothing of causes.
+struct StallDetector {
+    /// A saturated link excuses a demand for this long, in which 64 kbit/s carry two messages of
+    /// the largest size.
+    private static let saturationMax: Duration = .seconds(300)
+    private static let shortestMute: Duration = .seconds(300)
+    private static let longestMute: Duration = .seconds(4 * 3600)
+
+    private struct Wait {
+        var lastProgress: Instant
+        var mute: (until: Instant, period: Duration)?
+    }
+
+    private var waits: [Demand: Wait] = [:]
+    private var lastSaturated: Instant?
+
+    /// Replaces the open demands. Those that were open already keep their timers.
+    mutating func observe(_ demands: Set<Demand>, now: Instant) {
+        waits = waits.filter { demands.contains($0.key) }
+        for demand in demands where waits[demand] == nil { waits[demand] = Wait(lastProgress: now) }
+    }
+
+    func isOpen(_ demand: Demand) -> Bool { waits[demand] != nil }
+
+    /// Whether a release is wanted that some route may still deliver.
+    var awaitsRelease: Bool {
+        waits.contains { if case .release = $0.key { $0.value.mute == nil } else { false } }
+    }
+
+    mutating func progressed(_ demand: Demand, now: Instant) { waits[demand]?.lastProgress = now }
+
+    /// The WAN link is moving a backlog of records, so a second link would only compete with it.
+    mutating func saturated(now: Instant) { lastSaturated = now }
+
+    /// Gives every demand its full timeout again.
+    mutating func restart(now: Instant) {
+        for demand in waits.keys { progressed(demand, now: now) }
+    }
+
+    /// Ignores a demand for a period that doubles each time, as long as the demand stays open.
+    mutating func mute(_ demand: Demand, now: Instant) {
+        let last: Duration? = waits[demand]?.mute?.period
+        let period: Duration = last.map { min($0 * 2, Self.longestMute) } ?? Self.shortestMute
+        waits[demand]?.mute = (now.advanced(by: period), period)
+    }
+
+    /// - Parameter factor: multiplies every timeout.
+    func stalled(factor: Int = 1, now: Instant) -> Set<Demand> {
+        let stalled = waits.filter { demand, wait in
+            guard wait.mute.map({ $0.until <= now }) ?? true else { return false }
+            var since: Instant = wait.lastProgress
+            if let lastSaturated, demand != .route {
+                since = min(max(since, lastSaturated), since.advanced(by: Self.saturationMax))
+            }
+            return now.since(since) > demand.timeout * factor
+        }
+        return Set(stalled.keys)
+    }
+}

@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshMembership
+import MeshTesting
+import Testing
+
+@testable import MeshEngine
+
+private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds) * 1_000_000_000) }
+
+@Suite struct `A hold-down` {
+    @Test func `doubles with each relapse, up to a limit, and is forgotten after a quiet time`() {
+        var holdDown = HoldDown()
+        var now = 0
+        for period in [30, 60, 120, 240, 480, 900, 900] {
+            for _ in 0..<3 { holdDown.failed(now: at(now)) }
+            #expect(!holdDown.isOver(now: at(now + period - 1)))
+            now += period
+            #expect(holdDown.isOver(now: at(now)))
+        }
+        holdDown.failed(now: at(now + 900))
+        #expect(holdDown.isOver(now: at(now + 930)))
+    }
+}
+
+@Suite struct `An uplink` {
+    private var uplink = Uplink()
+
+    private mutating func state(
+        _ second: Int, hasLink: Bool = false, needsLink: Bool = true
+    ) -> Presence.WAN {
+        uplink.checkIngestDelay(now: at(second))
+        return uplink.state(hasLink: hasLink, needsLink: needsLink, now: at(second))
+    }
+
+    @Test mutating func `is broken from three seconds without a link until the next link`() {
+        #expect(state(0) == .untried)
+        #expect(state(3) == .untried)
+        #expect(state(4) == .broken)
+        #expect(!uplink.mayReclaim(now: at(33)))
+        #expect(uplink.mayReclaim(now: at(34)))
+        #expect(state(500, needsLink: false) == .broken)
+        #expect(state(501, hasLink: true) == .linked)
+    }
+
+    @Test mutating func `is not broken where no link is needed`() {
+        for second in 0..<100 { #expect(state(second, needsLink: false) == .untried) }
+    }
+
+    @Test mutating func `is broken by a store that falls behind, although it makes progress`() {
+        for _ in 0..<100 { uplink.ingestSubmitted() }
+        for second in 0...15 {
+            #expect(state(second, hasLink: true) == .linked)
+            uplink.ingestCompleted()
+        }
+        #expect(state(16, hasLink: true) == .broken)
+        for _ in 16..<100 { uplink.ingestCompleted() }
+        #expect(state(45, hasLink: true) == .broken)
+        #expect(state(46, hasLink: true) == .linked)
+    }
+
+    @Test mutating func `is not broken by a queue that is never empty but moves`() {
+        for _ in 0..<5 { uplink.ingestSubmitted() }
+        for second in 0..<100 {
+            #expect(state(second, hasLink: true) == .linked)
+            uplink.ingestSubmitted()
+            uplink.ingestCompleted()
+        }
+    }
+}
+
+@Suite struct `A server behind a gateway` {
+    private static let gateway: NodeID = TestMesh.bytes(1, 1)
+    private static let orders = Demand.upload(Scope("orders@site/s1")!)
+    private static let prices = Demand.download(Scope("prices@all")!)
+    private static let release = Demand.release(TestMesh.bytes(2, 2))
+
+    private var monitor = GatewayMonitor()
+    private var seen = GatewayMonitor.Observation(gateway: Self.gateway)
+    private var evidence: (Instant) -> GatewayMonitor.Evidence = { .inSync($0) }
+    private var events: [GatewayMonitor.Event] = []
+    private var now = 0
+
+    /// Returns the number of seconds for which the server wanted a link of its own.
+    @discardableResult
+    private mutating func run(
+        _ seconds: Int, each: (inout GatewayMonitor, Instant) -> Void = { _, _ in }
+    ) -> Int {
+        var direct = 0
+        for _ in 0..<seconds {
+            now += 1
+            each(&monitor, at(now))
+            events += monitor.step(seen, evidence: [Self.gateway: evidence(at(now))], now: at(now))
+            if monitor.isActive { direct += 1 }
+        }
+        return direct
+    }
+
+    private mutating func stallAndBypass(_ demand: Demand = Self.orders) {
+        (seen.demands, seen.hasUplink) = ([demand], false)
+        while !monitor.isInTrial { run(1) }
+        (seen.demands, seen.hasUplink) = ([], true)
+        run(1)
+    }
+
+    @Test(arguments: [(orders, 12), (prices, 12), (release, 20), (.route, 12), (.centreReport, 12)])
+    mutating func `dials when a demand stalls, and bypasses if that helps`(
+        demand: Demand, timeout: Int
+    ) {
+        seen.demands = [demand]
+        #expect(run(timeout + 1) == 0)
+        #expect(run(1) == 1)
+        #expect(events.isEmpty)
+        seen.hasUplink = true
+        run(1) { $0.progressed(demand, now: $1) }
+        #expect(events == [.bypassed(Self.gateway, demand)])
+        #expect(!monitor.isInTrial)
+    }
+
+    @Test mutating func `waits as long as a demand makes progress`() {
+        seen.demands = [Self.orders]
+        #expect(run(1000) { $0.progressed(Self.orders, now: $1) } == 0)
+    }
+
+    @Test mutating func `does not take one scope's progress for another's`() {
+        seen.demands = [Self.orders, Self.prices]
+        #expect(run(14) { $0.progressed(Self.prices, now: $1) } == 1)
+    }
+
+    @Test mutating func `waits for a saturated link, but not for ever`() {
+        seen.demands = [Self.orders]
+        #expect(run(300) { $0.saturated(now: $1) } == 0)
+        #expect(run(20) { $0.saturated(now: $1) } > 0)
+    }
+
+    @Test mutating func `does not blame the gateway for its own pause`() {
+        seen.demands = [Self.orders]
+        run(1)
+        now += 600
+        #expect(run(12) == 0)
+    }
+
+    @Test mutating func `seldom holds a second link to a centre that is itself at fault`() {
+        (seen.demands, seen.hasUplink) = ([Self.orders], true)
+        #expect((1...200).contains(run(86_400)))
+        #expect(events.isEmpty)
+    }
+
+    @Test mutating func `still notices a new stall while it ignores a hopeless one`() {
+        (seen.demands, seen.hasUplink) = ([Self.orders], true)
+        run(60)
+        #expect(!monitor.isInTrial)
+        seen.demands.insert(Self.prices)
+        #expect(run(14) == 1)
+    }
+
+    @Test mutating func `blames nobody when the data moves before its own dial succeeds`() {
+        seen.demands = [Self.orders]
+        #expect(run(100) > 80)
+        seen.demands = []
+        #expect(run(1) == 0)
+        #expect(events.isEmpty)
+    }
+
+    @Test mutating func `steps back after a hold-down that each relapse doubles`() {
+        for period in [30, 60, 120] {
+            stallAndBypass()
+            #expect(run(period) == period - 1)
+            #expect(events.last == .restored(Self.gateway))
+        }
+    }
+
+    @Test mutating func `steps back only on evidence that is newer than the stall`() {
+        stallAndBypass()
+        for withheld in [GatewayMonitor.Evidence.responsive, .inSync(at(1)), .unresponsive] {
+            evidence = { _ in withheld }
+            #expect(run(1000) == 1000)
+        }
+        evidence = { .inSync($0) }
+        #expect(run(30) == 29)
+    }
+
+    @Test mutating func `finishes a download before it steps back`() {
+        stallAndBypass(Self.release)
+        (seen.gateway, seen.demands) = (nil, [Self.release])
+        #expect(run(1000) == 1000)
+        seen.demands = []
+        #expect(run(1) == 0)
+    }
+}
