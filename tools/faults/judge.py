@@ -1,0 +1,208 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rules that compare the servers' claims with the truth. They do no I/O."""
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from enum import Enum, StrEnum, auto
+
+from .claims import EVERYONE, Answer, Aspect, Claim, claims_of, site_of
+
+CENTRE = "hq/centre"
+ACCUSATION = re.compile(r"disk_|clock_|certificate_|content_failed|locked|damaged|database_|replaced|revoked|copied|forked")
+"""Issue codes that place a fault in the server itself. The others can be the effect of a fault elsewhere."""
+
+
+class Harm(Enum):
+    """What a fault does to its targets."""
+
+    NONE = auto()
+    """Nothing is wrong, so no view may raise an alarm."""
+    MASKED = auto()
+    """Another path exists. All data must flow, and views may report the target or call it well."""
+    AILING = auto()
+    """Records must flow, and no view may call the target well."""
+    OUTDATED = auto()
+    """Like AILING, but only releases are affected. A shop does not observe the centre's releases."""
+    SLOWED = auto()
+    """The target may keep up or not. What arrives decides whether it is well."""
+    BROKEN = auto()
+    """The target need not replicate, and no view may call it well."""
+    ISOLATED = auto()
+    """No packet passes between the targets and the other servers."""
+
+
+class Kind(StrEnum):
+    FALSE_GREEN = "false green"
+    FALSE_RED = "false red"
+    UNEXPLAINED = "cause not named"
+
+
+@dataclass(frozen=True)
+class Finding:
+    kind: Kind
+    view: str
+    observer: str
+    subject: str
+    detail: str = field(compare=False)
+
+    def __str__(self) -> str:
+        return f"{self.kind}: '{self.view}' at {self.observer} {self.detail}"
+
+
+@dataclass(frozen=True)
+class Truth:
+    """The injected fault, and what the checker has observed."""
+
+    members: frozenset[str]
+    harm: Harm = Harm.NONE
+    targets: frozenset[str] = frozenset()
+    cause: str = ""
+    """A pattern for the part at fault, which `why` must name."""
+    stuck: Mapping[str, str] = field(default_factory=dict)
+    """The servers whose order, price or release has not arrived, and which it is."""
+    refusing: Mapping[str, str] = field(default_factory=dict)
+    """The servers at which a client cannot write, and why."""
+    outdated: frozenset[str] = frozenset()
+    """The servers that do not serve the newest release."""
+
+    def has(self, server: str, *harms: Harm) -> bool:
+        return server in self.targets and self.harm in harms
+
+    def are_severed(self, one: str, other: str) -> bool:
+        return self.harm is Harm.ISOLATED and (one in self.targets) != (other in self.targets)
+
+    def has_path(self, server: str) -> bool:
+        """Whether records must flow between the server and the centre."""
+        return not any(self.has(end, Harm.SLOWED, Harm.BROKEN, Harm.ISOLATED) for end in (server, CENTRE))
+
+    def must_get_releases(self, server: str) -> bool:
+        return self.has_path(server) and not self.has(server, Harm.AILING, Harm.OUTDATED)
+
+    def is_visible(self, server: str, observer: str) -> bool:
+        """Whether the server's fault is of a kind that the observer has to report."""
+        return server != CENTRE or observer == CENTRE or self.harm is not Harm.OUTDATED
+
+
+def is_in_scope(server: str, observer: str) -> bool:
+    """The centre reports on every server, and a shop on its own servers and the centre."""
+    return CENTRE in (server, observer) or site_of(server) == site_of(observer)
+
+
+def judge(answers: Iterable[Answer], truth: Truth) -> list[Finding]:
+    """Everything that must be right once the views have had their time to notice."""
+    answers = list(answers)
+    findings = list(_unexplained(answers, truth))
+    for claim in (claim for answer in answers for claim in claims_of(answer)):
+        if claim.is_well:
+            findings += _false_greens(claim, truth)
+        if reason := _why_false_red(claim, truth):
+            findings.append(_finding(Kind.FALSE_RED, claim, claim.subject, reason))
+    return list(dict.fromkeys(findings))
+
+
+def false_accusations(answers: Iterable[Answer], truth: Truth) -> list[Finding]:
+    """What no delay excuses: a fault of its own, attributed to a server that never had one."""
+    claims = (claim for answer in answers for claim in claims_of(answer))
+    return [_finding(Kind.FALSE_RED, c, c.subject, "it has no such fault") for c in claims if _accuses(c, truth)]
+
+
+def _finding(kind: Kind, claim: Claim, subject: str, reason: str) -> Finding:
+    view = f"{claim.answer.view} {claim.answer.about}".strip()
+    about = "" if subject == EVERYONE else f" of {subject}"
+    return Finding(kind, view, claim.answer.observer, subject, f'said "{claim.said}"{about}, but {reason}')
+
+
+def _subjects(claim: Claim, truth: Truth) -> list[str]:
+    return sorted(server for server in truth.members if claim.subject in (server, site_of(server), EVERYONE))
+
+
+def _false_greens(claim: Claim, truth: Truth) -> Iterator[Finding]:
+    observer = claim.answer.observer
+    for server in _subjects(claim, truth):
+        if is_in_scope(server, observer) and (reason := _why_unwell(server, claim.aspect, observer, truth)):
+            yield _finding(Kind.FALSE_GREEN, claim, server, reason)
+
+
+def _why_unwell(server: str, aspect: Aspect, observer: str, truth: Truth) -> str | None:
+    refusal = f"it took no write ({truth.refusing[server]})" if server in truth.refusing else None
+    if aspect is Aspect.READINESS:
+        return refusal
+    if aspect is Aspect.CONTENT:
+        # An observer that is cut off cannot know of a newer release.
+        is_known = not truth.are_severed(observer, CENTRE) and (server != CENTRE or observer == CENTRE)
+        return "it does not serve the newest release" if is_known and server in truth.outdated else None
+    if not truth.is_visible(server, observer):
+        return None
+    if truth.has(server, Harm.AILING, Harm.OUTDATED, Harm.BROKEN):
+        return "it has the fault"
+    if truth.are_severed(server, observer) or truth.are_severed(server, CENTRE):
+        return "it is cut off"
+    return refusal or truth.stuck.get(server)
+
+
+def _accuses(claim: Claim, truth: Truth) -> bool:
+    is_suspect = claim.subject in truth.targets and truth.harm is not Harm.NONE
+    return not claim.is_well and not is_suspect and ACCUSATION.match(claim.code) is not None
+
+
+def _why_false_red(claim: Claim, truth: Truth) -> str | None:
+    observer = claim.answer.observer
+    # An alarm about an address, a scope or a former member stands for the whole mesh.
+    subjects = _subjects(claim, truth) or sorted(truth.members)
+    if claim.subject in truth.members and not is_in_scope(claim.subject, observer):
+        return "a shop reports only on its own servers and the centre"
+    if claim.is_well:
+        return None
+    if _accuses(claim, truth):
+        return "it has no such fault"
+    if claim.aspect is Aspect.READINESS:
+        is_excused = observer in truth.refusing or truth.has(observer, Harm.AILING, Harm.SLOWED, Harm.BROKEN)
+        return None if is_excused else "it takes writes"
+    if claim.code == "away" and all(_are_in_contact(server, observer, truth) for server in subjects):
+        return "it is running and reachable"
+    if all(_is_healthy(server, observer, truth) for server in subjects):
+        return "it is healthy" if claim.subject != EVERYONE else "the mesh is healthy"
+    return None
+
+
+def _are_in_contact(server: str, observer: str, truth: Truth) -> bool:
+    is_impaired = any(truth.has(end, Harm.SLOWED, Harm.BROKEN) for end in (server, observer))
+    return not is_impaired and not truth.are_severed(server, observer)
+
+
+def _is_healthy(server: str, observer: str, truth: Truth) -> bool:
+    """Whether the server has no fault, its data flows, and the observer is in a position to know that."""
+    if truth.harm is Harm.NONE:
+        return server not in truth.stuck and server not in truth.refusing
+    if server in truth.targets or server in truth.stuck or server in truth.refusing or not truth.has_path(server):
+        return False
+    if server == CENTRE and not any(truth.has_path(other) for other in truth.members - {CENTRE}):
+        return False  # It truly has no working link.
+    return not truth.are_severed(server, observer) and not truth.has(observer, Harm.SLOWED)
+
+
+def _unexplained(answers: list[Answer], truth: Truth) -> Iterator[Finding]:
+    """Every server must explain a host's fault. A network fault is visible only to the hosts that it affects."""
+    if not truth.cause:
+        return
+    explanations = [answer for answer in answers if answer.view in ("why", "/v1/why")]
+    if truth.harm in (Harm.MASKED, Harm.ISOLATED):
+        explanations = [answer for answer in explanations if answer.observer in truth.targets]
+        if any(re.search(truth.cause, _explanation(answer), re.IGNORECASE) for answer in explanations):
+            return
+    else:
+        explanations = [a for a in explanations if a.about in truth.targets and truth.is_visible(a.about, a.observer)]
+    for answer in explanations:
+        if not re.search(truth.cause, _explanation(answer), re.IGNORECASE):
+            detail = f'said "{_explanation(answer)}", which does not match /{truth.cause}/'
+            yield Finding(Kind.UNEXPLAINED, f"{answer.view} {answer.about}", answer.observer, answer.about, detail)
+
+
+def _explanation(answer: Answer) -> str:
+    try:
+        body = json.loads(answer.text)
+    except ValueError:
+        return answer.text.strip() or "nothing"
+    return "; ".join(body[key] for key in ("code", "detail", "next") if body.get(key))

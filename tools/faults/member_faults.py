@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Servers that are locked, replaced, revoked, restored or copied."""
+
+import shutil
+import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from .bed import Bed
+from .host import Host
+from .row import Proof, Scene
+
+
+def _own_id(host: Host) -> str:
+    return str(host.admin("GET", "/v1/status").json()["id"])
+
+
+def _peers(host: Host) -> list[Any]:
+    return list(host.admin("GET", "/v1/peers").json()["peers"])
+
+
+def _copy_data(source: Path, target: Path) -> None:
+    shutil.copytree(source, target, symlinks=True, ignore=shutil.ignore_patterns("*.sock"))
+
+
+def _await_refill(it: Scene) -> None:
+    def is_filled() -> bool:
+        has_records = it.host.status_of("/v1/records/prices/item-1") == it.host.status_of("/readyz") == 200
+        return has_records and it.checker.served_release(it.host) == it.checker.newest_release
+
+    assert it.bed.wait(is_filled, 60), f"{it.host.full_name} did not refill in 60 s"
+
+
+def seal_shop(bed: Bed) -> None:
+    bed.sealed = True
+
+
+@contextmanager
+def locked(it: Scene) -> Iterator[Proof]:
+    """All servers of an encrypted shop restart, and wait for the centre's operator."""
+    for host in it.targets:
+        host.stop()
+    for host in it.targets:
+        host.start(wait=False)
+
+    def is_locked(host: Host) -> bool:
+        return "locked" in host.log.read_text() and host.status_of("/v1/records/prices/item-1") != 200
+
+    yield lambda: all(map(is_locked, it.targets))
+    it.bed.centre.ctl("unlock", it.host.full_name, f"--confirm={it.host.name}")
+
+
+@contextmanager
+def replaced(it: Scene) -> Iterator[Proof]:
+    """The server dies with its disk, and a new one takes over its name and address."""
+    old, ticket = _own_id(it.host), it.bed.sandbox.path / "replacement.ticket"
+    it.host.stop(signal.SIGKILL)
+    shutil.rmtree(it.host.data)
+    options = f"--keys={it.bed.mesh.keys}", f"--out={ticket}", f"--confirm={it.host.name}"
+    it.bed.others(it.host)[0].ctl("replace", it.host.full_name, *options)
+    it.host.ctl("join", ticket, f"--data={it.host.data}")
+    it.host.start()
+    _await_refill(it)
+    yield lambda: _own_id(it.host) != old
+
+
+@contextmanager
+def revoked(it: Scene) -> Iterator[Proof]:
+    """The server is stolen, and revoked at the centre."""
+    old = _own_id(it.host)
+    it.host.stop(signal.SIGKILL)
+    it.bed.hosts.remove(it.host)
+    it.bed.centre.ctl("revoke", it.host.full_name, f"--keys={it.bed.mesh.keys}", f"--confirm={it.host.name}")
+    yield lambda: any(peer["id"] == old and peer["state"] == "revoked" for peer in _peers(it.bed.centre))
+
+
+@contextmanager
+def restored(it: Scene) -> Iterator[Proof]:
+    """The server goes on from an older image of its disk."""
+    image = it.bed.sandbox.path / "image"
+    it.host.stop()
+    _copy_data(it.host.data, image)
+    it.host.start()
+    later = it.checker.send(release=False).deliveries
+    has_later_writes = it.bed.wait(lambda: later and all(delivery.arrived for delivery in later), 60)
+    it.host.stop(signal.SIGKILL)
+    shutil.rmtree(it.host.data)
+    _copy_data(image, it.host.data)
+    it.host.start()
+    _await_refill(it)
+    yield lambda: has_later_writes
+
+
+@contextmanager
+def copied(it: Scene) -> Iterator[Proof]:
+    """A copy of the server's disk runs on a third host of the LAN."""
+    copy = it.bed.new_host(it.host.site, "copy")
+    copy.settings = it.host.settings
+    it.host.stop()
+    _copy_data(it.host.data, copy.data)
+    it.host.start()
+    copy.start()
+    yield lambda: _own_id(copy) == _own_id(it.host)
+    copy.stop()

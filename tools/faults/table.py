@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The table of faults. The longest row comes first, so that it runs beside the others."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from . import content_faults as content
+from . import host_faults as host
+from . import member_faults as member
+from . import network_faults as network
+from .judge import Harm
+from .row import Proof, Row, Scene, Target
+
+GATEWAY, NEIGHBOUR, CENTRE, SITE = Target.GATEWAY, Target.NEIGHBOUR, Target.CENTRE, Target.SITE
+EACH = GATEWAY, NEIGHBOUR, CENTRE
+SLOW = 105
+"""The manual allows 90 s where the only evidence is a missing report, and less for a stalled release or a copy."""
+
+
+@contextmanager
+def nothing(it: Scene) -> Iterator[Proof]:
+    """The control: no fault."""
+    yield lambda: all(server.process.poll() is None for server in it.bed.hosts)
+
+
+ROWS: list[Row] = [
+    *Row("forgetful-nat", Harm.MASKED, network.forgetful_nat, prepare=network.meter_behind_nat).at(SITE),
+    *Row("none", Harm.NONE, nothing).at(SITE),
+    *Row("wan-cut", Harm.MASKED, network.wan_cut).at(GATEWAY, NEIGHBOUR),
+    *Row("wan-cut", Harm.ISOLATED, network.wan_cut).at(SITE),
+    *Row("cable", Harm.ISOLATED, network.cable).at(*EACH),
+    *Row("deaf", Harm.ISOLATED, network.deaf).at(*EACH),
+    *Row("mute", Harm.ISOLATED, network.mute).at(*EACH),
+    *Row("second-site", Harm.MASKED, network.second_site, prepare=network.add_second_site).at(GATEWAY),
+    *Row("no-tcp", Harm.MASKED, network.no_tcp, "TCP|firewall").at(SITE),
+    *Row("portal", Harm.MASKED, network.portal).at(GATEWAY),
+    *Row("portal", Harm.ISOLATED, network.portal, "portal|web server").at(SITE),
+    *Row("no-dns", Harm.MASKED, network.no_dns, prepare=network.use_seed_name).at(SITE),
+    *Row("flapping", Harm.NONE, network.flapping).at(SITE),
+    *Row("slow-link", Harm.NONE, network.slow_link).at(SITE),
+    *Row("kill", Harm.ISOLATED, host.kill).at(*EACH),
+    *Row("stop", Harm.ISOLATED, host.stop).at(GATEWAY),
+    *Row("pause", Harm.ISOLATED, host.pause).at(*EACH),
+    *Row("slow-cpu", Harm.SLOWED, host.slow_cpu, report_seconds=SLOW).at(*EACH),
+    *Row("descriptors", Harm.BROKEN, host.descriptors, report_seconds=SLOW).at(*EACH),
+    *Row("disk-full", Harm.BROKEN, host.disk_full, "disk").at(*EACH),
+    *Row("disk-hung", Harm.BROKEN, host.disk_hung, "disk").at(*EACH),
+    *Row("disk-read-only", Harm.BROKEN, host.disk_read_only, "disk").at(*EACH),
+    *Row("inodes", Harm.BROKEN, host.inodes, "disk|inode|space", report_seconds=SLOW).at(*EACH),
+    *Row("clock-ahead", Harm.AILING, host.clock_ahead, "clock", host.fake_clocks).at(*EACH),
+    *Row("clock-behind", Harm.AILING, host.clock_behind, "clock", host.fake_clocks).at(*EACH),
+    *Row("certificate", Harm.AILING, host.certificate, "certificate", host.use_tls, bars_clients=True).at(*EACH),
+    *Row("no-room", Harm.OUTDATED, content.no_room, "kiosk").at(GATEWAY, NEIGHBOUR),
+    *Row("probe", Harm.OUTDATED, content.probe, "kiosk", content.use_probes).at(*EACH),
+    *Row("damaged-files", Harm.MASKED, content.damaged_files).at(*EACH),
+    *Row("slow-reader", Harm.NONE, content.slow_reader).at(GATEWAY),
+    *Row("locked", Harm.BROKEN, member.locked, "unlock", member.seal_shop).at(SITE),
+    *Row("replaced", Harm.NONE, member.replaced).at(*EACH),
+    *Row("revoked", Harm.NONE, member.revoked).at(GATEWAY, NEIGHBOUR),
+    *Row("restored", Harm.NONE, member.restored).at(NEIGHBOUR),
+    *Row("copied", Harm.BROKEN, member.copied, report_seconds=SLOW).at(NEIGHBOUR),
+]
+
+SAMPLE = ("wan-cut:site", "disk-hung:gateway", "disk-full:neighbour", "probe:neighbour")
