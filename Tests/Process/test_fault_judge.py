@@ -1,0 +1,201 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rules of the fault suite accept true reports, and find planted false greens and false reds."""
+
+import json
+import unittest
+from dataclasses import replace
+
+from faults.claims import Answer
+from faults.judge import CENTRE, Harm, Truth, false_accusations, judge
+
+A, B, OTHER = "s1/a", "s1/b", "s2/c"
+HEALTHY = Truth(frozenset({CENTRE, A, B, OTHER}))
+GREEN, RED, UNEXPLAINED = "false green", "false red", "cause not named"
+
+
+def fault(harm, *targets, **observed):
+    return replace(HEALTHY, harm=harm, targets=frozenset(targets), **observed)
+
+
+def issue(code, subject):
+    return {"code": code, "subject": subject, "message": f"{subject} has {code}"}
+
+
+def server(name, **fields):
+    site, node = name.split("/")
+    return {"site": site, "node": node, **fields}
+
+
+def route(view, observer, about="", **body):
+    return Answer(view, observer, 200, json.dumps(body), about)
+
+
+def status(observer, *issues):
+    return route("/v1/status", observer, issues=issues)
+
+
+def peers(observer, name, **fields):
+    return route("/v1/peers", observer, issues=[], peers=[server(name, **{"state": "alive", **fields})])
+
+
+def sites(observer, site, state, *issues):
+    return route("/v1/sites", observer, sites=[{"site": site, "state": state, "trouble": [{"issue": i} for i in issues]}])
+
+
+def content(observer, name, **fields):
+    row = server(name, **{"phase": "active", **fields})
+    return route("/v1/content", observer, channels=[{"channel": "kiosk", "own": row, "servers": []}])
+
+
+def why(observer, about, code="in_step", subject=None, detail="text"):
+    return route("/v1/why", observer, about, code=code, detail=detail, issue=issue(code, subject or about))
+
+
+def metrics(observer, *lines, ready=1):
+    return Answer("/metrics", observer, 200, "\n".join([f"mesh_ready {ready}", *lines]))
+
+
+def site_metrics(alive=2, trouble=0):
+    values = {"servers": 2, "servers_alive": alive, "trouble": trouble}
+    return metrics(CENTRE, *(f'mesh_site_{name}{{site="s1"}} {value}' for name, value in values.items()))
+
+
+def verdict(truth, *answers):
+    return [(finding.kind, finding.subject) for finding in judge(answers, truth)]
+
+
+GREEN_VIEWS_OF_A = [
+    status(A),
+    status(B),
+    peers(CENTRE, A),
+    peers(CENTRE, A, health={"state": "ok", "issues": []}),
+    sites(CENTRE, "s1", "well"),
+    why(CENTRE, A),
+    why(B, A, "relayed"),
+    metrics(A),
+    site_metrics(),
+    Answer("check", B, 0, "OK"),
+    Answer("check --fleet", CENTRE, 0, "OK"),
+    Answer("sites", CENTRE, 0, '{"sites": []}'),
+    Answer("peers", B, 0, '{"peers": [], "issues": []}'),
+]
+RED_VIEWS_OF_A = [
+    status(B, issue("behind", A)),
+    peers(CENTRE, A, state="suspect"),
+    peers(CENTRE, A, trouble=["unsent"]),
+    peers(CENTRE, A, health={"state": "unknown", "issues": []}),
+    sites(CENTRE, "s1", "behind"),
+    why(CENTRE, A, "behind"),
+    content(CENTRE, A, phase="fetching"),
+    metrics(A, 'mesh_trouble{code="unsent"} 1'),
+    site_metrics(alive=1),
+    site_metrics(trouble=1),
+    Answer("check", A, 1, "WARNING"),
+    Answer("check --fleet", CENTRE, 2, "CRITICAL"),
+    Answer("/v1/status", A, None, ""),
+    Answer("status", A, 69, "meshctl: no response"),
+]
+
+
+class FalseGreenTests(unittest.TestCase):
+    def test_green_views_of_a_healthy_mesh_pass(self):
+        self.assertEqual(verdict(HEALTHY, *GREEN_VIEWS_OF_A, content(CENTRE, A), Answer("/readyz", A, 200, "")), [])
+
+    def test_each_view_that_calls_an_unwell_server_well(self):
+        truths = {
+            "has the fault": fault(Harm.AILING, A),
+            "is cut off": fault(Harm.ISOLATED, A),
+            "lacks a price": fault(Harm.MASKED, A, stuck={A: "its price has not arrived"}),
+            "takes no order": fault(Harm.SLOWED, A, refusing={A: "no response"}),
+        }
+        for name, truth in truths.items():
+            for answer in GREEN_VIEWS_OF_A:
+                with self.subTest(name, view=answer.view, observer=answer.observer):
+                    self.assertIn((GREEN, A), verdict(truth, answer))
+
+    def test_a_finding_names_the_view_the_server_and_what_it_said(self):
+        (finding,) = judge([Answer("check --fleet", CENTRE, 0, "OK - 3 sites")], fault(Harm.BROKEN, A))
+        said = "false green: 'check --fleet' at hq/centre said \"exit code 0: OK - 3 sites\" of s1/a"
+        self.assertEqual(str(finding), f"{said}, but it has the fault")
+
+    def test_a_view_vouches_only_for_its_scope(self):
+        offline = fault(Harm.ISOLATED, A, B)
+        self.assertEqual(verdict(offline, Answer("check", CENTRE, 0, "OK"), Answer("check --fleet", OTHER, 0, "")), [])
+        self.assertEqual(verdict(offline, Answer("check --fleet", CENTRE, 0, "OK")), [(GREEN, A), (GREEN, B)])
+
+    def test_a_shop_that_is_cut_off_cannot_vouch_for_the_centre(self):
+        self.assertEqual(verdict(fault(Harm.ISOLATED, A, B), sites(A, "hq", "well")), [(GREEN, CENTRE)])
+
+    def test_a_masked_fault_may_be_shown_or_not(self):
+        self.assertEqual(verdict(fault(Harm.MASKED, A), *GREEN_VIEWS_OF_A, *RED_VIEWS_OF_A), [])
+
+    def test_an_old_release_is_green_only_where_the_new_one_cannot_be_known(self):
+        offline = fault(Harm.ISOLATED, A, B, outdated=frozenset({A, B}))
+        self.assertEqual(verdict(offline, content(CENTRE, A)), [(GREEN, A)])
+        self.assertEqual(verdict(offline, content(CENTRE, A, state="current")), [(GREEN, A)])
+        self.assertEqual(verdict(offline, peers(CENTRE, A, state="away", content="ok")), [(GREEN, A)])
+        self.assertEqual(verdict(offline, content(CENTRE, A, state="behind"), content(B, A)), [])
+
+    def test_only_the_centre_observes_its_own_releases(self):
+        truth = fault(Harm.OUTDATED, CENTRE, outdated=frozenset({CENTRE}))
+        self.assertEqual(verdict(truth, sites(A, "hq", "well")), [])
+        self.assertEqual(verdict(truth, sites(CENTRE, "hq", "well")), [(GREEN, CENTRE)])
+
+    def test_readiness_follows_writes(self):
+        ready, unready = Answer("/readyz", A, 200, ""), Answer("/readyz", A, 503, "")
+        hung, offline = fault(Harm.BROKEN, A, refusing={A: "no response"}), fault(Harm.ISOLATED, A)
+        self.assertEqual((verdict(hung, ready), verdict(hung, unready)), ([(GREEN, A)], []))
+        self.assertEqual((verdict(offline, ready), verdict(offline, unready)), ([], [(RED, A)]))
+
+
+class FalseRedTests(unittest.TestCase):
+    def test_red_views_of_an_unwell_server_pass(self):
+        self.assertEqual(verdict(fault(Harm.BROKEN, A), *RED_VIEWS_OF_A), [])
+
+    def test_each_alarm_in_a_healthy_mesh(self):
+        for answer in RED_VIEWS_OF_A:
+            with self.subTest(view=answer.view, text=answer.text):
+                self.assertEqual([kind for kind, _ in verdict(HEALTHY, answer)], [RED])
+
+    def test_blaming_the_neighbour_of_the_faulty_server(self):
+        hung = fault(Harm.BROKEN, A)
+        self.assertEqual(verdict(hung, status(A, issue("behind", B))), [(RED, B)])
+        self.assertEqual(verdict(hung, why(A, B, "disk_stalled", subject=A)), [])
+
+    def test_a_victim_may_be_stuck_but_not_accused(self):
+        truth = fault(Harm.BROKEN, CENTRE, stuck={A: "its order has not arrived"})
+        self.assertEqual(verdict(truth, status(A, issue("unsent", A))), [])
+        self.assertEqual(verdict(truth, status(A, issue("disk_full", A))), [(RED, A)])
+
+    def test_unreachable_is_true_only_across_the_cut(self):
+        offline = fault(Harm.ISOLATED, A, B)
+        self.assertEqual(verdict(offline, peers(CENTRE, B, state="away"), peers(A, CENTRE, state="away")), [])
+        self.assertEqual(verdict(offline, peers(A, B, state="away")), [(RED, B)])
+
+    def test_a_shop_that_lists_another_shops_server(self):
+        self.assertEqual(verdict(HEALTHY, peers(A, OTHER)), [(RED, OTHER)])
+
+    def test_a_former_member_may_be_listed_but_raises_no_alarm(self):
+        truth = replace(HEALTHY, members=HEALTHY.members - {B})
+        self.assertEqual(verdict(truth, peers(CENTRE, B, state="revoked")), [])
+        self.assertEqual(verdict(truth, peers(CENTRE, B, state="away")), [(RED, B)])
+
+    def test_no_delay_excuses_an_accusation(self):
+        truth = fault(Harm.AILING, A)
+        answer = status(A, issue("clock_wrong", A), issue("clock_wrong", CENTRE), issue("link_blocked", B))
+        self.assertEqual([finding.subject for finding in false_accusations([answer], truth)], [CENTRE])
+        replaced = status(A, issue("replaced", CENTRE))
+        self.assertEqual(len(false_accusations([replaced], fault(Harm.NONE, CENTRE))), 1)
+
+
+class CauseTests(unittest.TestCase):
+    def test_every_server_names_a_hosts_fault(self):
+        truth = fault(Harm.BROKEN, A, cause="disk")
+        self.assertEqual(verdict(truth, why(A, A, "disk_stalled"), why(CENTRE, A, "disk_stalled")), [])
+        self.assertEqual(verdict(truth, why(A, A, "disk_stalled"), why(CENTRE, A, "behind")), [(UNEXPLAINED, A)])
+
+    def test_one_affected_server_names_a_network_fault(self):
+        truth = fault(Harm.ISOLATED, A, B, cause="portal")
+        vague, exact = why(B, CENTRE, "unreachable"), why(A, CENTRE, "unreachable", detail="a captive portal")
+        self.assertEqual(verdict(truth, vague, exact), [])
+        self.assertEqual(verdict(truth, vague), [(UNEXPLAINED, CENTRE)])
