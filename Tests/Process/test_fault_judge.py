@@ -39,7 +39,9 @@ def peers(observer, name, **fields):
 
 
 def sites(observer, site, state, *issues):
-    return route("/v1/sites", observer, sites=[{"site": site, "state": state, "trouble": [{"issue": i} for i in issues]}])
+    return route(
+        "/v1/sites", observer, sites=[{"site": site, "state": state, "trouble": [{"issue": i} for i in issues]}]
+    )
 
 
 def content(observer, name, **fields):

@@ -10,7 +10,9 @@ from enum import Enum, StrEnum, auto
 from .claims import EVERYONE, Answer, Aspect, Claim, claims_of, site_of
 
 CENTRE = "hq/centre"
-ACCUSATION = re.compile(r"disk_|clock_|certificate_|content_failed|locked|damaged|database_|replaced|revoked|copied|forked")
+ACCUSATION = re.compile(
+    r"disk_|clock_|certificate_|content_failed|locked|damaged|database_|replaced|revoked|copied|forked"
+)
 """Issue codes that place a fault in the server itself. The others can be the effect of a fault elsewhere."""
 
 
@@ -77,8 +79,16 @@ class Truth:
         """Whether records must flow between the server and the centre."""
         return not any(self.has(end, Harm.SLOWED, Harm.BROKEN, Harm.ISOLATED) for end in (server, CENTRE))
 
+    def has_lost_path(self, server: str) -> bool:
+        """The row fails for that already. A report that the other end is unreachable is then true."""
+        return server in self.stuck and self.must_get_releases(server)
+
     def must_get_releases(self, server: str) -> bool:
         return self.has_path(server) and not self.has(server, Harm.AILING, Harm.OUTDATED)
+
+    def may_refuse(self, server: str, is_release: bool) -> bool:
+        is_ailing = self.has(server, Harm.AILING, Harm.OUTDATED)
+        return self.has(server, Harm.SLOWED, Harm.BROKEN, Harm.ISOLATED) or (is_release and is_ailing)
 
     def is_visible(self, server: str, observer: str) -> bool:
         """Whether the server's fault is of a kind that the observer has to report."""
@@ -169,7 +179,8 @@ def _why_false_red(claim: Claim, truth: Truth) -> str | None:
 
 def _are_in_contact(server: str, observer: str, truth: Truth) -> bool:
     is_impaired = any(truth.has(end, Harm.SLOWED, Harm.BROKEN) for end in (server, observer))
-    return not is_impaired and not truth.are_severed(server, observer)
+    has_lost_path = truth.has_lost_path(server) or truth.has_lost_path(observer)
+    return not is_impaired and not has_lost_path and not truth.are_severed(server, observer)
 
 
 def _is_healthy(server: str, observer: str, truth: Truth) -> bool:
@@ -178,8 +189,9 @@ def _is_healthy(server: str, observer: str, truth: Truth) -> bool:
         return server not in truth.stuck and server not in truth.refusing
     if server in truth.targets or server in truth.stuck or server in truth.refusing or not truth.has_path(server):
         return False
-    if server == CENTRE and not any(truth.has_path(other) for other in truth.members - {CENTRE}):
-        return False  # It truly has no working link.
+    linked = [edge for edge in truth.members - {CENTRE} if truth.has_path(edge) and not truth.has_lost_path(edge)]
+    if server == CENTRE and (not linked or truth.has_lost_path(observer)):
+        return False
     return not truth.are_severed(server, observer) and not truth.has(observer, Harm.SLOWED)
 
 

@@ -87,7 +87,10 @@ def mute(it: Scene) -> Iterator[Proof]:
     """A one-way link: the target receives, but nobody receives from it."""
     first, second = others = it.bed.others(it.host)
     rule = f"ip saddr {it.host.address} drop"
-    with firewall(it.bed.network, first.address, "input", rule), firewall(it.bed.network, second.address, "input", rule):
+    with (
+        firewall(it.bed.network, first.address, "input", rule),
+        firewall(it.bed.network, second.address, "input", rule),
+    ):
         yield lambda: all(other.can_send(it.host) and not it.host.can_send(other) for other in others)
 
 

@@ -2,6 +2,7 @@
 """Runs one row in this process and prints its result as JSON: python3 -m faults.trial ROW PROGRAMS [KEEP]."""
 
 import json
+import math
 import signal
 import sys
 import time
@@ -95,9 +96,9 @@ class Trial:
         backlog = [d for d in self.checker.deliveries if d.server in self.bed.hosts]
         self._await_arrival(backlog, lambda delivery: healed + HEALING_SECONDS - delivery.sent)
         self.result.seconds["healed"] = time.monotonic() - healed
-        is_green = self._await_agreement(self._healthy_truth)
-        self.result.seconds["green"] = time.monotonic() - healed
-        meanwhile = self._expect_no_alarm if is_green else self._watch
+        green = self._await_agreement(self._healthy_truth)
+        self.result.seconds["green"] = green - healed
+        meanwhile = self._watch if math.isinf(green) else self._expect_no_alarm
         self.result.seconds["one link"] = self._await_one_gateway(meanwhile, healed)
         self._deliver(self._healthy_truth(), release=False)
 
@@ -143,8 +144,7 @@ class Trial:
         """Send a round, and wait for the deliveries that the fault does not prevent. Returns those."""
         sent = self.checker.send(release)
         for cargo, host, response in sent.refusals:
-            may_refuse = truth.has(host.full_name, Harm.SLOWED, Harm.BROKEN, Harm.ISOLATED)
-            if not may_refuse and not (cargo is Cargo.RELEASE and truth.has(host.full_name, Harm.AILING, Harm.OUTDATED)):
+            if not truth.may_refuse(host.full_name, is_release=cargo is Cargo.RELEASE):
                 self._fail(f"{host.full_name} did not take the {cargo}: {response}")
         required = [
             delivery
@@ -157,17 +157,16 @@ class Trial:
         return required
 
     def _await_arrival(self, deliveries: list[Delivery], bound: Callable[[Delivery], float]) -> None:
-        def is_decided() -> bool:
-            return all(d.arrived or d.seconds > bound(d) for d in deliveries)
-
-        self.bed.wait(lambda: is_decided() or self._watch(), float("inf"))
+        while not all(d.arrived or d.seconds > bound(d) for d in deliveries):
+            self._watch()
+            self.bed.idle(0.5)
         for late in (d for d in deliveries if d.seconds > bound(d)):
             outcome = "took" if late.arrived else "had not arrived after"
             self._fail(f"the {late.cargo} of {late.server.full_name} {outcome} {late.seconds:.0f} s")
 
     def _record(self, deliveries: list[Delivery]) -> None:
         for delivery in deliveries:
-            seconds = delivery.seconds if delivery.arrived else float("inf")
+            seconds = delivery.seconds if delivery.arrived else math.inf
             self.result.seconds[delivery.cargo] = max(seconds, self.result.seconds.get(delivery.cargo, 0))
 
     def _survey(self, commands: bool = False) -> list[Answer]:
@@ -193,19 +192,23 @@ class Trial:
             answers = self._survey()
             self._note(judge(answers, self._healthy_truth()), answers)
 
-    def _await_agreement(self, truth: Callable[[], Truth], commands: bool = True) -> bool:
-        """Wait for two right surveys in a row, the second with commands. After the time limit, the last one counts."""
-        began, was_right = time.monotonic(), False
+    def _await_agreement(self, truth: Callable[[], Truth], commands: bool = True) -> float:
+        """Wait for two right surveys in a row, the second with commands, and return when the first began.
+
+        One survey that begins after the time limit decides alone. If it is wrong, the result is infinite.
+        """
+        right_since = None
         while True:
-            changed = max([began, *(d.arrived for d in self.checker.deliveries if d.arrived)])
-            is_last = time.monotonic() > changed + self.row.report_seconds
-            answers = self._survey(commands and (was_right or is_last))
+            now = time.monotonic()
+            changed = max(delivery.arrived or delivery.sent for delivery in self.checker.deliveries)
+            is_last = now > changed + self.row.report_seconds
+            answers = self._survey(commands and (right_since is not None or is_last))
             findings = judge(answers, truth())
-            if is_last or (was_right and not findings):
+            if is_last or (right_since is not None and not findings):
                 self._note(findings, answers)
-                return not findings
-            was_right = not findings
-            self.bed.idle(1 if was_right else POLL_SECONDS)
+                return math.inf if findings else right_since or now
+            right_since = None if findings else now
+            self.bed.idle(POLL_SECONDS if findings else 1)
 
     def _await_one_gateway(self, meanwhile: Callable[[], None], since: float) -> float:
         """Returns the seconds until the shop was left with one WAN link that then stayed for five seconds."""
@@ -213,7 +216,7 @@ class Trial:
         while len(self.bed.gateways) != 1 or time.monotonic() < self.bed.gateways_since + 5:
             if self.bed.gateways_since > deadline or (len(self.bed.gateways) != 1 and time.monotonic() > deadline):
                 self._fail(f"the shop has {len(self.bed.gateways)} WAN links after {STEP_BACK_SECONDS} s")
-                return float("inf")
+                return math.inf
             meanwhile()
             self.bed.idle(0.5)
         return max(0, self.bed.gateways_since - since)
