@@ -44,8 +44,9 @@ class Host(Server):
 
     def start(self, *flags: object, wait: bool = True) -> None:
         self.log = self.sandbox.path / f"{self.name}.{next(self._starts):03}.log"
-        settings = [f"{name}={value}" for name, value in self.settings.items()]
-        command = [*settings, self.programs / "meshd", f"--data={self.data}", *flags]
+        # Under libfaketime a Swift program does not see its arguments, so all settings are variables.
+        settings = [f"{name}={value}" for name, value in (self.settings | {"MESH_DATA": str(self.data)}).items()]
+        command = [*settings, self.programs / "meshd", *flags]
         with self.network.at(self.address):
             self.process = self.sandbox.spawn("/usr/bin/env", *command, log=self.log)
         self._supervised, self._restart_at = True, None

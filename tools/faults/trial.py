@@ -224,8 +224,10 @@ class Trial:
     def conclude(self) -> Result:
         failures = self.bed.failures + [f"served wrong bytes as {file}" for file in sorted(self.checker.corrupt)]
         for host in self.bed.hosts:
-            if host.crashes and not (host in self.targets and self.row.harm is Harm.BROKEN):
-                failures.append(f"{host.full_name} exited by itself with status {host.crashes[0]}")
+            # A server on a broken host may give up with an error, but not die of a signal.
+            may_exit = host in self.targets and self.row.harm is Harm.BROKEN
+            if statuses := [status for status in host.crashes if status < 0 or not may_exit]:
+                failures.append(f"{host.full_name} exited by itself with status {statuses[0]}")
         kinds = [finding.kind for _, finding in self.findings]
         return replace(
             self.result,
