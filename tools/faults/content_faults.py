@@ -52,6 +52,8 @@ def probe(it: Scene) -> Iterator[Proof]:
 @contextmanager
 def damaged_files(it: Scene) -> Iterator[Proof]:
     """Of the files being served, one is deleted, one is truncated, and one is changed without changing its size."""
+    # The scrub that follows each start by a minute would hide a server that never notices by itself.
+    it.bed.idle(60)
     active = it.host.data / "content" / CHANNEL / "active"
     page = (active / "index.html").read_bytes()
     (active / "video.mp4").unlink()

@@ -8,6 +8,7 @@ from . import content_faults as content
 from . import host_faults as host
 from . import member_faults as member
 from . import network_faults as network
+from .bed import Bed
 from .judge import Harm
 from .row import Proof, Row, Scene, Target
 
@@ -21,6 +22,12 @@ SLOW = 105
 def nothing(it: Scene) -> Iterator[Proof]:
     """The control: no fault."""
     yield lambda: all(server.process.poll() is None for server in it.bed.hosts)
+
+
+def fake_clocks_with_majority(bed: Bed) -> None:
+    """One site alone cannot outvote the centre's clock."""
+    network.add_second_site(bed)
+    host.fake_clocks(bed)
 
 
 ROWS: list[Row] = [
@@ -47,8 +54,10 @@ ROWS: list[Row] = [
     *Row("disk-hung", Harm.BROKEN, host.disk_hung, "disk").at(*EACH),
     *Row("disk-read-only", Harm.BROKEN, host.disk_read_only, "disk").at(*EACH),
     *Row("inodes", Harm.BROKEN, host.inodes, "disk|inode|space", report_seconds=SLOW).at(*EACH),
-    *Row("clock-ahead", Harm.AILING, host.clock_ahead, "clock", host.fake_clocks).at(*EACH),
-    *Row("clock-behind", Harm.AILING, host.clock_behind, "clock", host.fake_clocks).at(*EACH),
+    *Row("clock-ahead", Harm.AILING, host.clock_ahead, "clock", host.fake_clocks).at(GATEWAY, NEIGHBOUR),
+    *Row("clock-ahead", Harm.AILING, host.clock_ahead, "clock", fake_clocks_with_majority).at(CENTRE),
+    *Row("clock-behind", Harm.AILING, host.clock_behind, "clock", host.fake_clocks).at(GATEWAY, NEIGHBOUR),
+    *Row("clock-behind", Harm.AILING, host.clock_behind, "clock", fake_clocks_with_majority).at(CENTRE),
     *Row("certificate", Harm.AILING, host.certificate, "certificate", host.use_tls, bars_clients=True).at(*EACH),
     *Row("no-room", Harm.OUTDATED, content.no_room, "kiosk").at(GATEWAY, NEIGHBOUR),
     *Row("probe", Harm.OUTDATED, content.probe, "kiosk", content.use_probes).at(*EACH),

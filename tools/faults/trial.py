@@ -228,10 +228,11 @@ class Trial:
             may_exit = host in self.targets and self.row.harm is Harm.BROKEN
             if statuses := [status for status in host.crashes if status < 0 or not may_exit]:
                 failures.append(f"{host.full_name} exited by itself with status {statuses[0]}")
-        kinds = [finding.kind for _, finding in self.findings]
+        findings = sorted(self.findings, key=lambda item: item[1].kind is Kind.UNEXPLAINED)
+        kinds = [finding.kind for _, finding in findings]
         return replace(
             self.result,
-            failures=failures + [f"{phase}: {finding}" for phase, finding in self.findings],
+            failures=failures + [f"{phase}: {finding}" for phase, finding in findings],
             false_greens=kinds.count(Kind.FALSE_GREEN),
             false_reds=kinds.count(Kind.FALSE_RED),
         )
