@@ -70,6 +70,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     // Apps.
     case certificateEnds = "certificate_ends"
     case certificateUnread = "certificate_unread"
+    case clientTimedOut = "client_timed_out"
     case operatorAction = "operator_action"
 
     // The program.
@@ -104,7 +105,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
             .content
         case .certificateEnds, .certificateUnread: .http
-        case .operatorAction: .http
+        case .clientTimedOut, .operatorAction: .http
         case .settingsRead, .settingsWrong: .program
         }
     }
@@ -131,7 +132,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .backupFailed: .error
         case .fleetChanged: .notice
         case .fleetNotSaved: .error
-        case .operatorAction: .notice
+        case .clientTimedOut, .operatorAction: .notice
         case .erasureDone: .notice
         case .erasureDelayed: .warning
         case .databaseUnavailable, .leaseLost: .error

@@ -27,6 +27,7 @@ package enum NodeEvent: String, CaseIterable, Sendable {
     case halfOpenRefused = "half_open_refused"
     case handshakeFailed = "handshake_failed"
     case httpBodyOverLimit = "http_body_over_limit"
+    case httpClientTimedOut = "http_client_timed_out"
     case httpConnectionOverLimit = "http_connection_over_limit"
     case httpFeedOverLimit = "http_feed_over_limit"
     case httpRateOverLimit = "http_rate_over_limit"
