@@ -98,6 +98,7 @@ public struct APIServer: Sendable {
     private let logger: Logger
     private let limits: APILimits
     private let meter = RequestMeter()
+    private let timeouts: ClientTimeoutLog
 
     /// Makes a server for a node.
     public init(node: MeshNode, configuration: APIConfiguration, logger: Logger) {
@@ -107,6 +108,7 @@ public struct APIServer: Sendable {
         if configuration.isAnnounced { configuration.hosts.append(ServiceOffer.host(of: node)) }
         self.configuration = configuration
         self.logger = logger
+        timeouts = ClientTimeoutLog(logger: logger)
         node.fleet.inquiries.serveLogs(from: configuration.logTail)
         limits = APILimits(requestsPerSecond: configuration.requestsPerSecond) { node.count($0) }
     }
@@ -213,7 +215,11 @@ public struct APIServer: Sendable {
         if let tls { encryption = { try tls.handler() } }
         let server = HTTPServer(
             name: "meshd", handler: handler, executor: node.readers,
-            connections: face == .operators ? nil : limits.connections, encryption: encryption)
+            connections: face == .operators ? nil : limits.connections, encryption: encryption
+        ) { [node, timeouts, listener = setting(face)] timeout in
+            node.count(.httpClientTimedOut)
+            timeouts.record(timeout, listener: listener)
+        }
         do {
             try await server.run(on: endpoint, ready: ready)
         } catch let error as IOError {

@@ -40,13 +40,6 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
         return (isMapped ? bytes.suffix(4) : bytes.prefix(8)).map { "\($0)" }.joined(separator: ".")
     }
 
-    func handlerAdded(context: ChannelHandlerContext) {
-        // A client that stops reading is given up after a minute, by the kernel.
-        let option = ChannelOptions.Types.SocketOption(
-            level: .tcp, name: .init(rawValue: TCP_USER_TIMEOUT))
-        _ = context.channel.setOption(option, value: 60_000)
-    }
-
     func channelActive(context: ChannelHandlerContext) {
         guard let remote = context.channel.remoteAddress else { return context.close(promise: nil) }
         let (loop, channel) = (context.eventLoop, context.channel)

@@ -29,14 +29,13 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private typealias Reading = (request: Request, terms: Acceptance)
 
     private let server: HTTPServer
+    private let monitor: TransferMonitor
     /// What the handler adds to any response to the current request.
     private var extraHeaders: Fields = [:]
     private var phase = Phase.idle
     private var isSending = false
     private var ends = false
-    private var lastActive = NIODeadline.now()
-    private var idleTimer: Scheduled<Void>?
-    private var bodyTimer: Scheduled<Void>?
+    private let idleTimer = IdleTimer()
     private var stream: Task<Void, Never>?
     /// Parts of requests that came while another was answered: what one read brought.
     private var waiting = CircularBuffer<HTTPServerRequestPart>()
@@ -47,34 +46,26 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private var (isInputClosed, isClosing) = (false, false)
     private var isReadHeld = false
 
-    init(server: HTTPServer) { self.server = server }
+    init(server: HTTPServer, monitor: TransferMonitor) {
+        self.server = server
+        self.monitor = monitor
+    }
 
     // MARK: The connection
 
     func channelActive(context: ChannelHandlerContext) {
-        watchIdleness(context, after: ConnectionLimits.idle)
+        idleTimer.start(on: context.channel) {
+            guard case .idle = self.phase else { return true }
+            return self.isSending || self.monitor.isDelivering
+        }
         context.fireChannelActive()
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        idleTimer?.cancel()
-        bodyTimer?.cancel()
+        idleTimer.cancel()
         stream?.cancel()
         phase = .idle
         context.fireChannelInactive()
-    }
-
-    private func watchIdleness(_ context: ChannelHandlerContext, after time: TimeAmount) {
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        idleTimer = context.eventLoop.scheduleTask(in: time) {
-            let (connection, context) = bound.value
-            let rest = connection.lastActive + ConnectionLimits.idle - .now()
-            guard case .idle = connection.phase, !connection.isSending else {
-                return connection.watchIdleness(context, after: ConnectionLimits.idle)
-            }
-            if rest <= .nanoseconds(0) { return context.close(promise: nil) }
-            connection.watchIdleness(context, after: rest)
-        }
     }
 
     /// The server ends: what is being answered is, and nothing more is taken.
@@ -84,6 +75,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             // A body that has not come never will; what is asked already is answered.
             return takeWaiting(context)
         }
+        if event is TransferMonitor.InputTimedOut { return abandonBody(context) }
         guard event is ServerEnds else { return context.fireUserInboundEventTriggered(event) }
         ends = true
         stream?.cancel()
@@ -150,20 +142,23 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         isTaking = false
         if !isInRead { watchBody(context) }
         if isAnswering || isClosing || !context.channel.isWritable { return }
-        if isInputClosed, waiting.isEmpty, !isSending { return context.close(promise: nil) }
+        if isInputClosed, waiting.isEmpty, !isSending { return closeAfterDelivery(context) }
         if let parserError {
             self.parserError = nil
             return refuse(parserError, context)
         }
-        if isReadHeld {
-            isReadHeld = false
-            context.read()
-        }
+        resumeReading(context)
+    }
+
+    private func resumeReading(_ context: ChannelHandlerContext) {
+        guard isReadHeld else { return }
+        isReadHeld = false
+        context.read()
     }
 
     /// Nothing is read while answers wait for a client that does not take them.
     func read(context: ChannelHandlerContext) {
-        isReadHeld = !waiting.isEmpty || !context.channel.isWritable
+        isReadHeld = !isClosing && (!waiting.isEmpty || !context.channel.isWritable)
         if !isReadHeld { context.read() }
     }
 
@@ -173,29 +168,24 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         context.fireChannelReadComplete()
     }
 
-    /// Gives the rest of a body its time.
+    /// Times the rest of a body, but only while the server is ready to read it.
     private func watchBody(_ context: ChannelHandlerContext) {
-        let seconds: Int64
+        if isClosing { return }
+        let isReady = waiting.isEmpty && !isSending && context.channel.isWritable
         switch phase {
-        case .reading(let reading): seconds = reading.terms.limit.seconds
-        case .discarding: seconds = ConnectionLimits.discardingSeconds
-        case .idle, .admitting, .answering: return
-        }
-        guard bodyTimer == nil, !isClosing else { return }
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        bodyTimer = context.eventLoop.scheduleTask(in: .seconds(seconds)) {
-            let (connection, context) = bound.value
-            switch connection.phase {
-            case .reading(let reading):
-                connection.refuse(.bodyTimeout(seconds: seconds), reading.request, context: context)
-            case .discarding: context.close(promise: nil)
-            case .idle, .admitting, .answering: break
-            }
+        case .reading where isReady: monitor.expect(.body)
+        case .discarding where isReady: monitor.expect(.discardedBody)
+        default: monitor.expect(.nothing)
         }
     }
 
+    private func abandonBody(_ context: ChannelHandlerContext) {
+        guard case .reading(let reading) = phase else { return closeAfterDelivery(context) }
+        refuse(.bodyTimeout, reading.request, context: context)
+    }
+
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
-        lastActive = .now()
+        idleTimer.noteActivity()
         let channel = context.channel
         let request: Request
         do {
@@ -279,15 +269,12 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func refuse(_ failure: HTTPFailure, _ request: Request, context: ChannelHandlerContext)
     {
-        bodyTimer?.cancel()
-        bodyTimer = nil
         let response = server.handler.response(for: failure)
         respondEarly(response, to: request, closes: true, context: context)
     }
 
     private func finish(_ context: ChannelHandlerContext) {
-        bodyTimer?.cancel()
-        bodyTimer = nil
+        monitor.expect(.nothing)
         switch phase {
         case .reading(let reading):
             phase = .answering(reading.request)
@@ -334,7 +321,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         let isLast = ends || (isInputClosed && waiting.isEmpty)
         let keepsAlive = framing.keepsAlive(response.body) && !isLast
         let head = framing.head(of: response, keepsAlive: keepsAlive)
-        server.handler.willSend(response.status, requestedAt: lastActive)
+        server.handler.willSend(response.status, requestedAt: idleTimer.lastActive)
         context.write(wrapOutboundOut(.head(head)), promise: nil)
         if framing.isForHead {
             response.body.close()
@@ -381,20 +368,24 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func end(_ keepsAlive: Bool, _ context: ChannelHandlerContext) {
-        lastActive = .now()
+        idleTimer.noteActivity()
         isSending = false
         if case .answering = phase { phase = .idle }
-        if keepsAlive, !ends {
-            context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
-            return takeWaiting(context)
-        }
+        // The write can re-enter `takeWaiting`, which must not start another request then.
+        if !keepsAlive || ends { isClosing = true }
+        context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
+        guard isClosing else { return takeWaiting(context) }
+        // Many clients read the response only after they have sent the whole request.
+        let isEarly = if case .discarding = phase { true } else { false }
+        closeAfterDelivery(context, expecting: isEarly ? .discardedBody : .nothing)
+    }
+
+    private func closeAfterDelivery(
+        _ context: ChannelHandlerContext, expecting input: TransferMonitor.Input = .nothing
+    ) {
         isClosing = true
         waiting.removeAll()
-        let sent = context.eventLoop.makePromise(of: Void.self)
-        let lingers = if case .discarding = phase { true } else { false }
-        sent.futureResult.whenComplete { [channel = context.channel] _ in
-            if lingers { channel.closeAfterLingering() } else { channel.close(promise: nil) }
-        }
-        context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: sent)
+        monitor.closeAfterDelivery(expecting: input)
+        resumeReading(context)
     }
 }

@@ -10,7 +10,7 @@ package enum HTTPFailure: Error, Equatable, CustomStringConvertible {
     case badLength(String)
     /// The size of a chunked body is unknown.
     case bodyTooLarge(bytes: Int?, limit: Int)
-    case bodyTimeout(seconds: Int64)
+    case bodyTimeout
     case compressedBody
     case partialBody
     case transferCoding(String)
@@ -34,7 +34,11 @@ package enum HTTPFailure: Error, Equatable, CustomStringConvertible {
         case .bodyTooLarge(let bytes?, let limit):
             "the body has \(bytes) bytes; the limit is \(limit)"
         case .bodyTooLarge(nil, let limit): "the body exceeds the limit of \(limit) bytes"
-        case .bodyTimeout(let seconds): "the body did not arrive within \(seconds) s; send it again"
+        case .bodyTimeout:
+            """
+            the body stopped arriving, or arrived at less than \
+            \(ProgressRule.minimumBytesPerSecond) bytes per second; send it again
+            """
         case .compressedBody: "compressed request bodies are not supported; remove Content-Encoding"
         case .partialBody:
             "partial writes are not supported; send the whole value without Content-Range"

@@ -39,20 +39,24 @@ package struct HTTPServer: Sendable {
     private let name: String
     private let connections: Connections?
     private let dates: HTTPDates
+    private let onTimeout: @Sendable (ClientTimeout) -> Void
 
     /// - Parameters:
     ///   - name: the value of the `Server` header.
     ///   - executor: runs everything that may block.
     ///   - connections: limits TCP connections; nil for no limit.
+    ///   - onTimeout: called on an event loop for each client that makes too little progress.
     package init(
         name: String, handler: any RequestHandler, executor: any TaskExecutor,
-        connections: Connections?, encryption: Encryption?
+        connections: Connections?, encryption: Encryption?,
+        onTimeout: @escaping @Sendable (ClientTimeout) -> Void = { _ in }
     ) {
         self.name = name
         self.handler = handler
         self.executor = executor
         self.connections = connections
         self.encryption = encryption
+        self.onTimeout = onTimeout
         dates = HTTPDates(serverName: name)
     }
 
@@ -124,6 +128,9 @@ package struct HTTPServer: Sendable {
         limits.maxHeaderListSize = Self.headBytesMax
         limits.maxHeaderFieldCount = Self.fieldCountMax
         let pipeline = channel.pipeline.syncOperations
+        // Without a connection limit, a paused reader such as a pager keeps nobody else out.
+        let monitor = TransferMonitor(limitsResponses: connections != nil, onTimeout: onTimeout)
+        try pipeline.addHandler(monitor)
         if let encryption { try pipeline.addHandler(try encryption()) }
         try pipeline.addHandlers([
             HTTPResponseEncoder(),
@@ -134,7 +141,7 @@ package struct HTTPServer: Sendable {
         if let connections {
             try pipeline.addHandler(ConnectionGuard(connections: connections, serverName: name))
         }
-        try pipeline.addHandler(HTTPConnection(server: self))
+        try pipeline.addHandler(HTTPConnection(server: self, monitor: monitor))
     }
 }
 

@@ -61,15 +61,11 @@ package struct Acceptance: Sendable {
     }
 }
 
-/// How large a request body may be, and how long it may take to arrive.
+/// How large a request body may be.
 package struct BodyLimit: Sendable {
     package let bytes: Int
-    let seconds: Int64
 
-    package init(bytes: Int, seconds: Int64) {
-        self.bytes = bytes
-        self.seconds = seconds
-    }
+    package init(bytes: Int, seconds _: Int64 = 0) { self.bytes = bytes }
 }
 
 /// A response, or the way to obtain one.

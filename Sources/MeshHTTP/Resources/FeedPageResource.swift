@@ -73,5 +73,5 @@ private struct PageSender {
 
 extension BodyLimit {
     /// A request with the progress of about 600,000 logs.
-    static let progress = Self(bytes: 30 << 20, seconds: 60)
+    static let progress = Self(bytes: 30 << 20)
 }
