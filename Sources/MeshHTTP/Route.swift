@@ -165,12 +165,12 @@ extension BodyLimit {
     static let document = Self(
         bytes: max(
             65_536, RootDocument.carriedBytesMax, Revocation.byteCountMax,
-            Certificate.byteCountMax, PolicyDocument.byteCountMax), seconds: 10)
+            Certificate.byteCountMax, PolicyDocument.byteCountMax))
     /// The value of a record.
-    static let record = Self(bytes: Record.bodyBytesMax, seconds: 10)
+    static let record = Self(bytes: Record.bodyBytesMax)
     /// Text may stand escaped, and base64 is longer than its bytes.
-    static let batch = Self(bytes: 4 * CommitHeader.recordBytesMax, seconds: 10)
+    static let batch = Self(bytes: 4 * CommitHeader.recordBytesMax)
     /// A part of what is published. More than a client's share of memory could never be read.
     static let publication = Self(
-        bytes: min(ReleaseResource.bodyBytesMax, APILimits.bodyBytes / 2), seconds: 120)
+        bytes: min(ReleaseResource.bodyBytesMax, APILimits.bodyBytes / 2))
 }
