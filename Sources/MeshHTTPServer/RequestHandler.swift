@@ -65,7 +65,7 @@ package struct Acceptance: Sendable {
 package struct BodyLimit: Sendable {
     package let bytes: Int
 
-    package init(bytes: Int, seconds _: Int64 = 0) { self.bytes = bytes }
+    package init(bytes: Int) { self.bytes = bytes }
 }
 
 /// A response, or the way to obtain one.
