@@ -40,7 +40,9 @@ final class ExchangeHandler: ChannelDuplexHandler {
     private var exchange: Exchange?
     private var hasHead = false
     private var staysOpen = false
-    private var lastRead = NIODeadline.now()
+    private var lastProgress = NIODeadline.now()
+    /// How much of the request was still on its way at the last check.
+    private var backlog = 0
     private var timer: Scheduled<Void>?
 
     init(first: Exchange) { self.first = first }
@@ -61,35 +63,32 @@ final class ExchangeHandler: ChannelDuplexHandler {
     private func begin(
         _ exchange: Exchange, _ context: ChannelHandlerContext, promise: EventLoopPromise<Void>?
     ) {
-        (self.exchange, hasHead, lastRead) = (exchange, false, .now())
+        (self.exchange, hasHead, lastProgress, backlog) = (exchange, false, .now(), 0)
         exchange.flow.begin(context.channel)
         context.write(wrapOutboundOut(.head(exchange.head)), promise: nil)
         context.write(wrapOutboundOut(.body(.byteBuffer(exchange.body))), promise: nil)
         context.write(wrapOutboundOut(.end(nil)), promise: promise)
-        if let patience = exchange.patience { watch(context, patience, after: patience) }
+        if let timeout = exchange.patience { watch(context, timeout: timeout) }
     }
 
-    private func watch(
-        _ context: ChannelHandlerContext, _ patience: TimeAmount, after time: TimeAmount
-    ) {
+    /// Ends the exchange once neither the request nor the response has advanced for `timeout`.
+    private func watch(_ context: ChannelHandlerContext, timeout: TimeAmount) {
         timer?.cancel()
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        timer = context.eventLoop.scheduleTask(in: time) {
-            let (handler, context) = bound.value
-            guard let exchange = handler.exchange else { return }
-            let rest = handler.lastRead + patience - .now()
-            // Where the reader is slow it is not the server that is silent.
-            if !exchange.flow.isOpen { return handler.watch(context, patience, after: patience) }
-            if rest > .nanoseconds(0) { return handler.watch(context, patience, after: rest) }
-            handler.end(
-                context, ClientError.unreachable("timed out waiting for the server"), isSilent: true
-            )
+        let nextCheck = min(lastProgress + timeout, .now() + .nanoseconds(timeout.nanoseconds / 4))
+        timer = context.eventLoop.assumeIsolated().scheduleTask(deadline: nextCheck) {
+            guard let exchange = self.exchange else { return }
+            let backlog = context.channel.sendBacklog
+            // While the caller reads slowly, the silence is not the server's.
+            if backlog < self.backlog || !exchange.flow.isOpen { self.lastProgress = .now() }
+            self.backlog = backlog
+            if .now() < self.lastProgress + timeout { return self.watch(context, timeout: timeout) }
+            self.end(context, .unreachable("timed out waiting for the server"), isSilent: true)
         }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard let exchange else { return context.close(promise: nil) }
-        lastRead = .now()
+        lastProgress = .now()
         switch unwrapInboundIn(data) {
         case .head(let head):
             (hasHead, staysOpen) = (true, head.isKeepAlive)
