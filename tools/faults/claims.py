@@ -150,7 +150,8 @@ def _metrics(answer: Answer) -> Iterator[Claim]:
     yield Claim(answer, answer.observer, ready == 1, f"mesh_ready {ready:g}", aspect=Aspect.READINESS)
     gauges = ("mesh_trouble{", "mesh_content_channels_behind", "mesh_content_channels_failed")
     alarms = [name for name, value in series.items() if value and name.startswith(gauges)]
-    alarms += [f"{name} 0" for name in ("mesh_ready", "mesh_centre_reachable") if series.get(name) == 0]
+    checks = ("mesh_ready", "mesh_centre_reachable", "mesh_check_ok{")
+    alarms += [f"{name} 0" for name, value in series.items() if not value and name.startswith(checks)]
     yield Claim(answer, EVERYONE if alarms else answer.observer, not alarms, ", ".join(alarms) or "no trouble")
     for site in re.findall(r'^mesh_site_servers\{site="(.*)"\}', answer.text, re.MULTILINE):
         servers, alive, trouble = (series[f'mesh_site_{n}{{site="{site}"}}'] for n in _SITE_GAUGES)
