@@ -30,9 +30,13 @@ extension MeshNode {
             self.post(.progress(LinkID(connection.number)))
             self.contentLane.linkProgressed(connection.number)
         }
+        let file = AddressFile(configuration.directory, logger: logger)
+        let addresses = AddressStorage(initial: file.load()) { cache in
+            self.writeFile { file.save(cache) }
+        }
         return LinkPort(
             group: group, identity: store.identity.ofLinks, callbacks: callbacks,
-            packs: configuration.packs, proxy: configuration.proxy?.link)
+            packs: configuration.packs, proxy: configuration.proxy?.link, addresses: addresses)
     }
 
     /// Opens the port of links and the port of datagrams, which have one number.
@@ -46,8 +50,9 @@ extension MeshNode {
             }
             return (listeners, datagrams)
         } catch let error as IOError {
+            let address = HostPort.text(host, port: wanted)
             throw StoreError.unusable(
-                "mesh.listen: \(host):\(wanted): \(String(cString: strerror(error.errnoCode)))")
+                "mesh.listen: \(address): \(String(cString: strerror(error.errnoCode)))")
         }
     }
 
@@ -79,7 +84,7 @@ extension MeshNode {
                 partitionState.relay.linkUp(connection, peer.certificate)
             }
         }
-        let remote = connection.remote.map { "\($0.ipAddress ?? "?"):\($0.port ?? 0)" }
+        let remote = connection.remote.map { HostPort.text($0) }
         let interface = connection.remote.flatMap(BeaconPort.interface)
         let origin = LinkOrigin(
             remote: remote ?? connection.dialled?.description ?? "?:0", dialled: connection.dialled,
@@ -129,12 +134,12 @@ extension MeshNode {
 
     func dial(_ address: Address, _ port: LinkPort) {
         Task {
-            do {
+            do throws(DialError) {
                 let known = HostPort.address(address.bareHost, port: Int(address.port))
                 try await port.dial(address, known: known)
             } catch {
-                post(
-                    .dialFailed(address: address, DialFailure(.unreachable, "\(error)")))
+                if let code = error.linkError?.code { counters.withLock { $0.links.add(code) } }
+                post(.dialFailed(address: address, DialFailure(error.cause, error.description)))
             }
         }
     }
@@ -229,5 +234,19 @@ extension MeshNode {
         } catch {
             counters.withLock { $0.beacons.add(error) }
         }
+    }
+}
+
+extension DialError {
+    fileprivate var cause: DialFailure.Cause {
+        if case .lookup = stage { .dnsFailed } else { linkError?.cause ?? .unreachable }
+    }
+}
+
+extension MeshConfiguration {
+    var engineTuning: EngineTuning {
+        var tuning = EngineTuning()
+        if isMetered { tuning.meteredPingInterval = keepAlive }
+        return tuning
     }
 }

@@ -2,34 +2,6 @@
 
 package import MeshCore
 
-/// Why a dial led to no link.
-package struct DialFailure: Hashable, Sendable {
-    /// Kinds of causes, each with a remedy of its own.
-    package enum Cause: String, Sendable {
-        /// Nothing accepted the connection, or it broke off.
-        case unreachable
-        /// This node itself answered.
-        case ownAddress = "own_address"
-        /// Who answered has another mesh secret, or speaks something else.
-        case wrongMesh = "wrong_mesh"
-        /// Who answered speaks no protocol version of this program's.
-        case noCommonVersion = "no_common_version"
-        /// The certificate that was shown is not one of this mesh.
-        case certificateRefused = "certificate_refused"
-    }
-
-    /// The kind.
-    package let cause: Cause
-    /// What happened, for a person.
-    package let reason: String
-
-    /// Describes a failure.
-    package init(_ cause: Cause, _ reason: String) {
-        self.cause = cause
-        self.reason = reason
-    }
-}
-
 /// Whom to dial and when: every rung of the ladder at once, with capped, jittered back-off.
 ///
 /// A seed is tried for ever, and so is an address that worked before; a seed the more often, the
@@ -335,14 +307,15 @@ package struct DialPlan: Sendable {
         target.isDialling = false
         target.isForced = false
         target.isSelf = failure.cause == .ownAddress
-        target.failures += 1
+        // Every network change makes a server dial its own address again, which is no outage.
+        target.failures = target.isSelf ? 1 : target.failures + 1
         target.lastFailure = failure
         let since = target.failingSince ?? now
         target.failingSince = since
         // Whoever turned a seed away that has worked before may just be crowded: all sites dial the
         // centre at once when its line is back.
         let isDown =
-            failure.cause == .unreachable || (target.hasWorked && failure.cause == .wrongMesh)
+            failure.cause.isOfPath || (target.hasWorked && failure.cause == .wrongMesh)
         var pause = pause(of: target, failing: isDown ? now.since(since) : nil)
         // A beacon can be replayed by anyone who heard it.
         if target.rung == .beacon { pause = max(pause, tuning.beaconPause * 1.34) }

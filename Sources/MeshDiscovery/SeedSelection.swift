@@ -13,6 +13,8 @@ package struct SeedSelection: Equatable, Sendable {
     package private(set) var proven: Set<Address>
     /// The fleet's latest list, until one of its addresses works.
     package private(set) var candidates: Set<Address> = []
+    /// Whether this is the only central server, so that the fleet's seeds lead to no other.
+    package var isOnlyCentre = false
 
     /// Starts from the seeds that are on disk.
     package init(configured: [Address], proven: [Address]) {
@@ -21,7 +23,9 @@ package struct SeedSelection: Equatable, Sendable {
     }
 
     /// The seeds to dial.
-    package var active: Set<Address> { configured.union(proven).union(candidates) }
+    package var active: Set<Address> {
+        isOnlyCentre ? configured : configured.union(proven).union(candidates)
+    }
 
     /// The fleet has new seeds. They replace any earlier candidates that never worked.
     package mutating func announce(_ seeds: [Address]) {

@@ -32,6 +32,8 @@ package enum LinkSpecification {
 package enum LinkError: Error, Hashable {
     /// The peer does not speak this protocol.
     case notAPeer
+    /// The dialled address belongs to a web server, such as a captive portal.
+    case webServer
     /// No version in common.
     case noCommonVersion(UInt8, UInt8)
     /// The peer's mesh secret is of an epoch that is not known here.
@@ -69,6 +71,8 @@ extension LinkError: CustomStringConvertible {
     package var description: String {
         switch self {
         case .notAPeer: "the remote end does not speak the mesh protocol"
+        case .webServer:
+            "a web server answered instead of a mesh server: a captive portal, a web filter or a wrong port"
         case .noCommonVersion(let low, let high):
             "no common protocol version: the peer supports \(low) to \(high)"
         case .unknownEpoch(let epoch):
@@ -105,7 +109,7 @@ extension LinkError: CustomStringConvertible {
     /// The counter's label.
     package var code: Code {
         switch self {
-        case .notAPeer: .notAPeer
+        case .notAPeer, .webServer: .notAPeer
         case .noCommonVersion: .noCommonVersion
         case .unknownEpoch: .unknownEpoch
         case .handshake: .handshake

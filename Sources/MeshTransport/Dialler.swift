@@ -29,7 +29,6 @@ final class Dialler: Sendable {
     typealias Initializer = @Sendable (any Channel) -> EventLoopFuture<Void>
 
     let history = Mutex(DialHistory())
-    private let names = NameCache()
     private let group: any EventLoopGroup
     private let timeout: Duration
 
@@ -38,15 +37,19 @@ final class Dialler: Sendable {
         self.timeout = .nanoseconds(timeout.nanoseconds)
     }
 
-    @discardableResult
     func connect(
-        to address: Address, known: SocketAddress?, initializer: @escaping Initializer
-    ) async throws -> any Channel {
+        over route: Route, initializer: @escaping Initializer
+    ) async throws(DialError) -> any Channel {
         let loop = group.next()
         let (limit, segmentSize) = history.withLock {
-            ($0.timeout(for: address, base: timeout), $0.segmentSize(for: address))
+            ($0.timeout(for: route.key, base: timeout), $0.segmentSize(for: route.key))
         }
-        let resolved = known == nil ? try await names.resolve(address, on: loop) : nil
+        let targets = route.addresses.compactMap {
+            HostPort.address($0.bareHost, port: Int($0.port))
+        }
+        guard let first = targets.first else {
+            throw DialError("this host has no network interface for \(route.key)")
+        }
         var bootstrap = ClientBootstrap(group: loop)
             .connectTimeout(.nanoseconds(limit.nanoseconds))
             .channelOption(.socketOption(.so_keepalive), value: 1)
@@ -56,15 +59,17 @@ final class Dialler: Sendable {
                 .tcpOption(NIOBSDSocket.Option(rawValue: TCP_MAXSEG)), value: .init(segmentSize))
         }
         let attempt =
-            known.map { bootstrap.connect(to: $0) }
-            ?? bootstrap.resolver(resolved).connect(host: address.bareHost, port: Int(address.port))
+            targets.count == 1
+            ? bootstrap.connect(to: first)
+            : bootstrap.resolver(ResolvedName(addresses: targets, loop: loop))
+                .connect(host: route.key.bareHost, port: Int(route.key.port))
         let start = ContinuousClock.now
         do {
             let channel = try await attempt.get()
-            history.withLock { $0.connected(address, after: ContinuousClock.now - start) }
+            history.withLock { $0.connected(route.key, after: ContinuousClock.now - start) }
             return channel
         } catch ChannelError.connectTimeout {
-            history.withLock { $0.timedOut(address) }
+            history.withLock { $0.timedOut(route.key) }
             throw DialError("no response within \(limit.components.seconds) s")
         } catch {
             let cause = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
@@ -73,14 +78,14 @@ final class Dialler: Sendable {
         }
     }
 
+    /// - Parameter route: leads to the proxy.
     func tunnel(
-        to address: Address, through proxy: LinkProxy, initializer: @escaping Initializer
-    ) async throws {
+        to address: Address, through proxy: LinkProxy, over route: Route,
+        initializer: @escaping Initializer
+    ) async throws(DialError) -> any Channel {
         let handshake = ProxyHandshake(to: address, credentials: proxy.credentials)
+        let channel = try await connect(over: route) { $0.eventLoop.makeSucceededVoidFuture() }
         do {
-            let channel = try await connect(to: proxy.address, known: nil) {
-                $0.eventLoop.makeSucceededVoidFuture()
-            }
             let prepared = channel.eventLoop.flatSubmit { initializer(channel) }
             try await prepared.flatMapThrowing { () -> EventLoopFuture<Void> in
                 guard channel.isActive else {
@@ -91,8 +96,25 @@ final class Dialler: Sendable {
                     ProxyHandler(handshake, opened: opened), position: .first)
                 return opened.futureResult
             }.flatMap { $0 }.get()
+            return channel
         } catch {
-            throw DialError("proxy \(proxy.address): \(error)")
+            throw DialError("\(error)")
         }
     }
+}
+
+/// Hands resolved addresses to NIO, which tries them in parallel (RFC 8305).
+private struct ResolvedName: Resolver, Sendable {
+    let addresses: [SocketAddress]
+    let loop: any EventLoop
+
+    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        loop.makeSucceededFuture(addresses.filter { $0.protocol == .inet })
+    }
+
+    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        loop.makeSucceededFuture(addresses.filter { $0.protocol == .inet6 })
+    }
+
+    func cancelQueries() {}
 }

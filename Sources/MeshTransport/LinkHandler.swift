@@ -39,6 +39,9 @@ final class LinkHandler: ChannelDuplexHandler {
     /// Called with the connection's age and bulk bytes if it times out or is reset. Not called for
     /// a link that is established without a multiplexer.
     var onStall: ((Duration, Int) -> Void)?
+    /// Called once with the result of a dial's handshake; nil for success. It replaces the callback
+    /// `closed` for a connection that was never established.
+    var onHandshake: ((DialError?) -> Void)?
     private let opened = ContinuousClock.now
     private var machine: LinkMachine
     private let callbacks: LinkCallbacks
@@ -99,11 +102,17 @@ final class LinkHandler: ChannelDuplexHandler {
         let loopBound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         deadline = context.eventLoop.scheduleTask(in: time) {
             let (handler, context) = loopBound.value
-            handler.reason = "the handshake timed out"
-            handler.isLate = true
-            handler.reportStall()
-            context.close(promise: nil)
+            handler.timeOut(context)
         }
+    }
+
+    private func timeOut(_ context: ChannelHandlerContext) {
+        reason = "the handshake timed out"
+        isLate = true
+        reportStall()
+        guard let probe = machine.probe() else { return context.close(promise: nil) }
+        write(probe, context)
+        expect(within: .seconds(1) + TCPStatus(of: context.channel).roundTrip * 2, context)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -152,6 +161,8 @@ final class LinkHandler: ChannelDuplexHandler {
             self.peer = peer.certificate.node
             multiplexer = machine.multiplexer(for: peer)
             callbacks.established(connection, peer)
+            onHandshake?(nil)
+            onHandshake = nil
         case .message(let bytes):
             guard !isClosing else { return }
             guard multiplexer != nil else { return callbacks.message(connection, bytes) }
@@ -170,8 +181,8 @@ final class LinkHandler: ChannelDuplexHandler {
     }
 
     private func fail(_ error: LinkError, _ context: ChannelHandlerContext) {
-        failure = error
-        reason = "\(error)"
+        // A mesh server that responds only after the timeout has still timed out.
+        if !isLate || error == .webServer { (failure, reason) = (error, "\(error)") }
         context.close(promise: nil)
     }
 
@@ -300,7 +311,11 @@ final class LinkHandler: ChannelDuplexHandler {
             reason = "\(LinkError.turnedAway)"
         }
         deadline?.cancel()
-        if let connection { callbacks.closed(connection, failure, reason) }
+        if let onHandshake {
+            onHandshake(DialError(reason, stage: .handshake(failure)))
+        } else if let connection {
+            callbacks.closed(connection, failure, reason)
+        }
         context.fireChannelInactive()
     }
 

@@ -30,6 +30,19 @@ package final class LinkPort: Sendable {
         var halfOpen: [UInt64: String] = [:]
         var refused: UInt64 = 0
         var epochs = EpochChoice()
+        var mayDial = true
+    }
+
+    /// One attempt to establish an outgoing link.
+    private struct Attempt: Sendable {
+        let address: Address
+        let route: Route
+        let isProxied: Bool
+        /// Handshake results by channel, because a route's addresses are tried in parallel.
+        let results = AsyncStream.makeStream(of: (ObjectIdentifier, DialError?).self)
+
+        /// Identifies the server at the far end, whose secret epochs are tried in turn.
+        var peerKey: Address { isProxied ? address : route.key }
     }
 
     private let group: any EventLoopGroup
@@ -41,6 +54,7 @@ package final class LinkPort: Sendable {
     private let packs: Bool
     private let proxy: LinkProxy?
     private let dialler: Dialler
+    private let routes: RouteFinder
     /// What packs messages: one for all links of a thread.
     private static let codecs = ThreadSpecificVariable<NIOLoopBoundBox<Zstd>>()
 
@@ -49,11 +63,13 @@ package final class LinkPort: Sendable {
     /// - Parameter packs: whether messages between sites are made smaller.
     package init(
         group: any EventLoopGroup, identity: LinkIdentity, callbacks: LinkCallbacks,
-        packs: Bool = false, proxy: LinkProxy? = nil, limits: Limits = Limits()
+        packs: Bool = false, proxy: LinkProxy? = nil, addresses: AddressStorage = AddressStorage(),
+        limits: Limits = Limits()
     ) {
         self.packs = packs
         self.proxy = proxy
         dialler = Dialler(group: group, timeout: limits.dial)
+        routes = RouteFinder(storage: addresses, isCentral: identity.certificate.ticket.isCentral)
         self.group = group
         self.identity = identity
         self.callbacks = callbacks
@@ -80,7 +96,7 @@ package final class LinkPort: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelInitializer { channel in
-                self.prepare(channel, dialled: nil)
+                self.prepare(channel, for: nil)
             }
         if host.contains(":") {
             bootstrap = bootstrap.serverChannelOption(ListenHost.onlyV6, value: 1)
@@ -88,24 +104,51 @@ package final class LinkPort: Sendable {
         return try await bootstrap.bind(to: try ListenHost.address(host, port: port)).get()
     }
 
-    /// Dials an address; a failure is told as a text.
+    /// Dials an address, and returns once the link is established. The callbacks hear nothing of a
+    /// dial that fails.
     ///
     /// - Parameter known: the address, where its host is not a name.
-    package func dial(_ address: Address, known: SocketAddress?) async throws {
-        if let proxy, proxy.applies(to: known) {
-            try await dialler.tunnel(to: address, through: proxy) {
-                self.prepare($0, dialled: address, isProxied: true)
+    package func dial(_ address: Address, known: SocketAddress?) async throws(DialError) {
+        let proxy = proxy?.applies(to: known) == true ? proxy : nil
+        do throws(DialError) {
+            try await routes.reach(proxy?.address ?? address) { route throws(DialError) in
+                try await self.establish(address, over: route, through: proxy)
             }
-        } else {
-            try await dialler.connect(to: address, known: known) {
-                self.prepare($0, dialled: address)
-            }
+        } catch {
+            if case .handshake = error.stage { throw error }
+            guard let proxy else { throw error }
+            throw DialError("proxy \(proxy.address): \(error)", stage: error.stage)
         }
     }
 
-    private func prepare(_ channel: any Channel, dialled: Address?, isProxied: Bool = false)
-        -> EventLoopFuture<Void>
-    {
+    /// Keeps dials that are under way from connecting again. Call it before the group shuts down.
+    package func stopDialling() { state.withLock { $0.mayDial = false } }
+
+    /// - Returns: the address of the route that accepted the connection.
+    private func establish(
+        _ address: Address, over route: Route, through proxy: LinkProxy?
+    ) async throws(DialError) -> Address? {
+        guard state.withLock({ $0.mayDial }) else { throw DialError("the server is stopping") }
+        let attempt = Attempt(address: address, route: route, isProxied: proxy != nil)
+        let initializer: Dialler.Initializer = { self.prepare($0, for: attempt) }
+        let channel: any Channel
+        if let proxy {
+            channel = try await dialler.tunnel(
+                to: address, through: proxy, over: route, initializer: initializer)
+        } else {
+            channel = try await dialler.connect(over: route, initializer: initializer)
+        }
+        for await (id, failure) in attempt.results.stream where id == ObjectIdentifier(channel) {
+            state.withLock { $0.epochs.ended(attempt.peerKey, failure?.linkError) }
+            if let failure { throw failure }
+            return channel.remoteAddress.flatMap { HostPort.dialable($0, port: route.key.port) }
+        }
+        throw DialError("the dial was cancelled")
+    }
+
+    /// - Parameter attempt: nil for an incoming connection.
+    private func prepare(_ channel: any Channel, for attempt: Attempt?) -> EventLoopFuture<Void> {
+        let dialled = attempt?.address
         let host = channel.remoteAddress?.ipAddress ?? ""
         let number: UInt64? = state.withLock { state in
             let sameHost = state.halfOpen.values.count { $0 == host }
@@ -126,8 +169,8 @@ package final class LinkPort: Sendable {
         let secret = Bytes32(Sodium.random(32)) ?? .zero
         let known = identity.secrets.all.count
         let back =
-            dialled.map { address in
-                state.withLock { $0.epochs.back(address, of: known) }
+            attempt.map { attempt in
+                state.withLock { $0.epochs.back(attempt.peerKey, of: known) }
             } ?? 0
         return channel.eventLoop.makeCompletedFuture {
             let machine = LinkMachine(
@@ -137,11 +180,13 @@ package final class LinkPort: Sendable {
             let handler = LinkHandler(
                 machine: machine, number: number, dialled: dialled, callbacks: tracked(),
                 limits: limits.connection, shared: shared)
-            handler.isProxied = isProxied
-            if let firstHop = isProxied ? proxy?.address : dialled {
+            if let attempt {
+                let id = ObjectIdentifier(channel)
+                handler.isProxied = attempt.isProxied
+                handler.onHandshake = { attempt.results.continuation.yield((id, $0)) }
                 handler.onStall = { [dialler] age, bytes in
                     dialler.history.withLock {
-                        $0.stalled(firstHop, after: age, bytesDelivered: bytes)
+                        $0.stalled(attempt.route.key, after: age, bytesDelivered: bytes)
                     }
                 }
             }
@@ -164,13 +209,7 @@ package final class LinkPort: Sendable {
                 self.state.withLock { $0.halfOpen[connection.number] = nil }
                 self.callbacks.established(connection, peer)
             },
-            message: callbacks.message,
-            closed: { connection, error, reason in
-                if let address = connection.dialled {
-                    self.state.withLock { $0.epochs.ended(address, error) }
-                }
-                self.callbacks.closed(connection, error, reason)
-            }, newRoot: callbacks.newRoot)
+            message: callbacks.message, closed: callbacks.closed, newRoot: callbacks.newRoot)
         tracked.progress = callbacks.progress
         return tracked
     }

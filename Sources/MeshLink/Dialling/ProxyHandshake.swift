@@ -2,15 +2,6 @@
 
 package import MeshCore
 
-/// Why no connection was made, in words for an operator.
-package struct DialError: Error, Hashable, CustomStringConvertible {
-    /// The cause.
-    package let description: String
-
-    /// Wraps the cause.
-    package init(_ description: String) { self.description = description }
-}
-
 /// The client side of HTTP CONNECT (RFC 9110, section 9.3.6).
 package struct ProxyHandshake: Sendable {
     private static let responseBytesMax = 16 << 10

@@ -26,35 +26,9 @@ package struct LinkMachine: ~Copyable {
         case ended(LinkError)
     }
 
-    /// The other end.
-    package struct Peer: Sendable {
-        /// Its certificate, verified up to the root.
-        package var certificate: Certificate
-        /// Its program's version.
-        package let version: String
-        /// The salt under which both ends compare short hashes.
-        package let salt: Salt
-        /// The epoch of the mesh's secret by which the link stands: later ones may be unknown to
-        /// the peer, or others than here.
-        package let epoch: UInt32
-        /// The highest wire version that both ends support.
-        package let wireVersion: UInt8
-
-        /// Describes a peer to an engine that is run without links, as in a simulation.
-        package init(
-            certificate: Certificate, version: String, salt: Salt, epoch: UInt32 = 1,
-            wireVersion: UInt8 = 1
-        ) {
-            self.wireVersion = wireVersion
-            self.certificate = certificate
-            self.version = version
-            self.salt = salt
-            self.epoch = epoch
-        }
-    }
-
     private enum Phase {
         case preamble
+        case probing
         case first
         case second
         case third
@@ -110,6 +84,14 @@ package struct LinkMachine: ~Copyable {
     /// What to send as soon as the connection stands.
     package func opening() -> [UInt8] { isInitiator ? preamble() : [] }
 
+    /// Gives up on a dialled peer that has sent nothing, and returns bytes that make a web server
+    /// respond; nil in any other state.
+    package mutating func probe() -> [UInt8]? {
+        guard isInitiator, phase == .preamble, received.isEmpty else { return nil }
+        phase = .probing
+        return WebServerDetection.probe
+    }
+
     /// The multiplexer that an established link must use; nil if it sends messages in order.
     package func multiplexer(for peer: Peer) -> Multiplexer? {
         guard peer.isMultiplexed(from: identity.certificate.ticket.site) else { return nil }
@@ -154,6 +136,7 @@ package struct LinkMachine: ~Copyable {
     private mutating func step(_ events: inout [Event]) throws(LinkError) -> Bool {
         switch phase {
         case .preamble: try readPreamble(&events)
+        case .probing: try identifyService()
         case .first, .second, .third: try readHandshake(&events)
         case .waitingForRoot: try readRoot(&events)
         case .open: try readFrame(&events)
@@ -169,7 +152,7 @@ package struct LinkMachine: ~Copyable {
 
     private mutating func readPreamble(_ events: inout [Event]) throws(LinkError) -> Bool {
         let seen = received[consumed...].prefix(LinkSpecification.magic.count)
-        guard LinkSpecification.magic.starts(with: seen) else { throw .notAPeer }
+        guard LinkSpecification.magic.starts(with: seen) else { return try identifyService() }
         guard let bytes = take(LinkSpecification.preambleByteCount) else { return false }
         let (low, high) = (bytes[4], bytes[5])
         guard low <= high, versions.overlaps(low...high) else {
@@ -198,6 +181,13 @@ package struct LinkMachine: ~Copyable {
             phase = .first
         }
         return true
+    }
+
+    /// Throws as soon as the received bytes show what the other end is instead of a peer.
+    private func identifyService() throws(LinkError) -> Bool {
+        guard isInitiator else { throw .notAPeer }
+        guard let isWebServer = WebServerDetection.isWebServer(received) else { return false }
+        throw isWebServer ? .webServer : .notAPeer
     }
 
     private mutating func send(

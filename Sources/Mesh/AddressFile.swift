@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Logging
+internal import MeshIdentity
+internal import MeshLink
+internal import Synchronization
+
+/// Keeps the last working addresses of dialled names across restarts. It is a plain file, because
+/// an encrypted server needs it to fetch its key before it can read its records.
+final class AddressFile: Sendable {
+    private let path: String
+    private let logger: Logger
+    private let saved = Mutex(AddressCache())
+
+    init(_ directory: DataDirectory, logger: Logger) {
+        path = directory.path + "/addresses"
+        self.logger = logger
+    }
+
+    /// Blocks on the disk. An unusable file is logged and counts as empty.
+    func load() -> AddressCache {
+        guard FileManager.default.fileExists(atPath: path) else { return AddressCache() }
+        do {
+            let handle = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
+            let data = try handle.read(upToCount: AddressCache.byteCountMax + 1) ?? Data()
+            let cache = try AddressCache(decoding: Array(data))
+            saved.withLock { $0 = cache }
+            return cache
+        } catch {
+            logger.log(
+                .addressCacheFailed, "Ignoring the last working addresses in \(path): \(error)")
+            return AddressCache()
+        }
+    }
+
+    /// Blocks on the disk if the cache differs from the file. The next call repeats a failed write.
+    func save(_ cache: AddressCache) {
+        guard saved.withLock({ $0 != cache }) else { return }
+        do {
+            try DataDirectory.write(cache.encoded, to: path, mode: 0o600)
+            saved.withLock { $0 = cache }
+        } catch {
+            logger.log(.addressCacheFailed, "Cannot save the last working addresses: \(error)")
+        }
+    }
+}

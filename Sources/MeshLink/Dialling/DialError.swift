@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Why a dial led to no link, in words for an operator.
+package struct DialError: Error, Hashable, CustomStringConvertible {
+    /// The step that failed.
+    package enum Stage: Hashable, Sendable {
+        /// The DNS lookup. A temporary failure is also what a WAN outage looks like.
+        case lookup(isTemporary: Bool)
+        /// The TCP connection, or the tunnel through a proxy.
+        case connection
+        /// The link's handshake. The error is nil after a timeout.
+        case handshake(LinkError?)
+    }
+
+    /// The cause.
+    package let description: String
+    /// The step that failed.
+    package let stage: Stage
+
+    /// Wraps the cause.
+    package init(_ description: String, stage: Stage = .connection) {
+        self.description = description
+        self.stage = stage
+    }
+
+    /// The error of the handshake, if the dial got that far.
+    package var linkError: LinkError? {
+        if case .handshake(let error) = stage { error } else { nil }
+    }
+
+    /// Combines this failure of a name with the failure of its last working addresses. The result
+    /// has the stage of the one that says more.
+    ///
+    /// - Parameter isCentral: a central server can take over the name of another. On an edge
+    ///   server, a name that now leads to the server itself is blocked by a DNS filter.
+    package func combined(
+        withFallback fallback: DialError, at addresses: [Address], isCentral: Bool
+    ) -> DialError {
+        let isConclusive =
+            switch stage {
+            case .lookup(let isTemporary): !isTemporary
+            case .connection, .handshake(nil): false
+            case .handshake(let error): error != .selfConnect || isCentral
+            }
+        let list = addresses.map(\.description).joined(separator: ", ")
+        return DialError(
+            "\(description); the last working address (\(list)) also failed: \(fallback)",
+            stage: isConclusive ? stage : fallback.stage)
+    }
+}
