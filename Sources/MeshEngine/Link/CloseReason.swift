@@ -57,6 +57,11 @@ package enum CloseReason: Hashable, Sendable {
         }
     }
 
+    /// Whether the link ended without either end having chosen to close it.
+    var isLoss: Bool {
+        if case .transport = self { true } else { isOfGonePeer }
+    }
+
     /// What could not be decoded.
     package enum Part: String, Sendable {
         case message = "a message"

@@ -14,6 +14,24 @@ extension Engine {
         emit(.close(id, reason: reason))
     }
 
+    /// The end that asked for metering adapts the ping interval, starting from what it has learnt.
+    mutating func resumeKeepAlive(_ id: LinkID) {
+        guard let link = links[id], link.isMetered, link.origin.isMetered else { return }
+        let initial = KeepAliveInterval(longest: tuning.meteredPingInterval)
+        links[id]?.liveness.keepAlive = keepAlives[link.node] ?? initial
+    }
+
+    mutating func learnKeepAlive(from link: LinkState, _ reason: CloseReason, now: Instant) {
+        guard let before = link.liveness.keepAlive else { return }
+        var after = before
+        if reason.isLoss { after.lost(idle: now.since(link.liveness.lastHeard)) }
+        if keepAlives[link.node] == nil, keepAlives.count >= limits.links { keepAlives = [:] }
+        keepAlives[link.node] = after
+        if after.current < before.current {
+            emit(.note(.keepAliveShortened(to: after.current), nil))
+        }
+    }
+
     func isDue(_ id: LinkID, _ now: Instant) -> Bool {
         guard let link = links[id] else { return false }
         return link.isDue(isNear: link.site == own.ticket.site, tuning, now: now)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshLink
 
 /// Whether the other end of a link still answers, how fast, and what its clock shows.
 struct Liveness {
@@ -12,6 +13,10 @@ struct Liveness {
     private var samples: [Duration] = []
     private let estimate: Duration
     var isMetered = false
+    /// Set only at the end that asked for metering.
+    var keepAlive: KeepAliveInterval?
+    /// Whether this end has broken the silence since `lastHeard`, which also refreshes a NAT.
+    private var hasSent = false
     /// How far the peer's clock is before this host's; nil if it has not told.
     private(set) var clockOffset: Duration?
     private var nextPing: Instant
@@ -32,10 +37,24 @@ struct Liveness {
     }
 
     /// A message came from the peer.
-    mutating func heard(now: Instant) { (lastHeard, lastMessage) = (now, now) }
+    mutating func heard(now: Instant) {
+        progressed(now: now)
+        lastMessage = now
+    }
 
     /// Bytes came from the peer. Pings continue: a version 1 sender has no other sign of life.
-    mutating func progressed(now: Instant) { lastHeard = now }
+    mutating func progressed(now: Instant) {
+        if !hasSent { keepAlive?.survived(idle: now.since(lastHeard)) }
+        (lastHeard, hasSent) = (now, false)
+    }
+
+    /// A message went to the peer. A ping ends a silence, and the answer to one begins it.
+    mutating func sent(_ message: LinkMessage) {
+        switch message {
+        case .ping, .pong, .clock: break
+        default: hasSent = true
+        }
+    }
 
     /// A timeout that lets TCP retransmit one segment about four times, backing off each time.
     func timeout(atLeast least: Duration) -> Duration {
@@ -63,11 +82,11 @@ struct Liveness {
         {
             return .silence
         }
-        if isNear, let unanswered, lastHeard < unanswered.at,
-            now.since(unanswered.at) > tuning.nearPatience
-        {
-            return .endGone
-        }
+        guard let unanswered, lastHeard < unanswered.at else { return nil }
+        let wait = now.since(unanswered.at)
+        if isNear, wait > tuning.nearPatience { return .endGone }
+        // A NAT that has forgotten the connection may drop its packets without a reset.
+        if keepAlive != nil, wait > timeout(atLeast: tuning.silenceMax) { return .silence }
         return nil
     }
 
@@ -92,10 +111,7 @@ struct Liveness {
         guard nextPing <= now else { return nil }
         // What is unanswered on a link is not lost: to ask again would only forget since when.
         if let unanswered, lastHeard < unanswered.at { return nil }
-        let interval =
-            isMetered && !samples.isEmpty ? tuning.meteredPingInterval : tuning.pingInterval
-        let pause = entropy.jittered(
-            interval * (isNear ? tuning.nearFactor : 1), by: 0.2)
+        let pause = pause(isNear: isNear, tuning, &entropy)
         // The first sample competes with the catch-up after an outage, so a second follows soon.
         if let lastPing, isNear || samples.count != 1, now.since(lastMessage) < pause,
             now.since(lastPing) < pause * tuning.roundTripFactor
@@ -108,6 +124,16 @@ struct Liveness {
         lastPing = now
         nextPing = now.advanced(by: pause)
         return number
+    }
+
+    private func pause(
+        isNear: Bool, _ tuning: EngineTuning, _ entropy: inout SeededGenerator
+    ) -> Duration {
+        // Jitter would make a NAT timeout near the interval look like occasional outages.
+        if let keepAlive, !samples.isEmpty { return keepAlive.current }
+        let interval =
+            isMetered && !samples.isEmpty ? tuning.meteredPingInterval : tuning.pingInterval
+        return entropy.jittered(interval * (isNear ? tuning.nearFactor : 1), by: 0.2)
     }
 
     /// The peer answers a ping.
