@@ -108,6 +108,7 @@ extension LinkError {
     var cause: DialFailure.Cause {
         switch self {
         case .selfConnect: .ownAddress
+        case .webServer: .webServer
         case .noCommonVersion: .noCommonVersion
         case .certificate, .keyMismatch, .root: .certificateRefused
         case .notAPeer, .unknownEpoch, .handshake, .turnedAway: .wrongMesh

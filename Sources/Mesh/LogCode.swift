@@ -12,6 +12,8 @@ package enum LogCode: String, CaseIterable, Sendable {
     case linkEnded = "link_ended"
     case connectionFailed = "connection_failed"
     case dialFailed = "dial_failed"
+    case addressCacheFailed = "address_cache_failed"
+    case keepAliveShortened = "keepalive_shortened"
     case seedWrong = "seed_wrong"
     case fleetChanged = "fleet_changed"
     case fleetNotSaved = "fleet_not_saved"
@@ -93,6 +95,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .locked, .keyHanded:
             .trust
         case .gatewayBypassed, .gatewayRestored: .links
+        case .addressCacheFailed, .keepAliveShortened: .links
         case .fleetChanged, .fleetNotSaved: .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
@@ -128,6 +131,8 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .databaseRebuilt, .retryUnverified, .retentionFailed, .housekeepingFailed: .warning
         case .gatewayBypassed: .warning
         case .gatewayRestored: .notice
+        case .addressCacheFailed: .warning
+        case .keepAliveShortened: .notice
         case .backupSent: .notice
         case .backupFailed: .error
         case .fleetChanged: .notice
@@ -171,6 +176,7 @@ extension Notice {
         case .keyHanded: .keyHanded
         case .gatewayBypassed: .gatewayBypassed
         case .gatewayRestored: .gatewayRestored
+        case .keepAliveShortened: .keepAliveShortened
         }
     }
 }

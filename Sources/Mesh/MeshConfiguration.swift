@@ -23,6 +23,8 @@ public struct MeshConfiguration: Sendable {
     public var proxy: HTTPProxy?
     /// Whether links to other sites minimise idle traffic, at the cost of slower failure detection.
     public var isMetered = false
+    /// The longest idle time before a ping if `isMetered` is set, from 5 to 90 seconds.
+    package var keepAlive = Duration.seconds(90)
     /// Addresses to dial besides those of the ticket, `host:port`.
     public var seeds: [String] = []
     /// Whether beacons are sent and heard.

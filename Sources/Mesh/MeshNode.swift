@@ -164,6 +164,7 @@ public final class MeshNode: Sendable {
             tasks.cancelAll()
             feed.finish()
         }
+        port.stopDialling()
         await shutDown(listeners, beacons, datagrams: datagrams)
         if let error = failure.withLock({ $0 }) { throw error }
     }
@@ -255,7 +256,7 @@ public final class MeshNode: Sendable {
             own: identity.certificate, membership: membership(listening, seed: generator.next()),
             seeds: addresses(ofSeeds: identity.seeds),
             configuredSeeds: addresses(ofSeeds: configuration.seeds),
-            secrets: identity.secrets.changes,
+            secrets: identity.secrets.changes, tuning: configuration.engineTuning,
             seed: generator.next(), now: now)
         for await item in inbox {
             switch item {

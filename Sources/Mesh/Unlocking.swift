@@ -122,6 +122,7 @@ public final class Unlocking: Sendable {
         let (inbox, feed) = AsyncStream.makeStream(of: Item.self)
         let connections = LinkTable()
         let port = linkPort(identity, connections, feed: feed)
+        defer { port.stopDialling() }
         let beacons = beaconPort(identity, feed)
         let addresses =
             configuration.directory.keepers() + SeedFiles(configuration.directory).candidates
@@ -189,8 +190,8 @@ public final class Unlocking: Sendable {
                 let known = HostPort.address(address.bareHost, port: Int(address.port))
                 do { try await port.dial(address, known: known) } catch {
                     logger.log(
-                        .dialFailed, "Cannot connect to a peer", metadata: ["address": "\(address)"]
-                    )
+                        .dialFailed, "Cannot connect to a peer",
+                        metadata: ["address": "\(address)", "reason": "\(error)"])
                 }
             }
         case .send(let id, let message): connections[id]?.send([message.encoded])
@@ -239,7 +240,8 @@ public final class Unlocking: Sendable {
             })
         return LinkPort(
             group: group, identity: identity.ofLinks, callbacks: callbacks,
-            proxy: configuration.proxy?.link)
+            proxy: configuration.proxy?.link,
+            addresses: AddressStorage(initial: AddressFile(directory, logger: logger).load()))
     }
 
     /// Hears where servers of the mesh are; sends nothing.

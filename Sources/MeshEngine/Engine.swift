@@ -21,6 +21,8 @@ package struct Engine: ~Copyable {
     var entropy: SeededGenerator
     var links: [LinkID: LinkState] = [:]
     var linkIndex = LinkIndex()
+    /// What earlier metered links have shown about the path to a peer.
+    var keepAlives: [NodeID: KeepAliveInterval] = [:]
     /// What each link has of the room for records.
     var linkPart: Int
     var dials: DialPlan
@@ -129,7 +131,9 @@ package struct Engine: ~Copyable {
         case .shown(let id, let list): shown(id, list)
         case .heard(let node, let incarnation, let address):
             heard(node, incarnation, address: address, now: now)
-        case .dialFailed(let address, let failure): dialFailed(address, failure, now: now)
+        case .dialFailed(let address, let failure):
+            dialFailed(address, failure, now: now)
+            if failure.cause == .ownAddress { dialReachedSelf(at: address, now: now) }
         case .mayDial(let networks): self.networks = networks
         case .networkChanged:
             beacons.hurry(now: now)
@@ -179,7 +183,10 @@ package struct Engine: ~Copyable {
 
     mutating func emit(_ effect: Effect) { effects.append(effect) }
 
-    mutating func send(_ id: LinkID, _ message: LinkMessage) { emit(.send(id, message)) }
+    mutating func send(_ id: LinkID, _ message: LinkMessage) {
+        links[id]?.liveness.sent(message)
+        emit(.send(id, message))
+    }
 
     mutating func close(_ id: LinkID, _ reason: CloseReason) {
         guard links[id] != nil else { return }
@@ -272,6 +279,7 @@ extension Engine {
         let peer = regrouped(peer)
         links[id] = LinkState(peer, origin, home: own.ticket.site, limits: limits, now: now)
         linkIndex.add(id, to: peer.certificate)
+        resumeKeepAlive(id)
         exchanges[peer.certificate.node, default: Exchange(peer)].version = peer.version
         exchanges[peer.certificate.node]?.began(at: totals)
         share(with: id)
@@ -302,6 +310,7 @@ extension Engine {
         exchanges[link.node]?.ended(at: totals)
         share()
         emit(.note(.linkEnded(with: link.peer.certificate, reason), id))
+        learnKeepAlive(from: link, reason, now: now)
         for beacon in link.beacons.entries where now.since(beacon.at) < tuning.beaconTrust {
             dials.hear(link.node, beacon.incarnation, at: beacon.address, now: now)
         }

@@ -284,6 +284,8 @@ package enum Notice: Sendable, CustomStringConvertible {
     case gatewayBypassed(name: String, reason: String)
     /// A bypassed server has proven itself, and may be the gateway again.
     case gatewayRestored(name: String)
+    /// A metered link was lost while idle, so the next one is pinged more often.
+    case keepAliveShortened(to: Duration)
 
     /// For a person.
     package var description: String {
@@ -296,6 +298,8 @@ package enum Notice: Sendable, CustomStringConvertible {
             "\(name ?? "\(node.description.prefix(8))") is \(state.rawValue)"
         case .revoked(let reason): "This server was revoked: \(reason)"
         case .ticketUsedTwice(let double): double.description
+        case .keepAliveShortened(let interval):
+            "The link was lost while idle, perhaps to a NAT timeout; pinging every \(interval.components.seconds) s"
         case .keyHanded(let card):
             "Released the encryption key to the locked server \(card.ticket.site)/\(card.ticket.node)"
         case .gatewayBypassed(let name, let reason): "Bypassing the gateway \(name): \(reason)"

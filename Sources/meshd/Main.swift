@@ -51,6 +51,8 @@ struct Main: AsyncParsableCommand {
     var meshProxy: String?
     @Option(help: "Minimise idle traffic to other sites (true or false). Default: false.")
     var meshMetered: String?
+    @Option(help: "The most seconds between pings with mesh.metered, 5 to 90. Default: 90.")
+    var meshKeepalive: String?
     @Option(help: "Discover servers on the LAN by multicast (true or false). Default: true.")
     var discoveryEnabled: String?
     @Option(help: "The network interfaces for discovery beacons, comma-separated. Default: all.")
@@ -164,6 +166,7 @@ struct Main: AsyncParsableCommand {
         flags["mesh.compression"] = meshCompression
         flags["mesh.proxy"] = meshProxy
         flags["mesh.metered"] = meshMetered
+        flags["mesh.keepalive"] = meshKeepalive
         flags["discovery.enabled"] = discoveryEnabled
         flags["discovery.interfaces"] = discoveryInterfaces
         flags["discovery.networks"] = discoveryNetworks

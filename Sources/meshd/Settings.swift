@@ -20,7 +20,7 @@ struct Settings {
         "data": .text, "log.level": .text, "log.parts": .list,
         "log.format": .text, "mesh.listen": .text,
         "mesh.seeds": .list, "mesh.compression": .flag, "discovery.enabled": .flag,
-        "mesh.proxy": .text, "mesh.metered": .flag,
+        "mesh.proxy": .text, "mesh.metered": .flag, "mesh.keepalive": .number,
         "discovery.interfaces": .list,
         "discovery.networks": .list,
         "discovery.group": .text, "discovery.group6": .text, "discovery.port": .number,
@@ -151,6 +151,8 @@ struct Settings {
         mesh.listenPort = port
         mesh.packs = reader.bool(forKey: "mesh.compression", default: true)
         mesh.isMetered = reader.bool(forKey: "mesh.metered", default: false)
+        mesh.keepAlive = .seconds(
+            try reader.int(forKey: "mesh.keepalive", default: 90, in: 5...90, unit: "seconds"))
         if let proxy = reader.string(forKey: "mesh.proxy"), !proxy.isEmpty {
             mesh.proxy = HTTPProxy(proxy)
             guard mesh.proxy != nil else {
