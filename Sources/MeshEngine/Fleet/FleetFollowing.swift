@@ -88,9 +88,22 @@ extension Engine {
 
     // MARK: Seeds
 
+    /// The only central server has nobody to dial. It would report the address of a former central
+    /// server as down, or its own if that is not yet in use or is unreachable from the inside.
+    private var isOnlyCentre: Bool {
+        own.ticket.isCentral && !membership.members.contains(where: \.isCentralMember)
+    }
+
+    /// A central server has joined or left the mesh.
+    mutating func reviewSeeds(_ now: Instant) {
+        guard fleet.seedChange != nil, seeds.isOnlyCentre != isOnlyCentre else { return }
+        announceSeeds(now)
+        emitReceipt()
+    }
+
     private mutating func announceSeeds(_ now: Instant) {
-        // The only central server has nobody to dial, and would report its future address as down.
-        if own.ticket.isCentral, !membership.members.contains(where: \.isCentralMember) { return }
+        seeds.isOnlyCentre = isOnlyCentre
+        guard !seeds.isOnlyCentre else { return updateDials(now) }
         seeds.announce(fleet.seeds)
         for link in links.values where link.peer.certificate.ticket.isCentral {
             if let address = link.origin.dialled { _ = seeds.reachedCentre(at: address) }
@@ -101,7 +114,16 @@ extension Engine {
     /// A dial has met a server, whether or not its link stays.
     mutating func dialReached(_ peer: Certificate, at address: Address, now: Instant) {
         dials.linked(address, to: peer.node, now: now)
-        guard peer.ticket.isCentral, seeds.reachedCentre(at: address) else { return }
+        if peer.ticket.isCentral { confirmSeed(address, now) }
+    }
+
+    /// A dial has met this server itself.
+    mutating func dialReachedSelf(at address: Address, now: Instant) {
+        if own.ticket.isCentral { confirmSeed(address, now) }
+    }
+
+    private mutating func confirmSeed(_ address: Address, _ now: Instant) {
+        guard seeds.reachedCentre(at: address) else { return }
         updateDials(now)
         emitReceipt()
     }

@@ -49,6 +49,7 @@ extension Engine {
         let members = Set(centres.certificates.keys.filter { isMember($0) })
         centres.rebuild(isMember: members.contains)
         membership.isPartitioned = centres.map.isPartitioned
+        reviewSeeds(now)
         // The enrol key signed these addresses, so `mesh.networks` need not allow them.
         for member in members.sorted() where member != own.node {
             for address in centres.certificates[member]?.ticket.partition?.addresses ?? [] {
