@@ -35,7 +35,7 @@ extension Engine {
 
     mutating func dialFailed(_ address: Address, _ failure: DialFailure, now: Instant) {
         guard let node = dials.failed(address, failure, now: now) else { return }
-        membership.unreachable(node, isHostThere: failure.cause != .unreachable, now: now)
+        membership.unreachable(node, isHostThere: !failure.cause.isOfPath, now: now)
     }
 
     /// Closes a link of a large site that its rings do not ask for: a stranger's welcome, or a
