@@ -12,8 +12,8 @@ public struct AddressView: Codable, Sendable {
     public var dials: Int
     /// Dials that failed in a row.
     public var failures: Int
-    /// Why the last one failed, as a stable word: `unreachable`, `own_address`, `wrong_mesh`,
-    /// `no_common_version` or `certificate_refused`.
+    /// Why the last one failed, as a stable word: `unreachable`, `dns_failed`, `web_server`,
+    /// `own_address`, `wrong_mesh`, `no_common_version` or `certificate_refused`.
     public var code: StableWord<WhyView>?
     /// Why the last one failed, for a person.
     public var error: String?

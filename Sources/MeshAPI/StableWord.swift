@@ -26,6 +26,10 @@ extension StableWord<WhyView> {
     public static let behind = Self(rawValue: "behind")
     /// Nothing answers.
     public static let unreachable = Self(rawValue: "unreachable")
+    /// The name does not resolve.
+    public static let dnsFailed = Self(rawValue: "dns_failed")
+    /// A web server answers, such as a captive portal.
+    public static let webServer = Self(rawValue: "web_server")
     /// This server itself answers there.
     public static let ownAddress = Self(rawValue: "own_address")
     /// A server of another mesh answers.

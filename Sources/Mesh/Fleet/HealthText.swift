@@ -131,7 +131,11 @@ struct HealthText {
 
     private var dialAdvice: String {
         switch StableWord<WhyView>(rawValue: text(.cause, "")) {
-        case .wrongMesh: "compare the line 'mesh' in 'meshctl status' on both servers"
+        case .dnsFailed: "check the name, this host's DNS servers and the WAN link"
+        case .webServer:
+            "sign in to the network's captive portal or have this host exempted, and check that the port is that of mesh.listen"
+        case .wrongMesh:
+            "compare the line 'mesh' in 'meshctl status' on both servers; if it matches, one has missed too many secret rotations, so run 'meshctl keys send' on it"
         case .noCommonVersion: "upgrade the older server"
         case .certificateRefused: "join that server again with a ticket of this mesh"
         case .ownAddress: "remove the address from this server's seeds"
