@@ -20,7 +20,8 @@ struct MetricsPage: RequestHandler {
             name: "meshbridge", handler: self, executor: globalConcurrentExecutor,
             connections: connections, encryption: nil)
         do { try await server.run(on: .tcp(host: host, port: port)) {} } catch {
-            throw BridgeError("cannot serve metrics on \(host):\(port): \(error)")
+            let shown = host.contains(":") ? "[\(host)]" : host
+            throw BridgeError("cannot serve metrics on \(shown):\(port): \(error)")
         }
     }
 
