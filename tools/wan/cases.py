@@ -12,6 +12,7 @@ from dataclasses import replace
 from .dns import install_resolvers
 from .holdfast import Holdfast
 from .line import CENTRE, SITE, Line
+from .nat import forget_idle_connections
 from .nats import Nats
 
 Figures = dict[str, object]
@@ -128,6 +129,12 @@ def idle(system: Holdfast, seconds: float, flags: Sequence[str] = ()) -> Figures
     megabytes = (system.line.ip_bytes - before) / seconds * 30 * 86400 / 1e6
     healthy = all(server.ctl("check", check=False).returncode == 0 for server in system.servers.values())
     return {"mb_per_month": round(megabytes, 1), "links": system.links(), "healthy": healthy}
+
+
+def idle_behind_nat(system: Holdfast, seconds: float, timeout: int) -> Figures:
+    """A metered site whose router silently drops idle connections. The figure includes the reconnections."""
+    forget_idle_connections(timeout, reset=False)
+    return idle(system, seconds, ["--mesh-metered=true"])
 
 
 def heal(system: Holdfast, seconds: float) -> Figures:
