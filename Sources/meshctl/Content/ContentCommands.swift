@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import Foundation
+import Glibc
 import MeshClient
 import MeshContent
 import MeshCore
@@ -23,7 +24,7 @@ struct ContentCommand: AsyncParsableCommand {
             """,
         subcommands: [
             Publish.self, ContentList.self, ContentStatus.self, Rollback.self, Verify.self,
-            Diff.self, Rotate.self, ContentExport.self, ContentImport.self,
+            Diff.self, Prune.self, Rotate.self, ContentExport.self, ContentImport.self,
         ])
 }
 
@@ -37,7 +38,8 @@ struct Publish: AsyncParsableCommand {
             keys. Later releases need only the publish keys.
 
             Version control data and system files, such as .git and .DS_Store, are left out and \
-            listed on standard error.
+            listed on standard error. Nothing is published if a file is still being written, or \
+            if the directory changes meanwhile.
 
             With --stage, sites get the release in turn. A stage opens when the previous one has \
             been healthy for --hold seconds, and a failed probe halts the rollout. Sites that are \
@@ -66,6 +68,8 @@ struct Publish: AsyncParsableCommand {
     @Option(help: "Seconds that a stage must be healthy before the next opens.")
     var hold: UInt32 = 600
     @OptionGroup var files: FolderOptions
+    @Flag(help: "Publish a release without content, without a prompt or a warning.")
+    var allowEmpty = false
     @Flag(help: "Show what would be published without publishing it.") var dryRun = false
     @Option(help: "For a new channel: the number of publish keys. All must sign each release.")
     var publishers = 1
@@ -101,6 +105,9 @@ struct Publish: AsyncParsableCommand {
             bar.show($0)
         }
         bar.end()
+        try await source.snapshot.settle()
+        try source.snapshot.check()
+        try confirmIfEmpty(source.manifest)
         try await warn(about: source, after: latest, client)
         let bytes = source.manifest.encoded
         let manifest = Manifest.id(ofManifest: bytes)
@@ -132,13 +139,25 @@ struct Publish: AsyncParsableCommand {
         try await signer.publish(reissues)
     }
 
+    /// A script gets only a warning, because scripts for earlier versions must still publish.
+    private func confirmIfEmpty(_ manifest: Manifest) throws {
+        guard manifest.byteCount == 0, !allowEmpty else { return }
+        let state = manifest.files.isEmpty ? "has no files" : "has only empty files"
+        Console.complain(
+            "warning: \(folder) \(state), so '\(channel)' will serve no content; pass --allow-empty if that is intended"
+        )
+        guard !dryRun, isatty(STDIN_FILENO) == 1 else { return }
+        try Console.demand(channel, given: nil, to: "publish an empty release")
+    }
+
     /// Reports what the release lacks that its publisher might expect.
     private func warn(
         about source: ContentFolder, after latest: SignedRelease?, _ client: NodeClient
     ) async throws {
-        if !source.excluded.isEmpty {
-            let rest = source.excluded.dropFirst(10).count
-            let names = source.excluded.prefix(10).joined(separator: ", ").replacing("\r", with: "")
+        let excluded = source.snapshot.excluded.sorted()
+        if !excluded.isEmpty {
+            let rest = excluded.dropFirst(10).count
+            let names = excluded.prefix(10).joined(separator: ", ").replacing("\r", with: "")
             Console.complain(
                 "left out \(names)\(rest > 0 ? " and \(rest) more" : ""); --include-all publishes them"
             )

@@ -104,6 +104,7 @@ enum Publication {
             bar.show(sent)
         }
         bar.end()
+        try source.snapshot.check()
         _ = try await client.commitPublication(signed.encoded)
     }
 

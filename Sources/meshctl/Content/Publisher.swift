@@ -20,8 +20,8 @@ struct ContentFolder {
     let root: String
     let manifest: Manifest
     let layout: Layout
-    /// The files and directories that were left out.
-    let excluded: [String]
+    /// The state of the directory before it was read.
+    let snapshot: FolderSnapshot
     /// The file that is also published as the fallback page.
     private let fallback: String?
 
@@ -33,9 +33,8 @@ struct ContentFolder {
         self.root = root
         var files: [Manifest.File] = []
         var read: UInt64 = 0
-        let found = try Self.walk(root, options)
-        excluded = found.excluded.sorted()
-        for path in found.files {
+        snapshot = try FolderSnapshot(root, options)
+        for path in snapshot.paths {
             if let fault = ContentPath.fault(Array(path.utf8)) {
                 throw Failure("cannot publish '\(path)': \(fault); rename or remove it")
             }
@@ -71,50 +70,6 @@ struct ContentFolder {
         files.append(
             Manifest.File(path: FallbackPage.path, isExecutable: false, chunks: page.chunks))
         return page.path
-    }
-
-    private static func walk(
-        _ root: String, _ options: FolderOptions
-    ) throws -> (files: [String], excluded: [String]) {
-        var status = stat()
-        guard stat(root, &status) == 0, status.st_mode & S_IFMT == S_IFDIR else {
-            throw Failure("\(root) is not a readable directory")
-        }
-        var found: [String] = []
-        var excluded: [String] = []
-        var folders = [""]
-        while let folder = folders.popLast() {
-            let names: [String]
-            do {
-                names = try FileManager.default.contentsOfDirectory(
-                    atPath: folder.isEmpty ? root : "\(root)/\(folder)")
-            } catch {
-                throw Failure("cannot read \(root)/\(folder): \(error.localizedDescription)")
-            }
-            for name in names {
-                let path = folder.isEmpty ? name : "\(folder)/\(name)"
-                guard !options.excludes(name) else {
-                    excluded.append(path)
-                    continue
-                }
-                guard lstat("\(root)/\(path)", &status) == 0 else {
-                    throw Failure(
-                        "cannot read \(root)/\(path): \(String(cString: strerror(errno)))")
-                }
-                switch status.st_mode & S_IFMT {
-                case S_IFDIR: folders.append(path)
-                case S_IFREG: found.append(path)
-                case S_IFLNK where options.skipLinks: break
-                case S_IFLNK:
-                    throw Failure(
-                        "'\(path)' is a symbolic link, which a release cannot contain; replace it with a copy, or pass --skip-links"
-                    )
-                default:
-                    throw Failure("'\(path)' is not a regular file or a directory; remove it")
-                }
-            }
-        }
-        return (found, excluded)
     }
 
     private static func cut(

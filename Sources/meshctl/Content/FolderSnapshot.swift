@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Glibc
+
+/// The files of a directory with their sizes and times, to detect changes while it is published.
+struct FolderSnapshot {
+    private struct Stamp: Equatable {
+        let path: String
+        let size: Int
+        let identity: [Int]
+        /// The change time, which also moves when a copy preserves the modification time.
+        let changed: Double
+
+        init(path: String, _ status: stat) {
+            self.path = path
+            size = Int(status.st_size)
+            let (write, change) = (status.st_mtim, status.st_ctim)
+            identity = [
+                Int(truncatingIfNeeded: status.st_ino), write.tv_sec, write.tv_nsec, change.tv_nsec,
+            ]
+            changed = Double(change.tv_sec) + Double(change.tv_nsec) / 1e9
+        }
+
+        /// How long the file must have been left alone. Copies of large files pause for longer.
+        var quietSeconds: Double { size >= 1 << 20 ? 2 : 0.25 }
+    }
+
+    private let root: String
+    private let options: FolderOptions
+    /// By the bytes of the path, because strings equate different Unicode forms.
+    private var files: [[UInt8]: Stamp] = [:]
+    /// The files and directories that were left out.
+    private(set) var excluded: [String] = []
+
+    var paths: [String] { files.values.map(\.path).sorted() }
+
+    /// Lists regular files only. Symbolic links are refused or left out.
+    init(_ root: String, _ options: FolderOptions) throws {
+        self.root = root
+        self.options = options
+        var status = stat()
+        guard stat(root, &status) == 0, status.st_mode & S_IFMT == S_IFDIR else {
+            throw Failure("\(root) is not a readable directory")
+        }
+        var folders = [""]
+        while let folder = folders.popLast() {
+            let names: [String]
+            do {
+                names = try FileManager.default.contentsOfDirectory(
+                    atPath: folder.isEmpty ? root : "\(root)/\(folder)")
+            } catch {
+                throw Failure("cannot read \(root)/\(folder): \(error.localizedDescription)")
+            }
+            for name in names {
+                let path = folder.isEmpty ? name : "\(folder)/\(name)"
+                guard !options.excludes(name) else {
+                    excluded.append(path)
+                    continue
+                }
+                guard lstat("\(root)/\(path)", &status) == 0 else {
+                    throw Failure(
+                        "cannot read \(root)/\(path): \(String(cString: strerror(errno)))")
+                }
+                switch status.st_mode & S_IFMT {
+                case S_IFDIR: folders.append(path)
+                case S_IFREG: files[Array(path.utf8)] = Stamp(path: path, status)
+                case S_IFLNK where options.skipLinks: break
+                case S_IFLNK:
+                    throw Failure(
+                        "'\(path)' is a symbolic link, which a release cannot contain; replace it with a copy, or pass --skip-links"
+                    )
+                default:
+                    throw Failure("'\(path)' is not a regular file or a directory; remove it")
+                }
+            }
+        }
+    }
+
+    /// Waits until the newest file has been left alone for a moment, so that `check` catches a
+    /// writer that it cannot see, such as one on another machine.
+    func settle() async throws {
+        let now = Date().timeIntervalSince1970
+        let waits = files.values.map { $0.quietSeconds - abs(now - $0.changed) }
+        if let wait = waits.max(), wait > 0 { try await Task.sleep(for: .seconds(wait)) }
+    }
+
+    /// Fails if a file has changed, appeared or vanished since, or is open for writing.
+    func check() throws {
+        let writer = openForWriting()
+        let current = try FolderSnapshot(root, options).files
+        var changes = files.compactMap { key, stamp -> String? in
+            guard current[key] != stamp else { return nil }
+            return "'\(stamp.path)' \(current[key] == nil ? "vanished" : "changed")"
+        }
+        changes += current.filter { files[$0.key] == nil }.map { "'\($0.value.path)' appeared" }
+        let advice = "nothing was published; publish again when \(root) is complete"
+        if let first = changes.min() {
+            let more = changes.count > 1 ? " (and \(changes.count - 1) more)" : ""
+            throw Failure("\(first)\(more) while the directory was being read; \(advice)")
+        }
+        if let (path, process) = writer {
+            throw Failure("'\(path)' is still being written by process \(process); \(advice)")
+        }
+    }
+
+    /// Finds a stalled copy, among the processes that this user may inspect.
+    private func openForWriting() -> (path: String, process: String)? {
+        guard let resolved = realpath(root, nil) else { return nil }
+        defer { free(resolved) }
+        let prefix = Array("\(String(cString: resolved))/".utf8)
+        var target = [UInt8](repeating: 0, count: Int(PATH_MAX))
+        // Processes end and deny access at any time, which only hides them from this check.
+        func names(_ path: String) -> [String] {
+            (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+        }
+        for process in names("/proc") where Int(process) != nil {
+            for descriptor in names("/proc/\(process)/fd") {
+                let link = "/proc/\(process)/fd/\(descriptor)"
+                let count = readlink(link, &target, target.count)
+                var status = stat()
+                // The mode of the link is the mode in which the file was opened.
+                guard count > prefix.count, target.starts(with: prefix),
+                    let file = files[Array(target[prefix.count..<count])],
+                    lstat(link, &status) == 0, status.st_mode & S_IWUSR != 0
+                else { continue }
+                return (file.path, process)
+            }
+        }
+        return nil
+    }
+}
