@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// What the peers' clocks say about this host's. An offset is positive if the peers are ahead.
+package enum ClockStanding: Equatable, Sendable {
+    /// The server has just started or its clock was set, and peers may still answer.
+    case unchecked
+    /// No peer has answered.
+    case unconfirmed
+    case confirmed
+    /// Peers disagree, but nothing shows which side is right.
+    case disputed(Duration)
+    case wrong(Duration)
+}
+
+/// This host's clock at one moment.
+package struct ClockReading: Sendable {
+    /// Milliseconds since 1970, uncorrected.
+    package let wall: UInt64
+    package let at: Instant
+    package let standing: ClockStanding
+}
+
+/// Ranks clocks as NTP ranks strata: central servers first, then the site servers that are linked
+/// to one. Among servers of one rank, and for a central server itself, the majority decides.
+struct ClockVerdict {
+    /// One peer's clock.
+    struct Witness {
+        enum Rank {
+            case central
+            /// A server of this site that reaches the centre, and passes on the centre's time.
+            case relay
+            case other
+        }
+
+        let offset: Duration
+        let site: String
+        let rank: Rank
+    }
+
+    private(set) var standing = ClockStanding.unchecked
+    /// The rank of the clocks that decided; nil if they did not outrank this server's.
+    private(set) var source: Witness.Rank?
+
+    /// How far the right time is ahead of this host's clock; nil unless that clock is wrong.
+    var error: Duration? {
+        if case .wrong(let offset) = standing { offset } else { nil }
+    }
+
+    /// - Parameter isComplete: whether to stop waiting for further witnesses.
+    mutating func update(_ witnesses: [Witness], isCentral: Bool, isComplete: Bool) {
+        for rank in [Witness.Rank.central, .relay] where !isCentral {
+            let offsets = witnesses.filter { $0.rank == rank }.map(\.offset)
+            guard !offsets.isEmpty else { continue }
+            source = rank
+            standing = Self.dissent(offsets).map { .wrong($0) } ?? .confirmed
+            return
+        }
+        // The centre's verdict holds through an outage, until this host's clock is set.
+        guard source == nil else { return }
+        let votes = isCentral ? Self.votesBySite(witnesses) : witnesses.map(\.offset)
+        let dissent = Self.dissent(votes)
+        if let dissent, votes.count >= 2,
+            votes.count(where: { HostClock.agrees($0 - dissent) }) * 2 > votes.count
+        {
+            standing = .wrong(dissent)
+        } else if isComplete || standing != .unchecked {
+            standing = dissent.map { .disputed($0) } ?? (votes.isEmpty ? .unconfirmed : .confirmed)
+        }
+    }
+
+    /// The median of the offsets that disagree with this host's clock, if most of them do.
+    private static func dissent(_ offsets: [Duration]) -> Duration? {
+        let others = offsets.filter { !HostClock.agrees($0) }.sorted()
+        return others.count * 2 > offsets.count ? others[others.count / 2] : nil
+    }
+
+    /// The servers of a site often share a time source, so together they have one vote.
+    private static func votesBySite(_ witnesses: [Witness]) -> [Duration] {
+        let sites = Dictionary(grouping: witnesses.filter { $0.rank != .central }, by: \.site)
+        return witnesses.filter { $0.rank == .central }.map(\.offset)
+            + sites.values.map { dissent($0.map(\.offset)) ?? .zero }
+    }
+}
