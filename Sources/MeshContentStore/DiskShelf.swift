@@ -14,6 +14,7 @@ package import MeshStore
 /// CHANNEL/releases/E.V  → ../trees/HASH             one for each release that is kept
 /// CHANNEL/trees/HASH/   the files, read-only; equal files of several trees are hard links
 /// CHANNEL/trees/HASH.part/   files that are being fetched
+/// CHANNEL/trees/HASH.damaged the indexes of the files that await repair
 /// .manifests/HASH       manifests of all trees
 /// ```
 ///
@@ -29,6 +30,15 @@ package final class DiskShelf: ContentShelf {
         var here: [Bool]
         /// Chunks of a whole tree whose bytes have changed on disk.
         var damaged: Set<Int> = []
+        /// Files that are believed to be damaged, and whose chunks have yet to be checked.
+        var suspects: Set<Int> = []
+        /// The files that are listed at `damagePath`.
+        var savedDamage: Set<Int> = []
+
+        var damagePath: String { path + ".damaged" }
+        var damagedFiles: Set<Int> {
+            suspects.union(damaged.flatMap { layout.positions[$0].map(\.file) })
+        }
 
         init(channel: String, layout: Layout, path: String, isWhole: Bool) {
             self.channel = channel
@@ -79,7 +89,7 @@ package final class DiskShelf: ContentShelf {
         ((try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []).sorted()
     }
 
-    private func load(_ manifest: Digest, _ channel: String) {
+    func load(_ manifest: Digest, _ channel: String) {
         guard let bytes = manifestBytes(manifest),
             let decoded = try? Manifest(decoding: bytes)
         else { return }
@@ -88,6 +98,7 @@ package final class DiskShelf: ContentShelf {
             path: "\(root)/\(channel)/trees/\(manifest)", isWhole: true)
         trees[manifest] = tree
         enter(manifest, tree)
+        TreeRepair(manifest, on: self)?.restore()
     }
 
     func enter(_ manifest: Digest, _ tree: Tree) {
@@ -162,8 +173,12 @@ package final class DiskShelf: ContentShelf {
 
     func look(_ tree: Tree, _ position: Layout.Position, chunk: Manifest.Chunk) -> Look {
         let path = "\(tree.path)/\(tree.layout.manifest.files[position.file].path)"
+        return Self.look(at: path, offset: position.offset, chunk: chunk)
+    }
+
+    static func look(at path: String, offset: UInt64, chunk: Manifest.Chunk) -> Look {
         errno = 0
-        guard let bytes = Self.bytes(path, position.offset, count: Int(chunk.byteCount)) else {
+        guard let bytes = Self.bytes(path, offset, count: Int(chunk.byteCount)) else {
             return [EMFILE, ENFILE, ENOMEM, EINTR].contains(errno) ? .notNow : .changed
         }
         return Manifest.id(of: bytes) == chunk.id ? .sound(bytes) : .changed
@@ -185,7 +200,7 @@ package final class DiskShelf: ContentShelf {
     }
 
     static func bytes(_ path: String, _ offset: UInt64, count: Int) -> [UInt8]? {
-        let file = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
+        let file = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         guard file >= 0 else { return nil }
         defer { close(file) }
         var done = 0
@@ -198,6 +213,23 @@ package final class DiskShelf: ContentShelf {
             filled = done
         }
         return done == count ? bytes : nil
+    }
+
+    static func isRegular(_ path: String, size: UInt64) -> Bool {
+        var status = stat()
+        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+            && UInt64(clamping: status.st_size) == size
+    }
+
+    /// Leaves a correct mode alone, because `chmod` would invalidate the file's `FileStamp`.
+    static func restoreMode(of file: Manifest.File, at path: String) {
+        let mode: mode_t = file.isExecutable ? 0o555 : 0o444
+        var status = stat()
+        if lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
+            status.st_mode & 0o7777 != mode
+        {
+            chmod(path, mode)
+        }
     }
 
     /// Makes an empty file of some size, where there is none or an unfinished one.
@@ -214,7 +246,7 @@ package final class DiskShelf: ContentShelf {
 
     static func put(_ bytes: [UInt8], _ path: String, offset: UInt64) -> Bool {
         // A repaired file is read-only to others; its owner may write again.
-        var file = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC)
+        var file = open(path, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         if file < 0, errno == EACCES, chmod(path, 0o644) == 0 {
             file = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC)
         }

@@ -23,52 +23,40 @@ extension DiskShelf {
         }
         let layout = Layout(decoded)
         let folder = "\(root)/\(channel)/trees"
+        if access("\(folder)/\(manifest)", F_OK) == 0 {
+            return try adopt(manifest, bytes, channel: channel)
+        }
         let tree = Tree(
             channel: channel, layout: layout, path: "\(folder)/\(manifest).part", isWhole: false)
-        try refuseTooLarge(tree)
+        if let (needed, free) = ShelfSpace(self).demand(of: decoded, id: manifest),
+            needed &+ reserve > free
+        {
+            throw .limit(
+                "the release needs \(needed) bytes on disk, but only \(free) are free, of which \(reserve) are reserved for records"
+            )
+        }
         try Self.makeFolder(tree.path)
         try Self.makeFolder("\(root)/\(channel)/releases")
-        do {
-            try DataDirectory.write(bytes, to: "\(root)/.manifests/\(manifest)", mode: 0o644)
-        } catch { throw StoreError(error) }
+        try save(manifest, bytes)
         // A place is here if all its positions are.
         tree.here = Array(repeating: true, count: layout.chunks.count)
         for (number, file) in decoded.files.enumerated() { try lay(file, number, tree: tree) }
         trees[manifest] = tree
     }
 
-    /// What has to be written must fit, beside what other trees still need, and leave the reserve
-    /// to records.
-    private func refuseTooLarge(_ tree: Tree) throws(StoreError) {
-        var needed = tree.layout.manifest.files.reduce(0 as UInt64) {
-            $0 + (files[Self.content(of: $1)] == nil ? $1.byteCount : 0)
-        }
-        needed -= min(needed, allocated(tree.path))
-        for other in trees.values where !other.isWhole {
-            let all = other.layout.manifest.byteCount
-            needed += all - min(all, allocated(other.path))
-        }
-        var system = statvfs()
-        guard statvfs(root, &system) == 0 else { return }
-        let free = UInt64(system.f_bavail) * UInt64(system.f_frsize)
-        guard needed &+ reserve <= free else {
-            throw .limit(
-                "the release needs \(needed) bytes on disk, but only \(free) are free, of which \(reserve) are reserved for records"
-            )
-        }
+    /// Takes over a finished tree whose manifest file was lost, and finds what else is damaged.
+    private func adopt(_ manifest: Digest, _ bytes: [UInt8], channel: String) throws(StoreError) {
+        try save(manifest, bytes)
+        load(manifest, channel)
+        let files = layout(manifest)?.manifest.files ?? []
+        _ = TreeRepair(manifest, on: self)?.run(suspects: Set(files.indices))
     }
 
-    /// Bytes on disk of all files of a folder.
-    private func allocated(_ path: String) -> UInt64 {
-        var total: UInt64 = 0
-        let names = FileManager.default.enumerator(atPath: path)
-        while let name = names?.nextObject() as? String {
-            var status = stat()
-            if lstat("\(path)/\(name)", &status) == 0, status.st_mode & S_IFMT == S_IFREG {
-                total += UInt64(max(0, status.st_blocks)) * 512
-            }
-        }
-        return total
+    private func save(_ manifest: Digest, _ bytes: [UInt8]) throws(StoreError) {
+        try Self.makeFolder("\(root)/.manifests")
+        do {
+            try DataDirectory.write(bytes, to: "\(root)/.manifests/\(manifest)", mode: 0o644)
+        } catch { throw StoreError(error) }
     }
 
     private func lay(_ file: Manifest.File, _ number: Int, tree: Tree) throws(StoreError) {
@@ -104,6 +92,7 @@ extension DiskShelf {
 
     private func isSound(_ file: Manifest.File, at path: String) -> Bool {
         var offset: UInt64 = 0
+        guard Self.isRegular(path, size: file.byteCount) else { return false }
         return file.chunks.allSatisfy { chunk in
             defer { offset += UInt64(chunk.byteCount) }
             return Self.bytes(path, offset, count: Int(chunk.byteCount))
@@ -130,7 +119,7 @@ extension DiskShelf {
 
     private func restoreModes(_ tree: Tree) {
         for file in tree.layout.manifest.files {
-            chmod("\(tree.path)/\(file.path)", file.isExecutable ? 0o555 : 0o444)
+            Self.restoreMode(of: file, at: "\(tree.path)/\(file.path)")
         }
     }
 
@@ -228,8 +217,17 @@ extension DiskShelf {
 
     /// The tree that a channel serves.
     package func activeTree(_ channel: String) -> Digest? {
+        active(channel).flatMap { tree(of: $0, in: channel) }
+    }
+
+    /// The stored releases of a channel that were ever active on this server, newest first.
+    package func activated(_ channel: String) -> [(number: ReleaseNumber, manifest: Digest)] {
+        names("\(root)/\(channel)/releases").compactMap { ReleaseNumber($0) }.sorted(by: >)
+            .compactMap { number in tree(of: number, in: channel).map { (number, $0) } }
+    }
+
+    private func tree(of number: ReleaseNumber, in channel: String) -> Digest? {
         var buffer = [UInt8](repeating: 0, count: 256)
-        guard let number = active(channel) else { return nil }
         let count = readlink("\(root)/\(channel)/releases/\(number)", &buffer, buffer.count)
         guard count > 0 else { return nil }
         let target = String(decoding: buffer.prefix(count), as: UTF8.self)
@@ -280,6 +278,22 @@ extension DiskShelf {
         try? FileManager.default.removeItem(atPath: "\(root)/.manifests/\(manifest)")
     }
 
+    /// Removes a channel's unfinished trees, including those of earlier processes.
+    ///
+    /// - Returns: their manifests.
+    package func dropUnfinished(of channel: String, except kept: Set<Digest>) throws -> [Digest] {
+        var dropped: [Digest] = []
+        for name in names("\(root)/\(channel)/trees") where name.hasSuffix(".part") {
+            guard let manifest = Hex.decode(name.prefix(64)).flatMap({ Digest($0) }),
+                !kept.contains(manifest)
+            else { continue }
+            try FileManager.default.removeItem(atPath: "\(root)/\(channel)/trees/\(name)")
+            dropUnfinished(manifest)
+            dropped.append(manifest)
+        }
+        return dropped
+    }
+
     // MARK: Scrub
 
     /// Reads chunks of whole trees and finds those whose bytes have changed.
@@ -309,7 +323,7 @@ extension DiskShelf {
     /// Every position of a chunk is looked at: one good copy does not make another good.
     ///
     /// - Returns: nil where that cannot be told now.
-    private func isSound(_ tree: Tree, _ place: Int) -> Bool? {
+    func isSound(_ tree: Tree, _ place: Int) -> Bool? {
         for position in tree.layout.positions[place] {
             switch look(tree, position, chunk: tree.layout.chunks[place]) {
             case .sound: continue
@@ -322,15 +336,15 @@ extension DiskShelf {
 
     /// Files of a channel's trees that must not be served until they are mended.
     package var damagedFiles: Set<String> {
-        var paths: Set<String> = []
-        for tree in trees.values where !tree.damaged.isEmpty {
-            for place in tree.damaged {
-                for position in tree.layout.positions[place] {
-                    paths.insert("\(tree.path)/\(tree.layout.manifest.files[position.file].path)")
-                }
-            }
-        }
-        return paths
+        Set(
+            trees.values.flatMap { tree in
+                tree.damagedFiles.map { "\(tree.path)/\(tree.layout.manifest.files[$0].path)" }
+            })
+    }
+
+    /// The whole trees that have damaged files.
+    package var damagedTrees: [Digest] {
+        trees.filter { !$0.value.damaged.isEmpty || !$0.value.suspects.isEmpty }.keys.sorted()
     }
 
     /// The damaged places of a whole tree.
@@ -346,6 +360,10 @@ extension DiskShelf {
             stored.active = active(name)
             stored.activeManifest = activeTree(name)
             stored.manifests = Set(wholeTrees.filter { trees[$0]?.channel == name })
+            for manifest in stored.manifests {
+                guard let count = trees[manifest]?.suspects.count, count > 0 else { continue }
+                stored.damage[manifest] = ContentDamage(files: count)
+            }
             for marker in RolloutMarker.allCases { stored.markers[marker] = marked(name, marker) }
             channels[name] = stored
         }

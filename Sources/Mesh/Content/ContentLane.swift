@@ -27,7 +27,7 @@ final class ContentLane: Sendable {
 
     /// The worker's state as of its last step, for other threads.
     private struct Snapshot {
-        var served: [String: ServedRelease] = [:]
+        var served: [String: ServedChannel] = [:]
         var workerEvents = Counters<NodeEvent>()
         var exchangeEvents = Counters<ContentEvent>()
         var farBytes: UInt64 = 0
@@ -43,6 +43,9 @@ final class ContentLane: Sendable {
     private static let heartbeatInterval = Duration.seconds(900)
 
     let store: Store
+    let verifier = FileVerifier()
+    /// The files that requests found damaged, until the queue gets to them.
+    private let suspects = Mutex<[Digest: Set<Int>]>([:])
     private let probeCommand: String?
     private let around: Surroundings
     private let queue = DispatchQueue(label: "mesh.content")
@@ -52,6 +55,7 @@ final class ContentLane: Sendable {
     /// Bounds the messages that wait on the queue.
     private let backlog = Mutex(Backlog())
     private let news = Mutex(ContentNews())
+    private let clockReading = Mutex<ClockReading?>(nil)
     private let nextHeartbeat: Mutex<Instant>
     private let closed: Flag
 
@@ -72,7 +76,7 @@ final class ContentLane: Sendable {
     }
 
     /// The release that each channel serves now.
-    var served: [String: ServedRelease] { snapshot.withLock { $0.served } }
+    var served: [String: ServedChannel] { snapshot.withLock { $0.served } }
 
     /// Whether a transfer, an activation or a probe is under way, so ticks should be frequent.
     var isBusy: Bool { snapshot.withLock { $0.isBusy } }
@@ -192,6 +196,7 @@ final class ContentLane: Sendable {
                 self.settle(&worker)
                 serving.resume()
                 worker.submit(.records(records))
+                worker.refreshServed()
             }
         }
     }
@@ -232,11 +237,28 @@ final class ContentLane: Sendable {
         }
     }
 
+    /// A request found a file damaged.
+    func suspect(file: Int, of manifest: Digest) {
+        let isFirst = suspects.withLock { suspects in
+            defer { suspects[manifest, default: []].insert(file) }
+            return suspects[manifest] == nil
+        }
+        guard isFirst else { return }
+        perform { worker in
+            let files = self.suspects.withLock { $0.removeValue(forKey: manifest) }
+            worker.repair(manifest, suspects: files ?? [])
+        }
+    }
+
+    /// The worker takes the reading over on its next tick.
+    func setClock(_ reading: ClockReading) { clockReading.withLock { $0 = reading } }
+
     /// Groups have changed.
     func regroup() {
         perform { worker in
             worker.exchange.regroup(by: self.store.fleet.state)
             worker.submit(.regrouped(RolloutMember(self.store.fleet.certificate)))
+            worker.refreshServed()
         }
     }
 
@@ -267,6 +289,7 @@ final class ContentLane: Sendable {
     func tick(_ sitePeers: [NodeID], gone: Set<NodeID>, owned: [SiteRange]?) {
         perform { worker in
             var fleet: [RolloutMember] = []
+            worker.wallClock.reading = self.clockReading.withLock { $0 }
             if worker.rollout.needsFleet(at: worker.time) {
                 // After a failed read the fleet is empty, and no stage opens on this tick.
                 let certificates: [Certificate] = (try? self.store.certificates()) ?? []

@@ -26,7 +26,7 @@ package enum ContentError: Error, Hashable {
 
 /// Content on one node: what is served, the state of rollouts, and publishing.
 ///
-/// Everything except `served` runs on the content queue, so no call blocks the caller's thread.
+/// Everything except `served` and `open` runs on the content queue, and does not block the caller.
 package struct ContentService: Sendable {
     /// The most bytes of chunks in one upload or download request.
     package static let transferBytesMax = 8 << 20
@@ -36,7 +36,12 @@ package struct ContentService: Sendable {
     // MARK: Reading
 
     /// The release that each channel serves now. Does no I/O.
-    package var served: [String: ServedRelease] { lane.served }
+    package var served: [String: ServedChannel] { lane.served }
+
+    /// Opens a served file. If it is missing or has the wrong size, this starts its repair.
+    package func open(_ file: ServedRelease.File) throws(ServedFileError) -> VerifiedFile {
+        try VerifiedFile(file, lane: lane)
+    }
 
     /// The state of every channel, by name.
     package func report() async throws -> [ChannelReport] {
@@ -120,13 +125,33 @@ package struct ContentService: Sendable {
                 let layout = worker.shelf.layout(manifest)
             else { throw ContentError.unknown("this server serves no release of '\(channel)'") }
             let (rest, corrupt) = worker.shelf.scrub(manifest, from: 0, budget: .max)
-            if !corrupt.isEmpty { worker.repair(manifest) }
+            let misshapen = TreeRepair(manifest, on: worker.shelf)?.misshapenFiles ?? []
+            worker.repair(manifest)
             guard rest == nil else {
                 throw StoreError.unusable(
                     "could not open the files: the server is short of file descriptors or memory; try again"
                 )
             }
-            return (layout.chunks.count, corrupt.count)
+            return (layout.chunks.count, max(corrupt.count, misshapen.count))
+        }
+    }
+
+    /// Removes the releases of a channel that are not needed, whatever `content.keep` allows.
+    ///
+    /// - Returns: those releases, oldest first, with the bytes that each frees.
+    package func prune(
+        _ channel: String, isDryRun: Bool
+    ) async throws -> [(release: Release, freedBytes: UInt64)] {
+        try await lane.run { worker -> [(release: Release, freedBytes: UInt64)] in
+            guard worker.rollout.channels[channel] != nil else {
+                throw ContentError.unknown("there is no channel '\(channel)'")
+            }
+            let releases = worker.rollout.evictable(at: worker.time).filter {
+                $0.channel == channel
+            }
+            let freed = ShelfSpace(worker.shelf).freed(byRemoving: releases.map(\.manifest))
+            if !isDryRun { worker.evict(releases) }
+            return zip(releases, freed).map { (release: $0, freedBytes: $1) }
         }
     }
 

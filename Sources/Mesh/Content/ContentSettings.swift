@@ -8,7 +8,8 @@ public struct ContentSettings: Sendable {
     public var directory: String
     /// Bytes that stay free for records whatever is published.
     public var reserve: UInt64 = 256 << 20
-    /// Releases of a channel that are kept, the one that is served among them.
+    /// Releases of a channel that are kept while there is room, including the active one and its
+    /// rollback.
     public var keep = 3
     /// How long a server that is ready waits for its neighbours.
     public var patience = Duration.seconds(60)

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
-internal import Glibc
 internal import Logging
 internal import MeshContent
 internal import MeshContentStore
@@ -22,7 +20,7 @@ struct ContentWorker {
     /// What the lane does after each piece of work.
     struct Output {
         /// The releases to serve over HTTP, if they have changed.
-        var served: [String: ServedRelease]?
+        var served: [String: ServedChannel]?
         var messages: [UInt64: [[UInt8]]] = [:]
         var linksToClose: [UInt64] = []
         var background: [Background] = []
@@ -37,6 +35,9 @@ struct ContentWorker {
     /// By channel.
     private(set) var meters: [String: DownloadMeter] = [:]
     private(set) var events = Counters<NodeEvent>()
+    var wallClock = ContentClock()
+    private var repairs: ContentRepairs
+    private var servedTrees: [Digest: ServedTree] = [:]
     private var scrubber: ContentScrubber
     private var output = Output()
     private let settings: ContentSettings
@@ -54,6 +55,7 @@ struct ContentWorker {
         self.logger = logger
         self.clock = clock
         exchange = ContentExchange(tuning: settings.exchange, now: clock())
+        repairs = ContentRepairs(shelf: shelf, logger: logger)
         scrubber = ContentScrubber(bytesPerSecond: settings.scrubBytes, now: clock())
         rollout = ContentRollout(
             server: server,
@@ -65,15 +67,7 @@ struct ContentWorker {
 
     var now: Instant { clock() }
 
-    var time: RolloutTime {
-        var seconds = Glibc.time(nil)
-        var parts = tm()
-        localtime_r(&seconds, &parts)
-        let local = String(
-            format: "%04d-%02d-%02dT%02d:%02d", parts.tm_year + 1900, parts.tm_mon + 1,
-            parts.tm_mday, parts.tm_hour, parts.tm_min)
-        return RolloutTime(monotonic: now, local: local)
-    }
+    var time: RolloutTime { wallClock.time(at: now, signed: rollout.signingTimes) }
 
     var isBusy: Bool { !exchange.isIdle || rollout.isBusy }
 
@@ -102,6 +96,8 @@ struct ContentWorker {
         measureDownloads()
         submit(.tick(sitePeers: sitePeers, fleet: fleet))
         if let corrupt = scrubber.step(shelf, at: time.monotonic) { repair(corrupt) }
+        for manifest in repairs.due(at: time.monotonic) { repair(manifest) }
+        for manifest in shelf.damagedTrees { reportDamage(manifest) }
     }
 
     private mutating func measureDownloads() {
@@ -141,11 +137,15 @@ struct ContentWorker {
             shelf.collect(
                 channel, keeping: retention.manifests, numbers: retention.releases,
                 sparesUnfinished: retention.keepsPartial)
+            refreshServed()
         case .probe(let channel, let number, let run):
             output.background.append(.probe(channel: channel, number, run: run))
         case .report(let lines): output.background.append(.report(lines))
         case .decide(let decision): output.background.append(.decide(decision))
-        case .notice(let channel, let number, let notice): log(notice, number, of: channel)
+        case .notice(let channel, let number, let notice):
+            if notice == .activated { refreshServed() }
+            if let event = notice.event { events.add(event) }
+            notice.log(number, of: channel, to: logger)
         }
         return nil
     }
@@ -159,40 +159,14 @@ struct ContentWorker {
         }
     }
 
-    private mutating func log(
-        _ notice: RolloutEffect.Notice, _ number: ReleaseNumber, of channel: String
-    ) {
-        let metadata: Logger.Metadata = [
-            "content.channel": "\(channel)", "content.release": "\(number)",
-        ]
-        switch notice {
-        case .activated:
-            refreshServed()
-            logger.log(.releaseActive, "Activated a release", metadata: metadata)
-        case .probeFailed:
-            events.add(.contentProbeFailed)
-            logger.log(
-                .probeFailed,
-                "A release failed the content probe; reverting to the previous one, if any",
-                metadata: metadata)
-        case .probeNotRun:
-            events.add(.contentProbeNotRun)
-            logger.log(
-                .probeNotRun, "Could not start the content probe; retrying in a minute",
-                metadata: metadata)
-        case .duplicateNumber: events.add(.contentReleaseTwice)
+    mutating func refreshServed() {
+        var served: [String: ServedChannel] = [:]
+        for (name, channel) in rollout.channels {
+            served[name] = ServedChannel(name, channel, shelf: shelf, trees: servedTrees)
         }
-    }
-
-    private mutating func refreshServed() {
-        let corrupt = shelf.damagedFiles
-        let shelf = shelf
-        output.served = rollout.channels.compactMapValues { channel -> ServedRelease? in
-            guard let number = channel.active, let manifest = channel.activeManifest,
-                let layout = shelf.layout(manifest), let folder = shelf.folder(manifest)
-            else { return nil }
-            return ServedRelease(number: number, layout: layout, folder: folder, damaged: corrupt)
-        }
+        let releases = served.values.flatMap { [$0.active] + $0.previous }
+        servedTrees = Dictionary(releases.map { ($0.tree.manifest, $0.tree) }) { tree, _ in tree }
+        output.served = served
     }
 
     // MARK: The exchange
@@ -246,7 +220,7 @@ struct ContentWorker {
     private mutating func allocate(_ manifest: Digest, _ bytes: [UInt8]) {
         guard let channel = release(with: manifest)?.channel else { return }
         do throws(StoreError) {
-            try shelf.begin(manifest, bytes, channel: channel)
+            try store(manifest, bytes, channel: channel)
             beginTransfer(manifest)
         } catch {
             events.add(.contentRefused)
@@ -268,7 +242,9 @@ struct ContentWorker {
             return abort(manifest, "\(error)")
         }
         exchange.holds(manifest, audience: release.audience)
+        repairs.save(manifest)
         refreshServed()
+        reportDamage(manifest)
         logger.log(
             .releaseComplete, "Stored all files of a release",
             metadata: ["content.channel": "\(release.channel)", "content.id": "\(manifest)"])
@@ -281,20 +257,66 @@ struct ContentWorker {
         submit(.downloadFailed(channel: channel, manifest: manifest, reason: reason))
     }
 
-    /// Downloads corrupt chunks again. Their files are not served in the meantime.
-    mutating func repair(_ manifest: Digest) {
+    // MARK: Repair and eviction
+
+    /// Repairs a tree from this disk, or else from peers. Damaged files are not served meanwhile.
+    ///
+    /// - Parameter suspects: the files that a request found damaged.
+    mutating func repair(_ manifest: Digest, suspects: Set<Int> = []) {
+        guard shelf.isWhole(manifest) else { return }
+        if repairs.begin(manifest, suspects: suspects, at: now) { events.add(.contentDamaged) }
         let corrupt = shelf.damaged(manifest)
-        guard !corrupt.isEmpty, let release = rollout.release(with: manifest) else { return }
-        events.add(.contentDamaged)
-        logger.log(
-            .contentChanged, "Found corrupt content files; downloading them again",
-            metadata: [
-                "content.channel": "\(release.channel)", "content.chunks": "\(corrupt.count)",
-            ])
+        if let release = release(with: manifest),
+            !corrupt.elementsEqual(exchange.missing(manifest).joined())
+        {
+            exchange.forget(manifest)
+            want(release, base: nil)
+            beginTransfer(manifest)
+        }
+        repairs.save(manifest)
         refreshServed()
-        exchange.forget(manifest)
-        want(release, base: nil)
-        beginTransfer(manifest)
+        reportDamage(manifest)
+    }
+
+    private mutating func reportDamage(_ manifest: Digest) {
+        guard let channel = shelf.layout(manifest)?.manifest.channel else { return }
+        let damage = repairs.damage(manifest, exchange, at: now)
+        submit(.damaged(channel: channel, manifest: manifest, damage))
+    }
+
+    /// Removes releases that `ContentRollout.evictable` has listed.
+    mutating func evict(_ releases: [Release]) {
+        for release in releases {
+            logger.log(
+                .releaseRemoved, "Removed an old release to free disk space",
+                metadata: [
+                    "content.channel": "\(release.channel)", "content.release": "\(release.number)",
+                ])
+        }
+        for (channel, releases) in Dictionary(grouping: releases, by: \.channel) {
+            submit(.evict(channel: channel, manifests: Set(releases.map(\.manifest))))
+        }
+    }
+
+    /// Lays a release out on disk. If it does not fit, the channel's abandoned transfers go first,
+    /// and then as few old releases of any channel as it takes.
+    private mutating func store(_ id: Digest, _ bytes: [UInt8], channel: String) throws(StoreError)
+    {
+        let space = ShelfSpace(shelf)
+        // `begin` reports an invalid manifest.
+        if let manifest = try? Manifest(decoding: bytes), space.shortfall(of: manifest, id: id) > 0
+        {
+            let kept = Set(uploads.keys).union([id, rollout.channels[channel]?.downloading ?? id])
+            do {
+                for old in try shelf.dropUnfinished(of: channel, except: kept) {
+                    exchange.forget(old)
+                }
+            } catch { throw .unusable("cannot remove an unfinished release: \(error)") }
+            let candidates = rollout.evictable(at: time).sorted { $0.created < $1.created }
+            let chosen = space.evictions(for: manifest, id: id, among: candidates.map(\.manifest))
+            evict(Array(candidates.prefix(chosen.count)))
+        }
+        try shelf.begin(id, bytes, channel: channel)
     }
 
     // MARK: Uploads
@@ -309,7 +331,12 @@ struct ContentWorker {
             // The publisher may have intact copies of chunks that are corrupt here.
             repair(release.manifest)
         } else {
-            try shelf.begin(release.manifest, bytes, channel: release.channel)
+            if let manifest = try? Manifest(decoding: bytes),
+                ShelfSpace(shelf).shortfall(of: manifest, id: release.manifest) > 0
+            {
+                endUploads(through: release)
+            }
+            try store(release.manifest, bytes, channel: release.channel)
             want(release, base: rollout.channels[release.channel]?.activeManifest)
             beginTransfer(release.manifest)
         }
@@ -318,12 +345,14 @@ struct ContentWorker {
         return exchange.missing(release.manifest)
     }
 
-    /// Ends the upload of a published release, and the abandoned uploads that preceded it.
+    /// Ends the upload of a release, and the abandoned uploads that preceded it.
     mutating func endUploads(through published: Release) {
         for (manifest, upload) in uploads
         where upload.channel == published.channel && upload.number <= published.number {
             uploads[manifest] = nil
-            guard rollout.release(with: manifest) == nil else { continue }
+            guard rollout.release(with: manifest) == nil, manifest != published.manifest else {
+                continue
+            }
             exchange.forget(manifest)
             shelf.dropUnfinished(manifest)
         }

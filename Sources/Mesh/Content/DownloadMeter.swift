@@ -9,6 +9,8 @@ struct DownloadMeter {
     private(set) var bytesPerSecond = 0.0
     private(set) var stall: String?
     private var last: (at: Instant, bytes: UInt64)?
+    /// When bytes last arrived, or the download began.
+    private var advancedAt: Instant?
 
     init(_ manifest: Digest) { self.manifest = manifest }
 
@@ -16,6 +18,7 @@ struct DownloadMeter {
     mutating func sample(bytes: UInt64, _ exchange: ContentExchange, at now: Instant) {
         guard let previous = last else {
             last = (now, bytes)
+            advancedAt = now
             return
         }
         let elapsed = now.since(previous.at).seconds
@@ -24,13 +27,12 @@ struct DownloadMeter {
         let received = bytes - min(bytes, previous.bytes)
         bytesPerSecond = (bytesPerSecond + Double(received) / elapsed) / 2
         guard received == 0 else {
-            stall = nil
+            (stall, advancedAt) = (nil, now)
             return
         }
-        let unavailable = exchange.unfound(manifest)
-        guard let first = unavailable.first else { return }
-        let example = "\(first)".prefix(16)
-        stall =
-            "incomplete: no connected server has \(unavailable.count) of the chunks (first: \(example)); check the link, or publish the files again"
+        let obstacle = DownloadObstacle(manifest, in: exchange)
+        // Each change of the reason writes a status record, so a short pause is not reported.
+        let patience: Duration = obstacle == .unanswered ? .seconds(30) : .seconds(2)
+        stall = now.since(advancedAt ?? now) >= patience ? obstacle.description : nil
     }
 }

@@ -1,47 +1,77 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshContent
+internal import MeshContentStore
+internal import MeshCore
 internal import Synchronization
 
-/// The release of a channel that is served: all of it as of one moment.
+/// What a channel serves, as of one moment.
+package struct ServedChannel: Sendable {
+    package let active: ServedRelease
+    /// The stored releases that were active before, newest first, for pages that are still open.
+    package let previous: [ServedRelease]
+
+    /// Nil if the channel has no active release on disk.
+    ///
+    /// - Parameter trees: those in use so far, whose files need not be verified again.
+    init?(_ name: String, _ rollout: ChannelRollout, shelf: DiskShelf, trees: [Digest: ServedTree])
+    {
+        let damaged = shelf.damagedFiles
+        var seen: Set<Digest> = []
+        func release(_ number: ReleaseNumber, _ manifest: Digest) -> ServedRelease? {
+            guard seen.insert(manifest).inserted, let layout = shelf.layout(manifest),
+                let folder = shelf.folder(manifest)
+            else { return nil }
+            let tree = trees[manifest] ?? ServedTree(manifest, layout, folder: folder)
+            return ServedRelease(number: number, tree: tree, damaged: damaged)
+        }
+        guard let number = rollout.active, let manifest = rollout.activeManifest,
+            let active = release(number, manifest)
+        else { return nil }
+        self.active = active
+        previous = shelf.activated(name).filter { rollout.keepsServing($0.number) }
+            .compactMap { release($0.number, $0.manifest) }
+    }
+}
+
+/// The files of one release.
 package struct ServedRelease: Sendable {
     /// One file of it.
     package struct File: Sendable {
         /// Within the release.
         package let path: String
-        /// On disk.
-        package let place: String
-        /// How many bytes.
         package let byteCount: Int
         /// A hash of its content: equal on every server.
         package let etag: String
-        /// Whether it has changed on disk and must not be served.
+        /// Whether it is known to be damaged, and awaits repair.
         package let isDamaged: Bool
+        let tree: ServedTree
+        /// Its position in the manifest.
+        let index: Int
     }
 
-    /// Which release.
     package let number: ReleaseNumber
-    let layout: Layout
-    let folder: String
+    let tree: ServedTree
+    /// Paths on disk.
     let damaged: Set<String>
-    let unicodePaths = UnicodePathIndex()
 
     /// Looks a file up by its path, in composed or decomposed form.
     package func file(_ path: String) -> File? {
-        let files = layout.manifest.files
-        guard let index = exactIndex(of: path) ?? unicodePaths.index(of: path, in: files) else {
+        let files = tree.layout.manifest.files
+        guard let index = exactIndex(of: path) ?? tree.unicodePaths.index(of: path, in: files)
+        else {
             return nil
         }
         let file = files[index]
-        let place = "\(folder)/\(file.path)"
         return File(
-            path: file.path, place: place, byteCount: Int(clamping: file.byteCount),
-            etag: layout.etags[index], isDamaged: damaged.contains(place))
+            path: file.path, byteCount: Int(clamping: file.byteCount),
+            etag: tree.layout.etags[index], isDamaged: damaged.contains(tree.path(index)),
+            tree: tree, index: index)
     }
 
     private func exactIndex(of path: String) -> Int? {
         let wanted = Array(path.utf8)
-        let files = layout.manifest.files
+        let files = tree.layout.manifest.files
         var (low, high) = (0, files.count)
         while low < high {
             let middle = (low + high) / 2
@@ -53,6 +83,24 @@ package struct ServedRelease: Sendable {
         }
         return low < files.count && files[low].path.utf8.elementsEqual(wanted) ? low : nil
     }
+}
+
+/// A directory of served files, with what requests have learned about them.
+final class ServedTree: Sendable {
+    let manifest: Digest
+    let layout: Layout
+    let unicodePaths = UnicodePathIndex()
+    /// The stamp under which each file was last found intact. A new process starts with none.
+    let stamps = Mutex<[Int: FileStamp]>([:])
+    private let folder: String
+
+    init(_ manifest: Digest, _ layout: Layout, folder: String) {
+        self.manifest = manifest
+        self.layout = layout
+        self.folder = folder
+    }
+
+    func path(_ index: Int) -> String { "\(folder)/\(layout.manifest.files[index].path)" }
 }
 
 /// The non-ASCII paths of one release, indexed on first use. Strings compare by canonical

@@ -45,7 +45,7 @@ package struct ChannelProgress: Hashable, Sendable {
     /// Bytes of the target that are here, and all of them.
     package let bytesHere: UInt64
     package let bytesAll: UInt64
-    /// Why it failed; empty otherwise.
+    /// Why it failed or waits; empty otherwise.
     package let reason: String
 
     /// Fills in a line.

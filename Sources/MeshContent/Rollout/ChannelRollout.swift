@@ -38,7 +38,10 @@ package struct ChannelRollout: Sendable {
     /// The manifests whose files are complete on disk.
     package private(set) var stored: Set<Digest>
     var uploads: Set<Digest> = []
+    var damage: [Digest: ContentDamage]
     private var serving: ServingState
+    /// The active release, if a wrong clock activated it before its time.
+    private var early: Release?
     private var target: Target?
     private var download: Download?
     private var failure: Failure?
@@ -50,6 +53,7 @@ package struct ChannelRollout: Sendable {
         self.server = server
         self.settings = settings
         stored = disk.manifests
+        damage = disk.damage
         serving = ServingState(name, disk, hasProbe: settings.hasProbe)
     }
 
@@ -59,6 +63,14 @@ package struct ChannelRollout: Sendable {
     package var activeManifest: Digest? { serving.manifest }
     /// The manifest that is being downloaded.
     package var downloading: Digest? { download?.manifest }
+
+    /// Whether pages that were loaded from a formerly active release may still get its files.
+    package func keepsServing(_ number: ReleaseNumber) -> Bool {
+        guard let active, let past = release(number), !server.isExcluded(from: past) else {
+            return false
+        }
+        return number < active || number == serving.refused
+    }
 
     var isSwitching: Bool { serving.switching != nil }
     /// Whether an activation or a probe is imminent.
@@ -83,15 +95,15 @@ package struct ChannelRollout: Sendable {
             manifest: manifest, reason: reason, retryAt: now.advanced(by: Self.retryDelay))
     }
 
-    mutating func activated(error: String?, at now: Instant) -> [RolloutEffect] {
+    mutating func activated(error: String?, at time: RolloutTime) -> [RolloutEffect] {
         guard let (release, isRevert) = serving.switching else { return [] }
         let effects = serving.finishSwitch(succeeded: error == nil)
         if let error {
-            fail(release.manifest, reason: error, at: now)
+            fail(release.manifest, reason: error, at: time.monotonic)
             return effects
         }
         failure = nil
-        return isRevert ? effects : effects + [prune(keepsPartial: false)]
+        return isRevert ? effects : effects + [prune(keepsPartial: false, at: time)]
     }
 
     mutating func probed(run: UInt64, _ outcome: ProbeOutcome, at now: Instant) -> [RolloutEffect] {
@@ -112,13 +124,18 @@ package struct ChannelRollout: Sendable {
             effects += serving.deactivate()
         }
         effects += offers()
+        effects += checkActivationTime(at: time)
         effects += retarget(at: time)
+        if let early, let due = target?.release, due.number < early.number, canActivate(due) {
+            return effects + serving.revert(to: due)
+        }
         if serving.servesRefused, serving.probe == nil, let fallback = release(serving.fallback),
             canActivate(fallback)
         {
             return effects + serving.revert(to: fallback)
         }
         if let target, let since = target.readySince, canActivate(target.release),
+            time.mayActivate || target.release.activateAt.isEmpty,
             Activation.isDue(
                 target.release, readyFor: now.since(since), patience: settings.peerTimeout,
                 localTime: time.local, neighbours: peers)
@@ -137,12 +154,36 @@ package struct ChannelRollout: Sendable {
             && !server.isExcluded(from: release)
     }
 
-    /// A server never goes back below this number, except to its fallback.
+    /// A server never goes back below this number, except to its fallback or from an early
+    /// activation.
     private var floor: ReleaseNumber {
         let numbers: [ReleaseNumber] = [serving.active, serving.refused].compactMap { $0 }
         return numbers.filter {
             !catalog.isRetired($0) && release($0).map(server.isExcluded) != true
         }.max() ?? .zero
+    }
+
+    /// Notes an early activation, and stops serving the channel if no other release is due.
+    private mutating func checkActivationTime(at time: RolloutTime) -> [RolloutEffect] {
+        let known = early
+        early = nil
+        guard let active = release(serving.active), let latest = time.latest,
+            active.activateAt > latest
+        else { return [] }
+        let notice = RolloutEffect.notice(channel: name, active.number, .activatedEarly)
+        guard dueRelease(before: active, at: time) != nil else {
+            return [notice] + serving.deactivate()
+        }
+        early = active
+        return known == active ? [] : [notice]
+    }
+
+    private func dueRelease(before later: Release, at time: RolloutTime) -> Release? {
+        catalog.releases.last { release in
+            release.number < later.number && release.activateAt <= time.local
+                && release.number != serving.refused && catalog.isOpen(release, to: server)
+                && !server.isExcluded(from: release)
+        }
     }
 
     /// Finishes what the previous process left undone.
@@ -157,7 +198,7 @@ package struct ChannelRollout: Sendable {
             }
             serving.assume(fallback: earlier?.number)
         }
-        return serving.probe == nil ? [prune(keepsPartial: true)] : []
+        return serving.probe == nil ? [prune(keepsPartial: true, at: time)] : []
     }
 
     /// Offers stored files to the audience of the newest release that contains them.
@@ -183,12 +224,13 @@ package struct ChannelRollout: Sendable {
         }
         let timeline = ReleaseTimeline(newestFirst: open, at: time.local)
         let missing: Release? = timeline.upcoming.first { !stored.contains($0.manifest) }
-        let next: Release? = timeline.current ?? missing ?? timeline.upcoming.first
+        let due: Release? = timeline.current ?? early.flatMap { dueRelease(before: $0, at: time) }
+        let next: Release? = due ?? missing ?? timeline.upcoming.first
         if next != target?.release {
             target = next.map { Target(release: $0, isDue: false) }
             failure = nil
         }
-        target?.isDue = timeline.current != nil
+        target?.isDue = due != nil
         if let next, stored.contains(next.manifest), target?.readySince == nil {
             target?.readySince = time.monotonic
         }
@@ -223,22 +265,36 @@ package struct ChannelRollout: Sendable {
             && (release.manifest != serving.manifest || !stored.contains(release.manifest))
     }
 
-    /// Keeps the releases that may be served later or again, and the files that they roll back to.
-    private mutating func prune(keepsPartial: Bool) -> RolloutEffect {
-        let active = serving.active ?? .zero
-        let past = catalog.releases.filter { $0.number <= active && stored.contains($0.manifest) }
-        var kept: [Release] = catalog.releases.filter { $0.number >= active }
-        kept += past.suffix(settings.keep)
-        if let fallback = release(serving.fallback) { kept.append(fallback) }
-        var manifests = uploads.union(kept.map(\.manifest))
-        manifests.formUnion(kept.compactMap { catalog[$0.number]?.back?.release.manifest })
-        manifests.formUnion([serving.manifest, download?.manifest].compactMap { $0 })
+    // MARK: Retention
+
+    func retention(at time: RolloutTime) -> ChannelRetention {
+        let wanted: [Digest?] = [download?.manifest, target?.release.manifest]
+        return ChannelRetention(
+            catalog: catalog, server: server, serving: serving, stored: stored,
+            inUse: uploads.union(wanted.compactMap { $0 }), localTime: time.local)
+    }
+
+    /// Removes releases on request. A download that failed for lack of space is retried at once.
+    mutating func evict(_ manifests: Set<Digest>, at time: RolloutTime) -> RolloutEffect {
+        let evicted = manifests.intersection(retention(at: time).evictable.map(\.manifest))
+        if !evicted.isEmpty { failure = nil }
+        let known = stored.union(uploads).union(catalog.releases.map(\.manifest))
+        return keep(known.subtracting(evicted), keepsPartial: true)
+    }
+
+    private mutating func prune(keepsPartial: Bool, at time: RolloutTime) -> RolloutEffect {
+        keep(retention(at: time).retained(count: settings.keep), keepsPartial: keepsPartial)
+    }
+
+    private mutating func keep(_ manifests: Set<Digest>, keepsPartial: Bool) -> RolloutEffect {
         let dropped = stored.union(catalog.releases.map(\.manifest)).subtracting(manifests)
         stored.formIntersection(manifests)
         offered = offered.filter { manifests.contains($0.key) }
+        damage = damage.filter { manifests.contains($0.key) }
+        var numbers = Set(catalog.releases.filter { manifests.contains($0.manifest) }.map(\.number))
+        if let active { numbers.insert(active) }
         let retention = RolloutEffect.Retention(
-            releases: Set(kept.map(\.number)), manifests: manifests, dropped: dropped,
-            keepsPartial: keepsPartial)
+            releases: numbers, manifests: manifests, dropped: dropped, keepsPartial: keepsPartial)
         return .prune(channel: name, retention)
     }
 
@@ -262,6 +318,9 @@ package struct ChannelRollout: Sendable {
             guard let target, target.isDue else { return line(refused, .refused, reason: reason) }
             if serving.servesRefused { return line(target.release.number, .failed, reason: reason) }
         }
+        if let active, let fault {
+            return line(active, .failed, reason: fault)
+        }
         if let failure {
             let number = target?.release.number ?? active ?? latest.number
             return line(number, .failed, reason: failure.reason)
@@ -275,6 +334,18 @@ package struct ChannelRollout: Sendable {
         }
         if let active, latest.number <= floor { return line(active, .active) }
         return line(latest.number, .held)
+    }
+
+    /// What is wrong with the files that are served.
+    private var fault: String? {
+        if let early {
+            let cause = failure?.reason ?? download?.stall ?? "returning to the release that is due"
+            return "activated before \(early.activateAt) by a wrong clock; \(cause)"
+        }
+        guard let damage = serving.manifest.flatMap({ self.damage[$0] }) else { return nil }
+        let files = damage.files == 1 ? "1 file is" : "\(damage.files) files are"
+        return
+            "damaged: \(files) missing or modified; \(failure?.reason ?? damage.stall ?? "repairing")"
     }
 
     private func line(

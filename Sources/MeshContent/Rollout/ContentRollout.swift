@@ -14,6 +14,8 @@ package struct ContentRollout: Sendable {
     package private(set) var channels: [String: ChannelRollout]
     /// The latest status of each server.
     package private(set) var statuses: [NodeID: [ChannelProgress]] = [:]
+    /// When the oldest and the newest known release were signed, in seconds since 1970.
+    package private(set) var signingTimes: ClosedRange<Int64>?
     private var sitePeers: [NodeID] = []
     private var coordinator = StageCoordinator()
     private var reporter = StatusReporter()
@@ -41,6 +43,11 @@ package struct ContentRollout: Sendable {
             if let release = releases.last(where: { $0.manifest == manifest }) { return release }
         }
         return nil
+    }
+
+    /// The stored releases that may be removed to free space, oldest first in each channel.
+    package func evictable(at time: RolloutTime) -> [Release] {
+        channels.keys.sorted().flatMap { self[$0].retention(at: time).evictable }
     }
 
     /// Applies one input and returns the effects to perform, in order.
@@ -84,7 +91,9 @@ package struct ContentRollout: Sendable {
         case .stored(let name, let manifest): self[name].filesStored(manifest)
         case .downloadFailed(let name, let manifest, let reason):
             self[name].fail(manifest, reason: reason, at: now)
-        case .activated(let name, let error): return self[name].activated(error: error, at: now)
+        case .damaged(let name, let manifest, let damage): self[name].damage[manifest] = damage
+        case .evict(let name, let manifests): return [self[name].evict(manifests, at: time)]
+        case .activated(let name, let error): return self[name].activated(error: error, at: time)
         case .probed(let name, let run, let outcome):
             return self[name].probed(run: run, outcome, at: now)
         case .reportFailed: reporter.failed(at: now)
@@ -96,6 +105,9 @@ package struct ContentRollout: Sendable {
         switch record {
         case .release(let signed):
             let (name, number) = (signed.release.channel, signed.release.number)
+            let time = Int64(clamping: signed.release.created / 1000)
+            let known = signingTimes ?? time...time
+            signingTimes = min(known.lowerBound, time)...max(known.upperBound, time)
             if self[name].catalog.insert(signed) {
                 return [.notice(channel: name, number, .duplicateNumber)]
             }

@@ -43,6 +43,8 @@ package enum RolloutEffect: Equatable, Sendable {
     /// An event that operators should be able to see.
     package enum Notice: Sendable {
         case activated
+        /// The release was activated before its time by a wrong clock, and is being withdrawn.
+        case activatedEarly
         case probeFailed
         case probeNotRun
         /// Two different releases were signed with this number.

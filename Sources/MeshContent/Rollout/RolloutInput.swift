@@ -24,6 +24,10 @@ package enum RolloutInput: Sendable {
     case stored(channel: String, manifest: Digest)
     /// The files of a manifest could not be stored, and the transfer has ended.
     case downloadFailed(channel: String, manifest: Digest, reason: String)
+    /// The current damage to a stored manifest; nil once it is repaired.
+    case damaged(channel: String, manifest: Digest, ContentDamage?)
+    /// Remove these manifests, as far as `ContentRollout.evictable` lists them.
+    case evict(channel: String, manifests: Set<Digest>)
     /// The result of `RolloutEffect.activate`; `error` is nil on success.
     case activated(channel: String, error: String?)
     /// The result of `RolloutEffect.probe`.
@@ -46,6 +50,18 @@ package enum RolloutRecord: Sendable {
     case reset
 }
 
+/// Stored files that are missing or were modified.
+package struct ContentDamage: Equatable, Sendable {
+    package let files: Int
+    /// Why the repair does not advance.
+    package let stall: String?
+
+    package init(files: Int, stall: String? = nil) {
+        self.files = files
+        self.stall = stall
+    }
+}
+
 /// The result of running the site's health check once.
 package enum ProbeOutcome: Sendable {
     case passed
@@ -60,8 +76,15 @@ package struct RolloutTime: Sendable {
     package let monotonic: Instant
     /// The site's wall clock as `yyyy-MM-ddTHH:mm`, for activation times.
     package let local: String
+    /// Whether `local` is reliable enough to activate a scheduled release.
+    let mayActivate: Bool
+    /// A local time that has certainly not passed. An active release with a later time is undone.
+    let latest: String?
 
-    package init(monotonic: Instant, local: String) {
+    package init(monotonic: Instant, local: String, mayActivate: Bool = true, latest: String? = nil)
+    {
+        self.mayActivate = mayActivate
+        self.latest = latest
         self.monotonic = monotonic
         self.local = local
     }
@@ -129,6 +152,8 @@ package struct StoredChannel: Sendable {
     package var activeManifest: Digest?
     /// The manifests whose files are complete.
     package var manifests: Set<Digest> = []
+    /// The damage that an earlier process found and did not repair.
+    package var damage: [Digest: ContentDamage] = [:]
     /// The markers that earlier processes wrote.
     package var markers: [RolloutMarker: ReleaseNumber] = [:]
 

@@ -1,27 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Foundation
-internal import Glibc
 internal import Mesh
 internal import MeshAPI
+internal import MeshContent
 internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Serves `/content/CHANNEL/PATH` from disk, by `sendfile`: a file's bytes go from the page cache
-/// to the socket without passing through this process.
+/// Serves `/content/CHANNEL/PATH` from disk.
+///
+/// Bytes are copied and then checked. `sendfile` would pass on whatever is written to a file during
+/// a transfer.
 struct ContentFileResource {
     let content: ContentService
 
     /// Looks the file up in what is served, and answers conditions and ranges (RFC 9110, §13, §14).
-    func get(_ request: Request) throws -> Response {
+    ///
+    /// The answer is immediate unless the file has to be verified first.
+    func get(_ request: Request) throws -> Answer {
         let path = request.path
         guard let decoded = path.removingPercentEncoding, !decoded.utf8.contains(0) else {
             throw Problem(.badPath, "the path has a malformed percent escape")
         }
         let parts = decoded.dropFirst("/content/".count)
             .split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        guard let release = content.served[String(parts.first ?? "")] else {
+        guard let channel = content.served[String(parts.first ?? "")] else {
             throw Problem.notFound(
                 "this server serves no release of '\(parts.first ?? "")'; see 'meshctl content status'"
             )
@@ -29,22 +33,15 @@ struct ContentFileResource {
         let name = parts.count == 2 ? String(parts[1]) : ""
         let isFolder = name.isEmpty || name.hasSuffix("/")
         // Links relative to a folder's page want the slash.
-        if parts.count < 2 || (!isFolder && release.file(name + "/index.html") != nil) {
+        if parts.count < 2 || (!isFolder && channel.active.file(name + "/index.html") != nil) {
             let query = request.query.isEmpty ? "" : "?\(request.query)"
-            return Response(status: .permanentRedirect, headers: [.location: "\(path)/\(query)"])
+            return .now(
+                Response(status: .permanentRedirect, headers: [.location: "\(path)/\(query)"]))
         }
-        let exact = release.file(isFolder ? name + "index.html" : name)
-        guard let found = exact ?? Self.fallback(for: name, in: release) else {
-            throw Problem.notFound("release \(release.number) has no file '\(name)'")
-        }
-        guard !found.isDamaged else {
-            throw Problem(
-                .damaged,
-                "the file is corrupt on this server and is being downloaded again; retry, or use another server"
-            )
-        }
+        let hash = request.query.isEmpty ? nil : request.parameter("hash")
+        let (release, found) = try Self.find(name, isFolder: isFolder, hash: hash, in: channel)
         // Kept for good is the file that was named, not what was published as its shorter form.
-        let isNamed = !request.query.isEmpty && request.parameter("hash") == found.etag
+        let isNamed = hash == found.etag
         let chosen =
             isNamed
             ? (file: found, coding: nil, mayDiffer: false)
@@ -56,11 +53,48 @@ struct ContentFileResource {
         ]
         if chosen.mayDiffer { fields[.vary] = "Accept-Encoding" }
         if let coding = chosen.coding { fields[.contentEncoding] = coding }
-        if try request.isNotModified(chosen.file.etag) {
-            return Response(status: .notModified, headers: fields)
+        let reply = FileReply(
+            file: chosen.file, mediaType: MediaType.of(found.path) ?? "application/octet-stream",
+            fields: fields, request: request)
+        do {
+            let opened = try content.open(chosen.file)
+            if opened.isVerified { return .now(try reply.response(from: opened)) }
+            return .later {
+                do {
+                    try await opened.verify()
+                    return try reply.response(from: opened)
+                } catch let error as ServedFileError { throw reply.problem(error) }
+            }
+        } catch let error as ServedFileError { throw reply.problem(error) }
+    }
+
+    /// A page that is already open may name a file of an earlier release, by its entity tag or by a
+    /// fingerprinted path. Any other request is answered from the active release alone.
+    private static func find(
+        _ name: String, isFolder: Bool, hash: String?, in channel: ServedChannel
+    ) throws -> (ServedRelease, ServedRelease.File) {
+        let path = isFolder ? name + "index.html" : name
+        // Other values of the parameter are an application's own cache busters.
+        if let hash, hash.utf8.count == 32, hash.allSatisfy(\.isHexDigit) {
+            for release in [channel.active] + channel.previous {
+                guard let file = release.file(path) ?? fallback(for: name, in: release),
+                    file.etag == hash
+                        || codings.contains(where: { release.file(file.path + $1)?.etag == hash })
+                else { continue }
+                return (release, file)
+            }
+            throw Problem.notFound("no stored release has a file '\(name)' with the hash \(hash)")
         }
-        fields[.contentType] = MediaType.of(found.path) ?? "application/octet-stream"
-        return try Self.open(chosen.file, request, fields: fields)
+        if let file = channel.active.file(path) { return (channel.active, file) }
+        for release in channel.previous {
+            if let file = release.file(path), Fingerprint.isPresent(in: path) {
+                return (release, file)
+            }
+        }
+        guard let page = fallback(for: name, in: channel.active) else {
+            throw Problem.notFound("release \(channel.active.number) has no file '\(name)'")
+        }
+        return (channel.active, page)
     }
 
     /// The page for a route of a single-page app. A missing script or image stays a 404.
@@ -85,47 +119,6 @@ struct ContentFileResource {
         return (taken?.1 ?? file, taken?.0, !others.isEmpty)
     }
 
-    private static func open(
-        _ found: ServedRelease.File, _ request: Request, fields: Fields
-    ) throws -> Response {
-        var response = Response(status: .ok, headers: fields)
-        var range = 0..<found.byteCount
-        // A range of another version of the file would be of use to nobody (If-Range).
-        let isSame = request.headers[.ifRange].map { $0 == "\"\(found.etag)\"" } ?? true
-        if let text = request.headers[.range], isSame, request.method == .GET {
-            switch Self.range(text, of: found.byteCount) {
-            case .whole: break
-            case .part(let part):
-                range = part
-                response.status = .partialContent
-                response.headers[.contentRange] =
-                    "bytes \(part.lowerBound)-\(part.upperBound - 1)/\(found.byteCount)"
-            case .outside:
-                response.status = .rangeNotSatisfiable
-                response.headers[.contentRange] = "bytes */\(found.byteCount)"
-                return response
-            }
-        }
-        response.headers[.contentLength] = "\(range.count)"
-        if request.method == .HEAD || range.isEmpty { return response }
-        let descriptor = Glibc.open(found.place, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
-        guard descriptor >= 0 else {
-            throw Problem(
-                .storage, "could not open '\(found.path)': \(String(cString: strerror(errno)))")
-        }
-        // A file that somebody cut short would be sent for ever.
-        guard lseek(descriptor, 0, SEEK_END) == off_t(found.byteCount) else {
-            Glibc.close(descriptor)
-            throw Problem(
-                .damaged,
-                "the file has the wrong size on this server; run 'meshctl content verify' to repair it"
-            )
-        }
-        let handle = NIOFileHandle(_deprecatedTakingOwnershipOfDescriptor: descriptor)
-        response.body = .file(handle, range)
-        return response
-    }
-
     enum Wanted: Equatable {
         case whole
         case part(Range<Int>)
@@ -148,5 +141,60 @@ struct ContentFileResource {
         guard let first = Int(ends[0]), first < size else { return .outside }
         let last = ends[1].isEmpty ? size - 1 : min(Int(ends[1]) ?? size - 1, size - 1)
         return last < first ? .whole : .part(first..<(last + 1))
+    }
+}
+
+/// The response to a request for one file, once that file is open.
+private struct FileReply: Sendable {
+    let file: ServedRelease.File
+    let mediaType: String
+    let fields: Fields
+    let request: Request
+
+    func response(from opened: VerifiedFile) throws -> Response {
+        if try request.isNotModified(file.etag) {
+            return Response(status: .notModified, headers: fields)
+        }
+        var response = Response(status: .ok, headers: fields)
+        response.headers[.contentType] = mediaType
+        var range = 0..<file.byteCount
+        // A range of another version of the file would be of use to nobody (If-Range).
+        let isSame = request.headers[.ifRange].map { $0 == "\"\(file.etag)\"" } ?? true
+        if let text = request.headers[.range], isSame, request.method == .GET {
+            switch ContentFileResource.range(text, of: file.byteCount) {
+            case .whole: break
+            case .part(let part):
+                range = part
+                response.status = .partialContent
+                response.headers[.contentRange] =
+                    "bytes \(part.lowerBound)-\(part.upperBound - 1)/\(file.byteCount)"
+            case .outside:
+                response.status = .rangeNotSatisfiable
+                response.headers[.contentRange] = "bytes */\(file.byteCount)"
+                return response
+            }
+        }
+        response.headers[.contentLength] = "\(range.count)"
+        if request.method == .HEAD || range.isEmpty { return response }
+        if range.count <= VerifiedFile.pieceBytes {
+            response.body = .bytes(ByteBuffer(bytes: try opened.read(range)))
+        } else {
+            // Damage that appears now closes the connection short of the announced length.
+            response.body = .stream { [range] writer in
+                try await opened.read(range) { try await writer.write(ByteBuffer(bytes: $0)) }
+            }
+        }
+        return response
+    }
+
+    func problem(_ error: ServedFileError) -> Problem {
+        switch error {
+        case .damaged:
+            Problem(
+                .damaged,
+                "'\(file.path)' is missing or modified on this server and is being repaired; retry, or use another server"
+            )
+        case .unavailable(let reason): Problem(.storage, "could not read '\(file.path)': \(reason)")
+        }
     }
 }

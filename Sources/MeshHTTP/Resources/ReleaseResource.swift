@@ -8,7 +8,7 @@ internal import MeshHTTPServer
 internal import NIOCore
 internal import NIOHTTP1
 
-/// The binary routes under `/v1/content`: reading and uploading signed releases, manifests and
+/// The routes under `/v1/content` that read, upload and remove signed releases, manifests and
 /// chunks.
 struct ReleaseResource {
     /// The longest request body: a release and its manifest, after a length prefix.
@@ -81,6 +81,19 @@ struct ReleaseResource {
         let bytes = try call.request.body(upTo: SignedRelease.byteCountMax)
         let number = try await content.commitPublication(bytes)
         return try .json(PublishedView(release: "\(number)"), status: .created)
+    }
+
+    // MARK: Removing
+
+    func prune(_ call: Call) async throws -> Response {
+        let text = call.request.parameter("dry_run") ?? "false"
+        guard let isDryRun = Bool(text) else {
+            throw Problem(.badQuery, "dry_run must be 'true' or 'false', not '\(text)'")
+        }
+        let removed = try await content.prune(call.name, isDryRun: isDryRun).map {
+            PruneView.Removal(release: "\($0.release.number)", freedBytes: $0.freedBytes)
+        }
+        return try .json(PruneView(channel: call.name, dryRun: isDryRun, removed: removed))
     }
 
     private static func digest(_ text: String) -> Digest? {

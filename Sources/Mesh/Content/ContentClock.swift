@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Glibc
+internal import MeshContent
+internal import MeshCore
+internal import MeshEngine
+
+/// The local time for schedules. It runs on from the engine's last reading instead of reading the
+/// system clock, so a clock that was just set has no effect before the engine has noticed.
+struct ContentClock {
+    /// An activation is undone only if it is this early, which exceeds the tolerated clock skew.
+    private static let undoMarginSeconds: Int64 = 300
+
+    var reading: ClockReading?
+
+    /// - Parameter signed: when the oldest and the newest known release were signed.
+    func time(at now: Instant, signed: ClosedRange<Int64>?) -> RolloutTime {
+        var own = Int64(Glibc.time(nil))
+        if let reading {
+            let elapsed = now.since(reading.at).nanoseconds / 1_000_000
+            own = (Int64(clamping: reading.wall) &+ elapsed) / 1000
+        }
+        let clock = ScheduleClock(own: own, evidence, signed: signed)
+        let latest = clock.latest.map { time in
+            // When summer time ends, local times that have passed come again.
+            let repeated = Self.parts(time - 3 * 3600).tm_gmtoff - Self.parts(time).tm_gmtoff
+            return Self.local(time + Self.undoMarginSeconds + Int64(max(0, repeated)))
+        }
+        return RolloutTime(
+            monotonic: now, local: Self.local(clock.now), mayActivate: clock.mayActivate,
+            latest: latest)
+    }
+
+    private var evidence: ScheduleClock.Evidence {
+        switch reading?.standing ?? .unchecked {
+        case .unchecked: .pending
+        case .unconfirmed: .absent
+        case .confirmed: .agreement
+        case .disputed(let offset): .dispute(offset: offset.components.seconds)
+        case .wrong(let offset): .overruled(offset: offset.components.seconds)
+        }
+    }
+
+    private static func parts(_ time: Int64) -> tm {
+        var (seconds, parts) = (time_t(clamping: time), tm())
+        localtime_r(&seconds, &parts)
+        return parts
+    }
+
+    private static func local(_ time: Int64) -> String {
+        let parts = Self.parts(time)
+        return String(
+            format: "%04d-%02d-%02dT%02d:%02d", parts.tm_year + 1900, parts.tm_mon + 1,
+            parts.tm_mday, parts.tm_hour, parts.tm_min)
+    }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshContent
+internal import MeshContentStore
+internal import MeshCore
+internal import MeshStore
+
+/// Follows the repair of each damaged tree: when to try again, and why it does not advance.
+struct ContentRepairs {
+    private static let retryDelay = Duration.seconds(60)
+
+    private let shelf: DiskShelf
+    private let logger: Logger
+    private var running: [Digest: (meter: DownloadMeter, retryAt: Instant)] = [:]
+
+    init(shelf: DiskShelf, logger: Logger) {
+        self.shelf = shelf
+        self.logger = logger
+    }
+
+    /// The damaged trees whose repair has not been tried lately.
+    mutating func due(at now: Instant) -> [Digest] {
+        let damaged = shelf.damagedTrees
+        running = running.filter { damaged.contains($0.key) }
+        return damaged.filter { (running[$0]?.retryAt ?? now) <= now }
+    }
+
+    /// Repairs what needs no download.
+    ///
+    /// - Returns: whether this is new damage, and not another attempt.
+    mutating func begin(_ manifest: Digest, suspects: Set<Int>, at now: Instant) -> Bool {
+        guard let count = TreeRepair(manifest, on: shelf)?.run(suspects: suspects), count > 0 else {
+            return false
+        }
+        let known = running[manifest]
+        running[manifest] = (
+            known?.meter ?? DownloadMeter(manifest), now.advanced(by: Self.retryDelay)
+        )
+        guard known == nil || !suspects.isEmpty else { return false }
+        let channel = shelf.layout(manifest)?.manifest.channel ?? ""
+        logger.log(
+            .contentChanged, "Found missing or modified content files; repairing them",
+            metadata: [
+                "content.channel": "\(channel)", "content.files": "\(count)",
+                "content.chunks": "\(shelf.damaged(manifest).count)",
+            ])
+        return true
+    }
+
+    /// Records on disk what is still damaged, for the next process.
+    func save(_ manifest: Digest) {
+        do throws(StoreError) { try TreeRepair(manifest, on: shelf)?.save() } catch {
+            logger.log(
+                .contentChanged, "Could not record which content files are damaged",
+                metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// The damage that remains; nil if there is none.
+    mutating func damage(
+        _ manifest: Digest, _ exchange: ContentExchange, at now: Instant
+    ) -> ContentDamage? {
+        guard let files = TreeRepair(manifest, on: shelf)?.damagedFileCount, files > 0 else {
+            running[manifest] = nil
+            return nil
+        }
+        guard let bytes = exchange.progress(manifest)?.bytes else {
+            let stall = running[manifest].map { _ in "could not write the files; check the disk" }
+            return ContentDamage(files: files, stall: stall)
+        }
+        running[manifest]?.meter.sample(bytes: bytes, exchange, at: now)
+        return ContentDamage(files: files, stall: running[manifest]?.meter.stall)
+    }
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Dispatch
+internal import MeshContent
+internal import MeshContentStore
+internal import MeshCore
+internal import Synchronization
+
+/// Why a served file cannot be read.
+package enum ServedFileError: Error {
+    /// It is missing or was modified. Its repair has been started.
+    case damaged
+    /// It could not be opened, for a reason that says nothing about the file.
+    case unavailable(String)
+}
+
+/// A served file, open for one request. It yields only genuine bytes, even if it is modified
+/// meanwhile, and reports any damage for repair.
+package struct VerifiedFile: Sendable {
+    /// A range of at most this many bytes is read in one piece.
+    package static let pieceBytes = ReleaseFile.pieceBytes
+    /// A request does not wait for the check of a larger file, which may take minutes.
+    private static let awaitedBytesMax = 64 << 20
+
+    private let file: ServedRelease.File
+    private let handle: ReleaseFile
+    private let lane: ContentLane
+
+    init(_ file: ServedRelease.File, lane: ContentLane) throws(ServedFileError) {
+        guard !file.isDamaged else { throw .damaged }
+        let entry = file.tree.layout.manifest.files[file.index]
+        do throws(ReleaseFile.Failure) {
+            handle = try ReleaseFile(entry, at: file.tree.path(file.index))
+        } catch { throw Self.report(error, of: file, to: lane) }
+        self.file = file
+        self.lane = lane
+    }
+
+    /// Whether the file is unchanged since it was last found intact. If not, call `verify`.
+    package var isVerified: Bool { handle.has(stamp) }
+
+    private var stamp: FileStamp? { file.tree.stamps.withLock { $0[file.index] } }
+
+    /// Checks the whole file. The check of a large one only starts; `read` is safe meanwhile.
+    package func verify() async throws {
+        guard file.byteCount <= Self.awaitedBytesMax else {
+            // `check` has reported damage, and the next request repeats a check that could not run.
+            return lane.verifier.start(file.tree.path(file.index)) { _ = check() }
+        }
+        if let error = await lane.verifier.run({ check() }) { throw error }
+    }
+
+    private func check() -> ServedFileError? {
+        // An earlier request in the queue may have checked the same file.
+        if isVerified { return nil }
+        do throws(ReleaseFile.Failure) {
+            let stamp = try handle.verify()
+            file.tree.stamps.withLock { $0[file.index] = stamp }
+            return nil
+        } catch { return Self.report(error, of: file, to: lane) }
+    }
+
+    /// Reads a range of at most `pieceBytes`.
+    package func read(_ range: Range<Int>) throws(ServedFileError) -> ArraySlice<UInt8> {
+        var cursor = ReleaseFile.Cursor(range)
+        return try read(&cursor) ?? []
+    }
+
+    /// Reads a range piece by piece. Blocks on the disk.
+    package func read(
+        _ range: Range<Int>, into consume: (ArraySlice<UInt8>) async throws -> Void
+    ) async throws {
+        var cursor = ReleaseFile.Cursor(range)
+        while let piece = try read(&cursor) { try await consume(piece) }
+    }
+
+    private func read(
+        _ cursor: inout ReleaseFile.Cursor
+    ) throws(ServedFileError) -> ArraySlice<UInt8>? {
+        do throws(ReleaseFile.Failure) { return try handle.read(&cursor, verified: stamp) } catch {
+            throw Self.report(error, of: file, to: lane)
+        }
+    }
+
+    private static func report(
+        _ failure: ReleaseFile.Failure, of file: ServedRelease.File, to lane: ContentLane
+    ) -> ServedFileError {
+        if case .unavailable(let reason) = failure { return .unavailable(reason) }
+        lane.suspect(file: file.index, of: file.tree.manifest)
+        return .damaged
+    }
+}
+
+/// Runs the checks of served files, apart from the content queue, which a download may keep busy.
+final class FileVerifier: Sendable {
+    /// Each waiting check holds a file descriptor.
+    private static let backgroundMax = 16
+
+    private let awaited = DispatchQueue(label: "mesh.content.verify")
+    private let background = DispatchQueue(label: "mesh.content.verify.large")
+    private let started = Mutex<Set<String>>([])
+
+    func run<Value: Sendable>(_ check: @escaping @Sendable () -> Value) async -> Value {
+        await withCheckedContinuation { continuation in
+            awaited.async { continuation.resume(returning: check()) }
+        }
+    }
+
+    /// Starts a check, unless one of that path or too many others are waiting.
+    func start(_ path: String, _ check: @escaping @Sendable () -> Void) {
+        guard started.withLock({ $0.count < Self.backgroundMax && $0.insert(path).inserted }) else {
+            return
+        }
+        background.async {
+            check()
+            self.started.withLock { _ = $0.remove(path) }
+        }
+    }
+}

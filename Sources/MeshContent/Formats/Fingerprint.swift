@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Recognises the file names into which bundlers put a hash of the content.
+///
+/// Such a name means the same bytes in every release, so an earlier release may supply the file.
+package enum Fingerprint {
+    private static let codeExtensions: Set<Substring> = ["js", "mjs", "css", "wasm", "map"]
+
+    /// Whether a path is like `main.3f9a1c7e.js`, `3f9a1c7e/logo.png` or `index-BxK3_a9Z.css`.
+    package static func isPresent(in path: String) -> Bool {
+        var parts = (path.split(separator: "/").last ?? "").split(separator: ".")
+        guard parts.count >= 2, let ending = parts.popLast(),
+            !["html", "htm"].contains(ending.lowercased())
+        else { return false }
+        // Dates and words resemble hashes. That matters for a menu or a price list, which must go
+        // with its release, but not for code.
+        let isCode = codeExtensions.contains(ending)
+        let words = path.split { !$0.isASCII || !($0.isLetter || $0.isNumber) }
+        let hasHex = words.contains { word in
+            word.count >= 6 && word.allSatisfy(\.isHexDigit) && word.contains(where: \.isNumber)
+                && (isCode || word.contains(where: \.isLetter))
+        }
+        if ending == "map", parts.count >= 2 { parts.removeLast() }
+        let tail = parts.joined(separator: ".").suffix(9)
+        guard !hasHex, tail.count == 9, tail.first == "-" || tail.first == "." else {
+            return hasHex
+        }
+        let hash = tail.dropFirst()
+        return hash.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_".contains($0)) }
+            && (isCode || hash.dropFirst().contains(where: \.isUppercase))
+    }
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Decides which stored releases of one channel must stay, and in which order the others go.
+struct ChannelRetention {
+    let catalog: ReleaseCatalog
+    let server: RolloutMember
+    let serving: ServingState
+    let stored: Set<Digest>
+    /// The manifests that are being uploaded, downloaded or activated.
+    let inUse: Set<Digest>
+    let localTime: String
+
+    private var active: ReleaseNumber { serving.active ?? .zero }
+
+    /// The files that are never removed: those of the active release, of its rollback, and of every
+    /// release that this server will serve or that other sites still get from it.
+    var essential: Set<Digest> {
+        var manifests = inUse.union([serving.manifest, rollback(of: active)].compactMap { $0 })
+        if serving.probe != nil || serving.servesRefused, let fallback {
+            manifests.insert(fallback)
+        }
+        let current = currentNumbers
+        for release in catalog.releases where !server.isExcluded(from: release) {
+            let isCurrent = current.contains(release.number)
+            let isAhead = release.number > active && release.number != serving.refused
+            if isAhead, isCurrent || !catalog.isOpen(release, to: server) {
+                manifests.insert(release.manifest)
+                if let back = rollback(of: release.number) { manifests.insert(back) }
+            } else if isCurrent, server.isCoordinator {
+                manifests.insert(release.manifest)
+            }
+        }
+        return manifests
+    }
+
+    /// The files that stay while there is room: `count` past releases, including the active one and
+    /// its rollback, and all later ones.
+    func retained(count: Int) -> Set<Digest> {
+        var past: Set<Digest> = []
+        let preferred: [Digest] = [serving.manifest, rollback(of: active), fallback].compactMap {
+            $0
+        }
+        let earlier = catalog.releases.reversed().filter { $0.number < active }.map(\.manifest)
+        for manifest in preferred + earlier where past.count < count && stored.contains(manifest) {
+            past.insert(manifest)
+        }
+        let later = catalog.releases.filter { $0.number >= active }.map(\.manifest)
+        return essential.union(past).union(later)
+    }
+
+    /// The stored releases that may be removed, oldest first. Of several with the same files, only
+    /// the newest is listed.
+    var evictable: [Release] {
+        // Without the record of the active release, its rollback is not known.
+        guard serving.active == nil || catalog[active] != nil else { return [] }
+        var remaining = stored.subtracting(essential)
+        return catalog.releases.reversed().filter { remaining.remove($0.manifest) != nil }
+            .reversed()
+    }
+
+    private var fallback: Digest? { serving.fallback.flatMap { catalog[$0]?.release.manifest } }
+
+    private func rollback(of number: ReleaseNumber) -> Digest? {
+        catalog[number]?.back?.release.manifest
+    }
+
+    /// The releases that no later one has replaced for their whole audience.
+    private var currentNumbers: Set<ReleaseNumber> {
+        var numbers: Set<ReleaseNumber> = []
+        var replacedFrom: [Audience: String] = [:]
+        for release in catalog.releases.reversed() where !server.isExcluded(from: release) {
+            let start = max(release.activateAt, localTime)
+            let times = [replacedFrom[.all], replacedFrom[release.audience]].compactMap { $0 }
+            guard times.allSatisfy({ $0 > start }) else { continue }
+            numbers.insert(release.number)
+            if isReleased(release) { replacedFrom[release.audience] = start }
+        }
+        return numbers
+    }
+
+    /// Whether every server that gets its files from this one may activate the release.
+    private func isReleased(_ release: Release) -> Bool {
+        guard server.isCoordinator else { return catalog.isOpen(release, to: server) }
+        return !catalog.isHalted(release)
+            && release.stages.indices.allSatisfy { catalog.wasOpened($0, of: release) }
+    }
+}

@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+package import MeshContent
+internal import MeshCore
+
+/// The metadata that changes whenever a file does.
+///
+/// No program can set the change time, so it reveals a write whose modification time was put back.
+/// It also moves when a hard link is added or removed, so a new stamp does not prove damage.
+package struct FileStamp: Equatable, Sendable {
+    private let identity: [UInt64]
+    private let times: [Int]
+
+    fileprivate init(_ status: stat) {
+        identity = [UInt64(status.st_dev), UInt64(status.st_ino), UInt64(clamping: status.st_size)]
+        let (change, write) = (status.st_ctim, status.st_mtim)
+        times = [change.tv_sec, change.tv_nsec, write.tv_sec, write.tv_nsec]
+    }
+
+    /// Whether a write now could leave the same stamp. File systems round times to up to 2 s.
+    fileprivate var isRecent: Bool { (times[0] &- time(nil)).magnitude <= 2 }
+}
+
+/// An open file of a stored release, which yields only the bytes that its manifest names.
+package final class ReleaseFile: Sendable {
+    package enum Failure: Error {
+        /// The file is missing, unreadable or modified.
+        case damaged
+        /// The process lacks descriptors or memory, which says nothing about the file.
+        case unavailable(String)
+    }
+
+    /// The part of a read that remains.
+    package struct Cursor: Sendable {
+        fileprivate var range: Range<Int>
+        fileprivate var chunk = 0
+        /// Where that chunk begins in the file.
+        fileprivate var offset = 0
+
+        package init(_ range: Range<Int>) { self.range = range }
+    }
+
+    /// A range of at most this many bytes is read in one piece.
+    package static let pieceBytes = 256 << 10
+
+    private let descriptor: CInt
+    private let entry: Manifest.File
+
+    /// Opens the file and checks its type and size.
+    package init(_ entry: Manifest.File, at path: String) throws(Failure) {
+        // Without O_NONBLOCK, a pipe in the file's place would block the caller for ever.
+        let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
+        guard descriptor >= 0 else { throw Self.failure(errno) }
+        var status = stat()
+        guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
+            UInt64(clamping: status.st_size) == entry.byteCount
+        else {
+            close(descriptor)
+            throw .damaged
+        }
+        self.descriptor = descriptor
+        self.entry = entry
+    }
+
+    deinit { close(descriptor) }
+
+    /// Whether the file still has this stamp.
+    package func has(_ stamp: FileStamp?) -> Bool { stamp != nil && stamp == currentStamp }
+
+    private var currentStamp: FileStamp? {
+        var status = stat()
+        return fstat(descriptor, &status) == 0 ? FileStamp(status) : nil
+    }
+
+    /// Checks the whole file against its hashes.
+    ///
+    /// - Returns: a stamp under which the file is intact; nil if it changed too recently for one.
+    package func verify() throws(Failure) -> FileStamp? {
+        let stamp = currentStamp.flatMap { $0.isRecent ? nil : $0 }
+        var cursor = Cursor(0..<Int(clamping: entry.byteCount))
+        while try read(&cursor, verified: nil) != nil {}
+        return has(stamp) ? stamp : nil
+    }
+
+    /// Reads the next piece, and checks its hashes unless the file still has the verified stamp.
+    ///
+    /// - Returns: nil at the end of the range.
+    package func read(
+        _ cursor: inout Cursor, verified: FileStamp?
+    ) throws(Failure) -> ArraySlice<UInt8>? {
+        let range = cursor.range
+        var (start, end) = (cursor.offset, cursor.offset)
+        var first = cursor.chunk
+        let goal = min(range.upperBound, range.lowerBound + Self.pieceBytes)
+        while !range.isEmpty, end < goal, cursor.chunk < entry.chunks.count {
+            end += Int(entry.chunks[cursor.chunk].byteCount)
+            cursor.chunk += 1
+            if end <= range.lowerBound { (start, first) = (end, cursor.chunk) }
+        }
+        guard start < end else { return nil }
+        let bytes = try read(count: end - start, at: start)
+        // A write updates the stamp before the data, so the stamp is compared after the read.
+        if !has(verified) {
+            var rest = bytes[...]
+            for chunk in entry.chunks[first..<cursor.chunk] {
+                let size = Int(chunk.byteCount)
+                guard Manifest.id(of: Array(rest.prefix(size))) == chunk.id else { throw .damaged }
+                rest = rest.dropFirst(size)
+            }
+        }
+        let last = min(end, range.upperBound)
+        (cursor.offset, cursor.range) = (end, last..<range.upperBound)
+        return bytes[(range.lowerBound - start)..<(last - start)]
+    }
+
+    private func read(count: Int, at offset: Int) throws(Failure) -> [UInt8] {
+        var error: CInt = 0
+        let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
+            while filled < count, let base = buffer.baseAddress {
+                let got = pread(descriptor, base + filled, count - filled, off_t(offset + filled))
+                if got < 0 { error = errno }
+                guard got > 0 else { break }
+                filled += got
+            }
+        }
+        guard bytes.count == count else { throw Self.failure(error) }
+        return bytes
+    }
+
+    private static func failure(_ error: CInt) -> Failure {
+        [EMFILE, ENFILE, ENOMEM, EINTR].contains(error)
+            ? .unavailable(String(cString: strerror(error))) : .damaged
+    }
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Glibc
+package import MeshContent
+package import MeshCore
+
+/// Accounts for disk space: what a new release needs, and what removing old ones frees.
+package struct ShelfSpace {
+    private let shelf: DiskShelf
+
+    package init(_ shelf: DiskShelf) { self.shelf = shelf }
+
+    /// How many more bytes must be free before a release can be stored; 0 if it fits.
+    package func shortfall(of manifest: Manifest, id: Digest) -> UInt64 {
+        guard shelf.trees[id] == nil, let (needed, free) = demand(of: manifest, id: id) else {
+            return 0
+        }
+        return (needed &+ shelf.reserve) - min(needed &+ shelf.reserve, free)
+    }
+
+    /// The bytes to write for a release and for the other unfinished ones, and the bytes that are
+    /// free. Nil if the file system does not tell.
+    func demand(of manifest: Manifest, id: Digest) -> (needed: UInt64, free: UInt64)? {
+        var needed = manifest.files.reduce(0 as UInt64) {
+            $0 + (shelf.files[DiskShelf.content(of: $1)] == nil ? $1.byteCount : 0)
+        }
+        needed -= min(needed, allocated("\(shelf.root)/\(manifest.channel)/trees/\(id).part"))
+        for other in shelf.trees.values where !other.isWhole {
+            let all = other.layout.manifest.byteCount
+            needed += all - min(all, allocated(other.path))
+        }
+        var system = statvfs()
+        guard statvfs(shelf.root, &system) == 0 else { return nil }
+        return (needed, UInt64(system.f_bavail) * UInt64(system.f_frsize))
+    }
+
+    /// The bytes that each tree frees if they are removed in this order. A file frees nothing until
+    /// its last hard link goes.
+    ///
+    /// - Parameter incoming: a release about to be stored. Its files would be written again.
+    package func freed(byRemoving manifests: [Digest], before incoming: Manifest? = nil) -> [UInt64]
+    {
+        let reused = Set((incoming?.files ?? []).map { DiskShelf.content(of: $0) })
+        var removedLinks: [ino_t: Int] = [:]
+        return manifests.map { manifest -> UInt64 in
+            guard let tree = shelf.trees[manifest] else { return 0 }
+            var total: UInt64 = 0
+            for file in tree.layout.manifest.files
+            where !reused.contains(DiskShelf.content(of: file)) {
+                var status = stat()
+                guard lstat("\(tree.path)/\(file.path)", &status) == 0 else { continue }
+                removedLinks[status.st_ino, default: 0] += 1
+                if removedLinks[status.st_ino] == Int(status.st_nlink) {
+                    total += Self.size(status)
+                }
+            }
+            return total
+        }
+    }
+
+    /// The fewest leading candidates whose removal makes a release fit. None if all would not do.
+    package func evictions(
+        for manifest: Manifest, id: Digest, among candidates: [Digest]
+    ) -> [Digest] {
+        var missing = shortfall(of: manifest, id: id)
+        guard missing > 0 else { return [] }
+        for (index, bytes) in freed(byRemoving: candidates, before: manifest).enumerated() {
+            missing -= min(missing, bytes)
+            if missing == 0 { return Array(candidates[...index]) }
+        }
+        return []
+    }
+
+    private func allocated(_ path: String) -> UInt64 {
+        var total: UInt64 = 0
+        let names = FileManager.default.enumerator(atPath: path)
+        while let name = names?.nextObject() as? String {
+            var status = stat()
+            if lstat("\(path)/\(name)", &status) == 0, status.st_mode & S_IFMT == S_IFREG {
+                total += Self.size(status)
+            }
+        }
+        return total
+    }
+
+    private static func size(_ status: stat) -> UInt64 { UInt64(max(0, status.st_blocks)) * 512 }
+}

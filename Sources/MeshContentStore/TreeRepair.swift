@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Glibc
+internal import MeshContent
+package import MeshCore
+package import MeshStore
+
+/// Finds the damage in one complete tree, and repairs what needs no download.
+package struct TreeRepair {
+    private let shelf: DiskShelf
+    private let manifest: Digest
+    private let tree: DiskShelf.Tree
+
+    /// Nil unless the shelf has the whole tree.
+    package init?(_ manifest: Digest, on shelf: DiskShelf) {
+        guard let tree = shelf.trees[manifest], tree.isWhole else { return nil }
+        (self.shelf, self.manifest, self.tree) = (shelf, manifest, tree)
+    }
+
+    /// The files that are missing, or have the wrong type or size. No content is read.
+    package var misshapenFiles: Set<Int> {
+        Set(tree.layout.manifest.files.indices.filter { !hasShape($0) })
+    }
+
+    /// The number of files that must not be served.
+    package var damagedFileCount: Int { tree.damagedFiles.count }
+
+    /// Checks these files and the misshapen ones, and copies damaged chunks from wherever else this
+    /// server has them. `DiskShelf.damaged` then lists what must be downloaded.
+    ///
+    /// - Returns: how many files were damaged before the repair.
+    package func run(suspects: Set<Int>) -> Int {
+        let misshapen = misshapenFiles
+        tree.suspects = tree.suspects.union(suspects).union(misshapen).filter { !inspect($0) }
+        let found = tree.damagedFiles.union(misshapen)
+        tree.damaged = tree.damaged.filter { shelf.isSound(tree, $0) != true }
+        var wanted: [Digest: Int] = [:]
+        for place in tree.damaged { wanted[tree.layout.chunks[place].id] = place }
+        for source in shelf.trees.values where source.isWhole && !wanted.isEmpty {
+            for (chunk, positions) in zip(source.layout.chunks, source.layout.positions) {
+                guard let place = wanted[chunk.id] else { continue }
+                for position in positions {
+                    guard case .sound(let bytes) = shelf.look(source, position, chunk: chunk) else {
+                        continue
+                    }
+                    // After a failed write the chunk stays damaged, and its download reports why.
+                    if shelf.write(manifest, place, bytes: bytes) { wanted[chunk.id] = nil }
+                    break
+                }
+            }
+        }
+        for index in found {
+            DiskShelf.restoreMode(of: tree.layout.manifest.files[index], at: path(index))
+        }
+        return found.count
+    }
+
+    /// Records which files are damaged, so that the next process knows before any is requested.
+    package func save() throws(StoreError) {
+        let files = tree.damagedFiles
+        guard files != tree.savedDamage else { return }
+        do {
+            if files.isEmpty {
+                try FileManager.default.removeItem(atPath: tree.damagePath)
+            } else {
+                let text = files.sorted().map { "\($0)\n" }.joined()
+                try DataDirectory.write(Array(text.utf8), to: tree.damagePath, mode: 0o644)
+            }
+        } catch { throw .unusable("cannot update \(tree.damagePath): \(error)") }
+        tree.savedDamage = files
+    }
+
+    /// Reads what `save` wrote.
+    func restore() {
+        guard let data = FileManager.default.contents(atPath: tree.damagePath) else { return }
+        let indexes = String(decoding: data, as: UTF8.self).split(separator: "\n").compactMap {
+            Int($0)
+        }
+        tree.suspects = Set(indexes.filter(tree.layout.manifest.files.indices.contains))
+        tree.savedDamage = tree.suspects
+    }
+
+    private func path(_ index: Int) -> String {
+        "\(tree.path)/\(tree.layout.manifest.files[index].path)"
+    }
+
+    private func hasShape(_ index: Int) -> Bool {
+        DiskShelf.isRegular(path(index), size: tree.layout.manifest.files[index].byteCount)
+    }
+
+    /// Gives a file its type, size and mode again, and marks the chunks that are wrong in it.
+    ///
+    /// - Returns: false if that must be tried again later.
+    private func inspect(_ index: Int) -> Bool {
+        let (file, path) = (tree.layout.manifest.files[index], self.path(index))
+        var status = stat()
+        if lstat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG {
+            do { try FileManager.default.removeItem(atPath: path) } catch { return false }
+        }
+        // A missing or short file grows as its chunks arrive, so it is not filled with zeros now.
+        let isLong = lstat(path, &status) == 0 && status.st_size > file.byteCount
+        if isLong || (file.chunks.isEmpty && !hasShape(index)) {
+            guard DiskShelf.makeFile(path, file.byteCount) else { return false }
+        }
+        DiskShelf.restoreMode(of: file, at: path)
+        var offset: UInt64 = 0
+        for (chunk, place) in zip(file.chunks, tree.layout.places[index]) {
+            switch DiskShelf.look(at: path, offset: offset, chunk: chunk) {
+            case .sound: break
+            case .changed: tree.damaged.insert(Int(place))
+            case .notNow: return false
+            }
+            offset += UInt64(chunk.byteCount)
+        }
+        return true
+    }
+}
