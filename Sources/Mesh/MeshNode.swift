@@ -271,6 +271,7 @@ public final class MeshNode: Sendable {
             case .roll:
                 let roll = engine.membership.roll
                 let owned = partitions.update(engine.partitions, gateway: engine.membership.gateway)
+                if let reading = engine.clockReading(now: now) { contentLane.setClock(reading) }
                 contentLane.tick(roll.neighbours, gone: roll.gone, owned: owned)
                 post(.downloading(contentLane.downloads))
             case .neighbours(let continuation):

@@ -216,9 +216,7 @@ package struct Engine: ~Copyable {
         pollDelivery(now)
         guard links.count <= tuning.linksAtOnce || nextLook <= now else { return }
         nextLook = now.advanced(by: tuning.lookInterval)
-        if let correction = clock.judge(links.values.compactMap(\.liveness.clockOffset)) {
-            emit(.correctClock(by: correction))
-        }
+        judgeClock(now)
         for id in links.keys.sorted() where leaving.isHandingOver || isDue(id, now) {
             keepAlive(id, now)
             graft(id, now)
@@ -342,7 +340,7 @@ extension Engine {
         switch message {
         case .ping(let number):
             send(id, .pong(number))
-            if let wall = clock.wall(now: now) { send(id, .clock(wall)) }
+            sendClock(to: id, now)
         case .pong(let number): receive(id, pong: number, now)
         case .goodbye:
             links[id]?.isLeaving = true
