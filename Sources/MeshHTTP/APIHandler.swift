@@ -68,7 +68,11 @@ struct APIHandler: RequestHandler {
         if servesContent, request.path.hasPrefix("/content/"),
             request.method == .GET || request.method == .HEAD
         {
-            return .respond(try content(request))
+            let answer = try content(request)
+            if case .now(let response) = answer { return .respond(response) }
+            let memory = Claim(on: limits.bodies, for: Access.nobody.owner)
+            return .accept(
+                Acceptance(limit: .document, memory: memory, isUrgent: true) { _ in answer })
         }
         if audience == .apps, ConsoleResource.serves(request) {
             try gate.checkHost(request)
@@ -144,7 +148,7 @@ struct APIHandler: RequestHandler {
         }
     }
 
-    private func content(_ request: Request) throws -> Response {
+    private func content(_ request: Request) throws -> Answer {
         if configuration.contentOpen {
             try gate.checkHost(request)
             try countRequest(request, of: .nobody)
