@@ -66,6 +66,8 @@ package enum LogCode: String, CaseIterable, Sendable {
     case contentLinkClosed = "content_link_closed"
     case releaseComplete = "release_complete"
     case releaseActive = "release_active"
+    case releaseEarly = "release_early"
+    case releaseRemoved = "release_removed"
     case probeNotRun = "probe_not_run"
     case probeFailed = "probe_failed"
 
@@ -107,6 +109,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
             .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
             .content
+        case .releaseEarly, .releaseRemoved: .content
         case .certificateEnds, .certificateUnread: .http
         case .clientTimedOut, .operatorAction: .http
         case .settingsRead, .settingsWrong: .program
@@ -133,6 +136,8 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .gatewayRestored: .notice
         case .addressCacheFailed: .warning
         case .keepAliveShortened: .notice
+        case .releaseEarly: .warning
+        case .releaseRemoved: .notice
         case .backupSent: .notice
         case .backupFailed: .error
         case .fleetChanged: .notice

@@ -65,7 +65,7 @@ public struct ServerContentView: Codable, Sendable {
     public var bytesHere: UInt64
     /// All bytes of the target.
     public var bytesAll: UInt64
-    /// Why it failed.
+    /// Why it failed or waits.
     public var reason: String?
     /// How long ago it told this, by its own clock; nil for the answering node.
     public var toldSeconds: Double?
@@ -188,5 +188,36 @@ public struct VerifyView: Codable, Sendable {
     public init(chunks: Int, damaged: Int) {
         self.chunks = chunks
         self.damaged = damaged
+    }
+}
+
+/// The releases of a channel that were removed from one server's disk.
+public struct PruneView: Codable, Sendable {
+    /// One removed release.
+    public struct Removal: Codable, Sendable {
+        /// `EPOCH.VERSION`.
+        public var release: String
+        /// The disk space that it frees. Files that a remaining release shares are not counted.
+        public var freedBytes: UInt64
+
+        /// Creates an entry.
+        public init(release: String, freedBytes: UInt64) {
+            self.release = release
+            self.freedBytes = freedBytes
+        }
+    }
+
+    /// The channel.
+    public var channel: String
+    /// Whether the releases were only listed.
+    public var dryRun: Bool
+    /// Oldest first.
+    public var removed: [Removal]
+
+    /// Creates the result.
+    public init(channel: String, dryRun: Bool, removed: [Removal]) {
+        self.channel = channel
+        self.dryRun = dryRun
+        self.removed = removed
     }
 }

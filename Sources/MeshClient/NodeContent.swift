@@ -74,6 +74,13 @@ extension NodeClient {
         try await post("/v1/content/verify/\(Self.escape(channel))", [])
     }
 
+    /// Removes a channel's old releases from disk. Needs the admin socket or `_operator:w`.
+    ///
+    /// - Parameter dryRun: whether only to list them.
+    public func pruneContent(_ channel: String, dryRun: Bool = false) async throws -> PruneView {
+        try await post("/v1/content/prune/\(Self.escape(channel))?dry_run=\(dryRun)", [])
+    }
+
     private func octets(_ path: String, _ body: [UInt8]) -> Call {
         Call(
             method: "POST", path: path, headers: [("Content-Type", "application/octet-stream")],

@@ -243,6 +243,10 @@ enum OpenAPI {
                 "Whether to include published content.",
                 ["type": "string", "enum": ["true", "false"]]
             ),
+            "dry_run": (
+                "Whether only to report what would be done.",
+                ["type": "string", "enum": ["true", "false"]]
+            ),
             "force": (
                 "Whether to leave even if data could be lost.",
                 ["type": "string", "enum": ["true", "false"]]

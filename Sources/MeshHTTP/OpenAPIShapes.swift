@@ -383,6 +383,7 @@ extension OpenAPI {
             "POST /v1/content/rollback/{channel}": Description(
                 summary: "Roll back to the previous release.", answers: made),
             "POST /v1/content/verify/{channel}": json("Verify every chunk of a channel."),
+            "POST /v1/content/prune/{channel}": json("Remove a channel's old releases from disk."),
         ]
     }
 }

@@ -260,5 +260,8 @@ enum RouteTable {
         .later(.POST, "/v1/content/verify/{channel}", for: acting) {
             try await $0.channels.verify($1)
         },
+        .later(.POST, "/v1/content/prune/{channel}", query: ["dry_run"], for: acting) {
+            try await $0.releases.prune($1)
+        },
     ]
 }
