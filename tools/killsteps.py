@@ -42,7 +42,13 @@ class Server:
             [*wrapper, BIN / "meshd", "--data", self.data, "--mesh-listen", f"127.0.0.1:{self.ports[0]}",
              "--http-listen", f"127.0.0.1:{self.ports[1]}", "--store-volatile", "--discovery-enabled", "false",
              "--content-keep", "2", *seeds],
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
+
+    def kill(self):
+        """Ends the server together with the strace that runs it."""
+        if self.process and self.process.poll() is None:
+            os.killpg(self.process.pid, signal.SIGKILL)
+            self.process.wait(20)
 
     def stop(self):
         if self.process.poll() is None:
@@ -123,7 +129,7 @@ class Bed:
         """A server that serves the third of four releases and is off, while the centre has the fourth."""
         self.centre.start()
         until(lambda: self.centre.ctl("peers").returncode != 69)
-        server = Server("b", self.scratch / "b", (self.base + 2, self.base + 3), self.base)
+        server = self.victim = Server("b", self.scratch / "b", (self.base + 2, self.base + 3), self.base)
         server.start()
         for number in range(3):
             last = self.publish(number)
@@ -138,14 +144,13 @@ class Bed:
         data = self.scratch / "victim"
         shutil.rmtree(data, ignore_errors=True)
         shutil.copytree(template, data, symlinks=True, ignore=lambda _, names: [n for n in names if n.endswith(".sock")])
-        server = Server("b", data, (self.base + 2, self.base + 3), self.base)
+        server = self.victim = Server("b", data, (self.base + 2, self.base + 3), self.base)
         server.start("strace", "-f", "-qq", "-o", os.devnull, "-e", f"trace={call}", "-e",
                      f"inject={call}:signal=KILL:when={number}")
         died = until(lambda: server.process.poll() is not None or self.is_done(data), PATIENCE)
         died = died and server.process.poll() is not None
         if not died:
-            subprocess.run(["pkill", "-KILL", "-f", f"meshd --data {data}"])
-            server.process.wait(20)
+            server.kill()
         step = f"{call} {number}"
         if not is_whole(data, self.folders):
             sys.exit(f"{step}: what is served is of no one release")
@@ -184,7 +189,7 @@ def main():
                 print(f"{call}: killed {deaths - before} times", flush=True)
         finally:
             bed.centre.stop()
-            subprocess.run(["pkill", "-KILL", "-f", f"meshd --data {scratch}"])
+            bed.victim.kill()
     if deaths == 0:
         sys.exit("strace killed nobody: nothing was shown")
     print(f"ok: killed at {deaths} steps, {steps - deaths} runs to the end")
