@@ -384,6 +384,12 @@ final class ContentWorld {
         #expect(isDue([line(2, 4, .fetching), nil], ready: .seconds(60)))
     }
 
+    @Test func `waits only briefly for a neighbour that does not report the release`() {
+        #expect(!isDue([line(2, 2, .active)], ready: .seconds(9)))
+        #expect(isDue([line(2, 2, .active), nil], ready: .seconds(10)))
+        #expect(!isDue([line(2, 4, .fetching), nil], ready: .seconds(59)))
+    }
+
     @Test func `waits for the hour by its own clock`() {
         #expect(!isDue([], ready: .seconds(900), at: "2026-11-24T10:01"))
         #expect(isDue([], at: "2026-11-24T10:00"))

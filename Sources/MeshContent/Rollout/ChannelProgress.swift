@@ -119,6 +119,10 @@ package struct ChannelProgress: Hashable, Sendable {
 
 /// When a server begins to use a release that is whole.
 package enum Activation {
+    /// A working neighbour reports a release as soon as it has the record. One that has not after
+    /// this long cannot store or send anything, and must not hold its site back.
+    private static let silenceMax: Duration = .seconds(10)
+
     /// Whether it is time: the hour has come, and every neighbour that is there has the release
     /// too, or has been waited for long enough.
     ///
@@ -135,9 +139,9 @@ package enum Activation {
         guard release.activateAt <= localTime else { return false }
         if readyFor >= patience { return true }
         return neighbours.allSatisfy { line in
-            guard let line else { return false }
-            if let active = line.active, active >= release.number { return true }
-            return line.target >= release.number && (line.phase == .ready || line.phase.isFailure)
+            if let active = line?.active, active >= release.number { return true }
+            guard let line, line.target >= release.number else { return readyFor >= silenceMax }
+            return line.phase == .ready || line.phase.isFailure
         }
     }
 }
