@@ -89,7 +89,11 @@ extension Engine {
         guard !central.isEmpty, reporting.polling.needsSync(oldest: oldest, now: now) else {
             return
         }
-        for id in central { wantSync(id) }
+        for id in central {
+            wantSync(id)
+            // An idle metered link would otherwise notice its own death only at the next ping.
+            links[id]?.liveness.hurry(now: now)
+        }
     }
 
     /// Adopts the positions that are ahead of ours, and answers those that are behind.
