@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import MeshContent
+
+@Suite struct `A server that has a release` {
+    private func line(
+        _ active: UInt64, _ target: UInt64, _ phase: ChannelProgress.Phase
+    ) -> ChannelProgress {
+        ChannelProgress(
+            channel: "menu", active: ReleaseNumber(epoch: 1, version: active),
+            target: ReleaseNumber(epoch: 1, version: target), phase: phase, bytesHere: 1,
+            bytesAll: 2, reason: phase == .failed ? "no room" : "")
+    }
+
+    private func isDue(
+        _ neighbours: [ChannelProgress?], ready: Duration = .seconds(1), at time: String = "",
+        clock: String = "2026-11-24T10:00"
+    ) -> Bool {
+        let release = Release(
+            channel: "menu", number: ReleaseNumber(epoch: 1, version: 4), audience: .all,
+            manifest: .zero, manifestBytes: 1, totalBytes: 1, files: 1, created: 1, activateAt: time
+        )
+        return Activation.isDue(
+            release, readyFor: ready, patience: .seconds(60), localTime: clock,
+            neighbours: neighbours)
+    }
+
+    @Test func `begins to use it with its neighbours, or when they were waited for`() {
+        #expect(isDue([]))
+        #expect(!isDue([line(2, 4, .fetching)]))
+        #expect(!isDue([nil]))
+        #expect(isDue([line(2, 4, .ready), line(4, 4, .active), line(2, 4, .failed)]))
+        #expect(isDue([line(2, 4, .fetching), nil], ready: .seconds(60)))
+    }
+
+    @Test func `waits only briefly for a neighbour that does not report the release`() {
+        #expect(!isDue([line(2, 2, .active)], ready: .seconds(9)))
+        #expect(isDue([line(2, 2, .active), nil], ready: .seconds(10)))
+        #expect(!isDue([line(2, 4, .fetching), nil], ready: .seconds(59)))
+    }
+
+    @Test func `waits for the hour by its own clock`() {
+        #expect(!isDue([], ready: .seconds(900), at: "2026-11-24T10:01"))
+        #expect(isDue([], at: "2026-11-24T10:00"))
+        #expect(!Release.isTime("2026-11-24 10:00") && Release.isTime("2026-11-24T10:00"))
+    }
+
+    @Test func `tells how far it is in words that are read as they were written`() throws {
+        let lines = [line(2, 4, .fetching), line(2, 4, .failed)]
+        #expect(try ChannelProgress.decode(ChannelProgress.encode(lines)) == lines)
+        let node: NodeID = TestMesh.bytes(3, 3)
+        #expect(ChannelProgress.node(of: try ChannelProgress.key(of: node)) == node)
+    }
+}
