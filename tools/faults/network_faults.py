@@ -5,6 +5,7 @@ import socket
 import socketserver
 import subprocess
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
@@ -120,8 +121,13 @@ def slow_link(it: Scene) -> Iterator[Proof]:
     """The WAN link carries 512 kbit/s, with a round trip of 1.2 s."""
     line = it.bed.network.line
     line.shape = replace(FAST, kbit=512, rtt=1.2)
-    # The handshake probe gives up after one second.
-    yield lambda: not it.host.can_connect(CENTRE) and it.host.is_connected_to(CENTRE)
+
+    def is_slow() -> bool:
+        began = time.monotonic()
+        with it.bed.network.at(it.host.address), socket.create_connection((CENTRE, MESH_PORT), 30):
+            return time.monotonic() - began >= line.shape.rtt
+
+    yield is_slow
     line.shape = FAST
 
 

@@ -47,7 +47,7 @@ class Trial:
 
     def run(self) -> None:
         self._start()
-        if self.bed.failures or self.findings:
+        if self.bed.failures:
             return
         self.phase = "under the fault"
         with self.row.inject(Scene(self.bed, self.checker, self.targets)) as is_in_effect:
@@ -95,7 +95,7 @@ class Trial:
         self._deliver(self._healthy_truth(), HEALING_SECONDS)
         backlog = [d for d in self.checker.deliveries if d.server in self.bed.hosts]
         self._await_arrival(backlog, lambda delivery: healed + HEALING_SECONDS - delivery.sent)
-        self.result.seconds["healed"] = time.monotonic() - healed
+        self.result.seconds["healed"] = max(delivery.arrived or math.inf for delivery in backlog) - healed
         green = self._await_agreement(self._healthy_truth)
         self.result.seconds["green"] = green - healed
         meanwhile = self._watch if math.isinf(green) else self._expect_no_alarm
