@@ -37,6 +37,8 @@ package final class ReleaseFile: Sendable {
         fileprivate var chunk = 0
         /// Where that chunk begins in the file.
         fileprivate var offset = 0
+        /// Reused for every piece, because each allocation of this size costs page faults.
+        fileprivate var buffer: [UInt8] = []
 
         package init(_ range: Range<Int>) { self.range = range }
     }
@@ -99,7 +101,8 @@ package final class ReleaseFile: Sendable {
             if end <= range.lowerBound { (start, first) = (end, cursor.chunk) }
         }
         guard start < end else { return nil }
-        let bytes = try read(count: end - start, at: start)
+        try fill(&cursor.buffer, count: end - start, from: start)
+        let bytes: [UInt8] = cursor.buffer
         // A write updates the stamp before the data, so the stamp is compared after the read.
         if !has(verified) {
             var rest = bytes[...]
@@ -114,18 +117,17 @@ package final class ReleaseFile: Sendable {
         return bytes[(range.lowerBound - start)..<(last - start)]
     }
 
-    private func read(count: Int, at offset: Int) throws(Failure) -> [UInt8] {
-        var error: CInt = 0
-        let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
-            while filled < count, let base = buffer.baseAddress {
-                let got = pread(descriptor, base + filled, count - filled, off_t(offset + filled))
-                if got < 0 { error = errno }
-                guard got > 0 else { break }
-                filled += got
+    private func fill(_ buffer: inout [UInt8], count: Int, from offset: Int) throws(Failure) {
+        if buffer.count < count { buffer = [UInt8](repeating: 0, count: count) }
+        var filled = 0
+        while filled < count {
+            let got: Int = buffer.withUnsafeMutableBytes { space in
+                let start: UnsafeMutableRawPointer? = space.baseAddress?.advanced(by: filled)
+                return pread(descriptor, start, count - filled, off_t(offset + filled))
             }
+            guard got > 0 else { throw Self.failure(got < 0 ? errno : 0) }
+            filled += got
         }
-        guard bytes.count == count else { throw Self.failure(error) }
-        return bytes
     }
 
     private static func failure(_ error: CInt) -> Failure {

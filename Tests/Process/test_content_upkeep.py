@@ -179,9 +179,11 @@ class Damage(Content):
         (self.active / "missing").unlink()
         (self.active / "pipe").unlink()
         os.mkfifo(self.active / "pipe")
-        for name in ("long", "short", "missing", "pipe"):
+        for name in ("short", "missing", "pipe"):
             self.assertEqual(self.get(self.shop, name).status, 503, name)
-        # The long file needs no download.
+        # The long file needs no download, so any of those repairs may have restored it already.
+        long = self.get(self.shop, "long")
+        self.assertTrue(long.status == 503 or long.body == files["long"])
         self.await_status(self.shop, phase="failed", reason="7 files are missing or modified; waiting: no other")
         self.assertEqual(self.get(self.shop, "app.js", Accept_Encoding="gzip").body, files["app.js"])
 

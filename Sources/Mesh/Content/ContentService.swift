@@ -150,7 +150,13 @@ package struct ContentService: Sendable {
                 $0.channel == channel
             }
             let freed = ShelfSpace(worker.shelf).freed(byRemoving: releases.map(\.manifest))
-            if !isDryRun { worker.evict(releases) }
+            if !isDryRun {
+                let folders: [String] = releases.compactMap { worker.shelf.folder($0.manifest) }
+                worker.evict(releases)
+                for folder in folders where FileManager.default.fileExists(atPath: folder) {
+                    throw StoreError.unusable("could not remove \(folder); check the disk")
+                }
+            }
             return zip(releases, freed).map { (release: $0, freedBytes: $1) }
         }
     }

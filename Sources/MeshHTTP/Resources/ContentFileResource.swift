@@ -181,7 +181,12 @@ private struct FileReply: Sendable {
         } else {
             // Damage that appears now closes the connection short of the announced length.
             response.body = .stream { [range] writer in
-                try await opened.read(range) { try await writer.write(ByteBuffer(bytes: $0)) }
+                var buffer = ByteBuffer()
+                try await opened.read(range) { piece in
+                    buffer.clear()
+                    buffer.writeBytes(piece)
+                    try await writer.write(buffer)
+                }
             }
         }
         return response
