@@ -29,7 +29,7 @@ package struct DataDirectory: Sendable {
     package var migrationBackup: String { file("mesh-schema4.sqlite") }
     /// The admin socket.
     package var adminSocket: String { file("admin.sock") }
-    private var lockFile: String { file("lock") }
+    var lockFile: String { file("lock") }
 
     /// A node's identity as its files hold it.
     package struct Identity: Sendable {
@@ -308,33 +308,6 @@ package struct DataDirectory: Sendable {
         guard folder >= 0 else { return }
         defer { close(folder) }
         fsync(folder)
-    }
-
-    /// Holds the directory for this process until the lock is released.
-    package final class Lock: Sendable {
-        private let descriptor: CInt
-
-        fileprivate init(_ descriptor: CInt) { self.descriptor = descriptor }
-
-        deinit { close(descriptor) }
-    }
-
-    /// Locks the directory, or names the process that has it.
-    package func lock() throws -> Lock {
-        let descriptor = open(lockFile, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else {
-            throw DirectoryError.unusable(
-                "\(lockFile) cannot be opened: \(String(cString: strerror(errno)))")
-        }
-        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-            let holder = FileManager.default.contents(atPath: lockFile) ?? Data()
-            close(descriptor)
-            throw DirectoryError.inUse(pid: String(decoding: holder, as: UTF8.self))
-        }
-        ftruncate(descriptor, 0)
-        let pid = Array("\(getpid())".utf8)
-        _ = pid.withUnsafeBytes { Foundation.write(descriptor, $0.baseAddress, $0.count) }
-        return Lock(descriptor)
     }
 
     /// Refuses a directory that others may read or write, and takes from them what they may do with

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+
+/// Tests whether a data directory accepts writes. Each test blocks for as long as the disk does.
+///
+/// It rewrites the process ID in the lock file, so it needs no space and no inode of its own. Mount
+/// flags are no substitute: an aborted ext4 refuses every write and still reports itself writable.
+/// Use it only while holding the directory's lock.
+package final class DiskProbe: Sendable {
+    /// What the file system answered.
+    package enum Result: Equatable, Sendable {
+        /// The write succeeded, or lacked only space.
+        case accepted
+        /// The write failed, with the system's description of the error.
+        case refused(String)
+        case noInodes
+        /// The process lacks descriptors, memory or permission.
+        case inconclusive
+    }
+
+    /// A start creates about this many files: logs, their indexes, markers and the admin socket.
+    private static let inodesNeeded: UInt = 16
+
+    private let directory: DataDirectory
+    /// Stays open, so that probes work while the process has no descriptor to spare.
+    private let descriptor: CInt
+
+    /// Opens the directory's lock file, if it can be written.
+    package init(_ directory: DataDirectory) {
+        self.directory = directory
+        descriptor = open(directory.lockFile, O_WRONLY | O_CLOEXEC)
+    }
+
+    deinit { if descriptor >= 0 { close(descriptor) } }
+
+    /// Whether the inode counts of `statvfs` make a file system full. Some report no counts.
+    package static func lacksInodes(free: UInt, total: UInt) -> Bool {
+        total > 0 && free < inodesNeeded
+    }
+
+    /// Writes zero bytes, which waits on a frozen file system and fails on an aborted one.
+    package func testAccess() -> Result {
+        guard descriptor >= 0 else { return testReopening() }
+        return pwrite(descriptor, "", 0, 0) == 0 ? .accepted : Self.failure()
+    }
+
+    /// Writes a few bytes and waits until the device has them.
+    package func testSync() -> Result {
+        descriptor >= 0 ? Self.sync(descriptor) : testReopening()
+    }
+
+    /// Like `testSync`, on whatever is mounted at the path now. It also checks for free inodes.
+    package func testReopening() -> Result {
+        let file: CInt = open(directory.lockFile, O_WRONLY | O_CLOEXEC)
+        guard file >= 0 else { return Self.failure() }
+        defer { close(file) }
+        var disk = statvfs()
+        guard fstatvfs(file, &disk) == 0 else { return Self.failure() }
+        if Self.lacksInodes(free: disk.f_favail, total: disk.f_files) { return .noInodes }
+        return Self.sync(file)
+    }
+
+    private static func sync(_ file: CInt) -> Result {
+        let pid: [UInt8] = Array("\(getpid())".utf8)
+        return pwrite(file, pid, pid.count, 0) >= 0 && fdatasync(file) == 0 ? .accepted : failure()
+    }
+
+    private static func failure() -> Result {
+        switch errno {
+        case ENOSPC, EDQUOT: .accepted
+        case EMFILE, ENFILE, ENOMEM, EINTR, EACCES, ENOENT: .inconclusive
+        case let code: .refused(String(cString: strerror(code)))
+        }
+    }
+}
