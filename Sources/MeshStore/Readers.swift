@@ -11,14 +11,24 @@ internal import Synchronization
 package final class Readers: TaskExecutor {
     private struct State {
         var jobs: ArraySlice<UnownedJob> = []
-        var idle: [DispatchQueue]
+        var idle: [DispatchQueue] = []
+        var busy: Int = 0
+        var limit: Int
+
+        mutating func takeThread() -> DispatchQueue? {
+            guard busy < limit else { return nil }
+            busy += 1
+            return idle.popLast() ?? DispatchQueue(label: "mesh.reader")
+        }
     }
 
+    private let count: Int
     private let state: Mutex<State>
 
     /// - Parameter count: how many reads go on at once.
     package init(count: Int) {
-        state = Mutex(State(idle: (0..<count).map { _ in DispatchQueue(label: "mesh.reader") }))
+        self.count = count
+        state = Mutex(State(limit: count))
     }
 
     /// Runs a job when a thread is free, the oldest first.
@@ -26,9 +36,21 @@ package final class Readers: TaskExecutor {
         let job = UnownedJob(job)
         let queue = state.withLock { state in
             state.jobs.append(job)
-            return state.idle.popLast()
+            return state.takeThread()
         }
-        guard let queue else { return }
+        if let queue { drain(on: queue) }
+    }
+
+    /// Allows threads beyond the usual count, to replace those that a hung disk holds.
+    package func setSpareThreads(_ spare: Int) {
+        let queues: [DispatchQueue] = state.withLock { state in
+            state.limit = count + spare
+            return (0..<min(spare, state.jobs.count)).compactMap { _ in state.takeThread() }
+        }
+        for queue in queues { drain(on: queue) }
+    }
+
+    private func drain(on queue: DispatchQueue) {
         queue.async {
             while let job = self.next(on: queue) {
                 job.runSynchronously(on: self.asUnownedTaskExecutor())
@@ -38,8 +60,10 @@ package final class Readers: TaskExecutor {
 
     private func next(on queue: DispatchQueue) -> UnownedJob? {
         state.withLock { state in
-            if state.jobs.isEmpty { state.idle.append(queue) }
-            return state.jobs.popFirst()
+            if state.busy <= state.limit, let job = state.jobs.popFirst() { return job }
+            state.busy -= 1
+            state.idle.append(queue)
+            return nil
         }
     }
 }

@@ -15,19 +15,8 @@ internal import Synchronization
 ///
 /// Jobs that wait together share one transaction, one signature for each scope and one sync to
 /// disk. After an error of the disk nothing more is acknowledged: what waits is refused, `failed`
-/// is called, and the process is to end and come up again through recovery.
+/// is called, and only a new process may write again, after recovery.
 package final class Store: Sendable {
-    private struct Waiting {
-        var jobs: [Job] = []
-        var isBusy = false
-        var (isClosed, isEnded) = (false, false)
-        var failure: StoreError?
-        /// Writes of apps are refused; what peers send is taken.
-        var isLeaving = false
-        var idle: [@Sendable () -> Void] = []
-        var observers = Observers()
-    }
-
     /// The directory's lock, held as long as the store lives.
     private let lock: DataDirectory.Lock?
     let random: @Sendable (Int) -> [UInt8]
@@ -45,7 +34,9 @@ package final class Store: Sendable {
     package let identity: DataDirectory.Identity
     private let lineageLives: Int
     private let lease: WriterLease
-    private let waiting = Mutex(Waiting())
+    private let queue = Mutex(WriterQueue())
+    private let listeners = Mutex(Observers())
+    private let hasEnded = Atomic<Bool>(false)
     let machine: (any MachineMemory)?
     let present: Mutex<Present>
     let feedEnd: Mutex<FeedPosition>
@@ -67,13 +58,14 @@ package final class Store: Sendable {
     ///   - machine: where a process leaves its mark for the next one; nil if nowhere.
     ///   - memory: see `StartDecision`.
     ///   - seal: under which records lie in their rows; nil for none.
+    ///   - suspension: the error for every job, if the records were opened read-only.
     package init(
         records: any RecordStore, notes: any NoteStore, identity: DataDirectory.Identity,
         lock: DataDirectory.Lock?, seal: StorageSeal? = nil,
         random: @escaping @Sendable (Int) -> [UInt8] = Sodium.random,
         wallMilliseconds: @escaping @Sendable () -> UInt64,
         machine: (any MachineMemory)? = nil, memory: StoredStart? = nil,
-        lineageLives: Int = RuleLimits.lineageLives
+        lineageLives: Int = RuleLimits.lineageLives, suspension: StoreError? = nil
     ) throws(StoreError) {
         self.lineageLives = lineageLives
         do {
@@ -115,8 +107,10 @@ package final class Store: Sendable {
         records.news.listen { [weak self, own = lease.number] notice in
             if notice.lease != own { self?.hear(notice) }
         }
+        suspend(with: suspension)
+        statistics.isDiskFull.store(suspension == .diskFull, ordering: .relaxed)
         do {
-            try records.keep(identity.certificate)
+            if suspension == nil { try records.keep(identity.certificate) }
             try directory.reloadOwn()
         } catch {
             // The certificate lies in its own file too; the copy is for peers.
@@ -126,9 +120,9 @@ package final class Store: Sendable {
     }
 
     /// Sets who hears of the store; call before the first job.
-    package func observe(_ observers: Observers) { waiting.withLock { $0.observers = observers } }
+    package func observe(_ observers: Observers) { listeners.withLock { $0 = observers } }
 
-    var observers: Observers { waiting.withLock { $0.observers } }
+    var observers: Observers { listeners.withLock { $0 } }
 
     /// This server's site.
     package var site: String { identity.certificate.ticket.site }
@@ -174,17 +168,27 @@ package final class Store: Sendable {
     }
 
     /// The disk error that stopped the store, if any.
-    package var failure: StoreError? { waiting.withLock { $0.failure } }
+    package var failure: StoreError? { queue.withLock { $0.failure } }
 
     /// Why every write would be refused now, if so.
     package var writeRefusal: StoreError? {
-        waiting.withLock { $0.isClosed ? .closed : $0.isLeaving ? .leaving : nil }
-            ?? availability.error
+        queue.withLock { $0.writeRefusal } ?? availability.error
+    }
+
+    /// Why every job is refused while the disk is stalled or read-only.
+    package var suspension: StoreError? { queue.withLock { $0.suspension } }
+
+    /// Fails every job with `error` from now on, including the waiting ones; nil ends that.
+    ///
+    /// The jobs of the current transaction are failed too, although it may yet commit.
+    package func suspend(with error: StoreError?) {
+        let abandoned: [Job] = queue.withLock { $0.suspend(error) }
+        if let error { for job in abandoned { job.fail(error) } }
     }
 
     /// Takes no writes of apps from now on, or takes them again. What was accepted before is done.
     package func refuseWrites(_ isLeaving: Bool) {
-        waiting.withLock { $0.isLeaving = isLeaving }
+        queue.withLock { $0.isLeaving = isLeaving }
         // One that was lost meanwhile could not be written again.
         if !isLeaving { bringBackRevocations() }
     }
@@ -226,17 +230,7 @@ package final class Store: Sendable {
 
     func submit(_ job: Job) {
         if let error = availability.error { return job.fail(error) }
-        enum Verdict { case start, queued, refused(StoreError) }
-        let verdict: Verdict = waiting.withLock { waiting in
-            if waiting.isClosed { return .refused(.closed) }
-            if waiting.isLeaving, case .write = job { return .refused(.leaving) }
-            guard waiting.jobs.count < StoreLimits.jobsWaiting else { return .refused(.busy) }
-            waiting.jobs.append(job)
-            if waiting.isBusy { return .queued }
-            waiting.isBusy = true
-            return .start
-        }
-        switch verdict {
+        switch queue.withLock({ $0.admit(job) }) {
         case .start: performNext()
         case .queued: break
         case .refused(let error):
@@ -246,23 +240,9 @@ package final class Store: Sendable {
     }
 
     private func performNext() {
-        enum Next { case jobs([Job]), failed([Job]), idle([@Sendable () -> Void]) }
-        let next: Next = waiting.withLock { waiting in
-            if waiting.failure != nil {
-                defer { waiting.jobs = [] }
-                // After an error of the disk what waited is refused, whatever the disk says now.
-                if !waiting.jobs.isEmpty { return .failed(waiting.jobs) }
-            }
-            let taken = Array(waiting.jobs.prefix(StoreLimits.jobsPerTransaction))
-            waiting.jobs.removeFirst(taken.count)
-            if !taken.isEmpty { return .jobs(taken) }
-            waiting.isBusy = false
-            defer { waiting.idle = [] }
-            return .idle(waiting.idle)
-        }
-        switch next {
-        case .jobs(let jobs): perform(jobs)
-        case .failed(let jobs):
+        switch queue.withLock({ $0.next() }) {
+        case .perform(let jobs): perform(jobs)
+        case .fail(let jobs):
             for job in jobs { job.fail(.closed) }
             performNext()
         case .idle(let callbacks): for callback in callbacks { callback() }
@@ -277,11 +257,12 @@ package final class Store: Sendable {
         context.erasures = purging.erasures
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         records.perform(transaction, under: lease) { result in
+            let unanswered: [Job] = self.queue.withLock { $0.takeRunning() }
             switch result {
-            case .success(let committed): self.conclude(jobs, committed)
+            case .success(let committed): self.conclude(unanswered, committed)
             case .failure(let error):
                 let observers = self.stopUnlessTransient(error)
-                for job in jobs { job.fail(error) }
+                for job in unanswered { job.fail(error) }
                 observers?.failed(error)
             }
             self.performNext()
@@ -337,30 +318,20 @@ package final class Store: Sendable {
     private func stopUnlessTransient(_ failure: StoreError) -> Observers? {
         if failure == .diskFull { statistics.isDiskFull.store(true, ordering: .relaxed) }
         if failure.isTransient { return nil }
-        return waiting.withLock {
-            $0.isClosed = true
-            $0.failure = $0.failure ?? failure
-            return $0.observers
-        }
+        queue.withLock { $0.stop(after: failure) }
+        return observers
     }
 
     /// Waits until every job so far is answered and whoever observes has heard of it.
     package func settle() {
         let done = DispatchSemaphore(value: 0)
-        let isIdle = waiting.withLock { waiting in
-            if waiting.isBusy { waiting.idle.append { done.signal() } }
-            return !waiting.isBusy
-        }
-        if !isIdle { done.wait() }
+        if queue.withLock({ $0.notifyWhenIdle { done.signal() } }) { done.wait() }
     }
 
     /// Finishes what waits, and checkpoints.
     package func close() {
-        let isFirst = waiting.withLock { waiting in
-            defer { (waiting.isClosed, waiting.isEnded) = (true, true) }
-            return !waiting.isEnded
-        }
-        guard isFirst else { return }
+        if hasEnded.exchange(true, ordering: .relaxed) { return }
+        queue.withLock { $0.isClosed = true }
         settle()
         records.close()
         notes.close()
