@@ -23,16 +23,20 @@ package struct SQLiteBackend: StorageBackend {
     package func open(
         _ request: StorageRequest, notify: (StorageEvent) -> Void
     ) throws -> any NodeStorage {
-        try StockCopy.adoptIfPresent(
-            in: DatabaseFiles(database: request.directory.database, disk: LocalDisk()))
+        var host = SQLiteHost(wallMilliseconds: request.wallMilliseconds)
+        host.isReadOnly = request.writeRefusal != nil
+        if !host.isReadOnly {
+            try StockCopy.adoptIfPresent(
+                in: DatabaseFiles(database: request.directory.database, disk: LocalDisk()))
+        }
         return try RecoveringStore.open(
             path: request.directory.database, identity: request.identity, seal: request.seal,
-            host: SQLiteHost(wallMilliseconds: request.wallMilliseconds), notify: notify
+            host: host, notify: notify
         ) { records, notes in
             try Store(
                 records: records, notes: notes, identity: request.identity, lock: request.lock,
                 seal: request.seal, wallMilliseconds: request.wallMilliseconds,
-                machine: request.machine)
+                machine: request.machine, suspension: request.writeRefusal)
         }
     }
 }

@@ -27,6 +27,14 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
+    /// Opens the file on a read-only disk. If it cannot be read there, every note is absent.
+    init(readOnly path: String) throws {
+        var configuration = Configuration()
+        configuration.readonly = true
+        let file: DatabaseQueue? = try? DatabaseQueue(path: path, configuration: configuration)
+        queue = Mutex(try file ?? DatabaseQueue(configuration: configuration))
+    }
+
     /// Rot in the file's header or in the table's definition looks like other errors.
     private static func isRot(_ error: any Error, of path: String) -> Bool {
         guard case .database(let code, _) = StoreError(translating: error) else { return false }

@@ -69,6 +69,9 @@ package protocol PageMaintenance: Sendable {
 
     /// How many pages of its files were met that are not what was written there.
     var rottenPageCount: Int { get }
+
+    /// The calls to its files.
+    var diskCalls: DiskCalls { get }
 }
 
 /// The right to write, until another takes it.

@@ -21,6 +21,8 @@ package struct StorageRequest: Sendable {
     package let seal: StorageSeal?
     package let machine: (any MachineMemory)?
     package let wallMilliseconds: @Sendable () -> UInt64
+    /// Why the directory cannot be written. A backend with files there opens them read-only.
+    package var writeRefusal: StoreError?
 
     /// Collects the arguments.
     package init(

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import GRDBSQLite
+internal import MeshStore
 
 /// One opening of a file, with the file of the layer below.
 final class PageFile {
@@ -17,14 +18,31 @@ final class PageFile {
     private let inner: UnsafeMutablePointer<sqlite3_file>
     private let memory: UnsafeMutableRawPointer
     private let kind: Kind
+    private let calls: DiskCalls?
+    let index: WALIndex
+    /// Whether SQLite must do without a write-ahead log, because it could not create one.
+    let isImmutable: Bool
 
     /// Takes an open file over, and the memory that it lies in.
     init(
-        _ inner: UnsafeMutablePointer<sqlite3_file>, _ memory: UnsafeMutableRawPointer, kind: Kind
+        _ inner: UnsafeMutablePointer<sqlite3_file>, _ memory: UnsafeMutableRawPointer, kind: Kind,
+        isReadOnly: Bool
     ) {
         self.inner = inner
         self.memory = memory
         self.kind = kind
+        switch kind {
+        case .pages(let watch):
+            calls = watch.calls
+            if case .readOnly(let hasLog) = watch.medium {
+                (index, isImmutable) = (WALIndex(.unshared), !hasLog)
+            } else {
+                (index, isImmutable) = (WALIndex(isReadOnly ? .sharedReadOnly : .shared), false)
+            }
+        case .log(let frames):
+            (calls, index, isImmutable) = (frames.watch.calls, WALIndex(.shared), false)
+        case .other: (calls, index, isImmutable) = (nil, WALIndex(.shared), false)
+        }
     }
 
     func close() -> Int32 {
@@ -95,7 +113,15 @@ final class PageFile {
 
     func truncate(to size: Int64) -> Int32 {
         willChange(Int(size)..<Int.max)
-        return below { $0.xTruncate?($1, size) } ?? SQLITE_IOERR
+        return writing { $0.xTruncate?($1, size) }
+    }
+
+    /// Makes a call that changes or syncs the file.
+    func writing(
+        _ call: (sqlite3_io_methods, UnsafeMutablePointer<sqlite3_file>) -> Int32?
+    ) -> Int32 {
+        guard let calls else { return below(call) ?? SQLITE_IOERR }
+        return calls.writing { below(call) } ?? SQLITE_IOERR
     }
 
     private func willChange(_ bytes: Range<Int>) {
@@ -103,11 +129,14 @@ final class PageFile {
     }
 
     func rawRead(_ target: UnsafeMutableRawBufferPointer, _ offset: Int64) -> Int32 {
-        below { $0.xRead?($1, target.baseAddress, Int32(target.count), offset) } ?? SQLITE_IOERR
+        func call() -> Int32 {
+            below { $0.xRead?($1, target.baseAddress, Int32(target.count), offset) } ?? SQLITE_IOERR
+        }
+        return calls?.reading(call) ?? call()
     }
 
     private func rawWrite(_ source: UnsafeRawBufferPointer, _ offset: Int64) -> Int32 {
-        below { $0.xWrite?($1, source.baseAddress, Int32(source.count), offset) } ?? SQLITE_IOERR
+        writing { $0.xWrite?($1, source.baseAddress, Int32(source.count), offset) }
     }
 
     private static func number(_ offset: Int64) -> Int64 {

@@ -130,7 +130,8 @@ private func open(
         memory.deallocate()
         return code
     }
-    let handle = PageFile(inner, memory, kind: kind(name, flags))
+    let handle = PageFile(
+        inner, memory, kind: kind(name, flags), isReadOnly: flags & SQLITE_OPEN_READONLY != 0)
     let open = UnsafeMutableRawPointer(file).assumingMemoryBound(to: OpenFile.self)
     open.pointee.handle = Unmanaged.passRetained(handle).toOpaque()
     open.pointee.base.pMethods = UnsafePointer(bitPattern: PageLayer.methods)
@@ -191,7 +192,7 @@ private func setFileMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
         handle(file)?.truncate(to: size) ?? SQLITE_IOERR
     }
     methods.pointee.xSync = { file, flags in
-        handle(file)?.below { $0.xSync?($1, flags) } ?? SQLITE_IOERR
+        handle(file)?.writing { $0.xSync?($1, flags) } ?? SQLITE_IOERR
     }
     methods.pointee.xFileSize = { file, size in
         handle(file)?.below { $0.xFileSize?($1, size) } ?? SQLITE_IOERR
@@ -203,7 +204,9 @@ private func setFileMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
         handle(file)?.below { $0.xSectorSize?($1) } ?? Int32(PageSum.pageByteCount)
     }
     methods.pointee.xDeviceCharacteristics = { file in
-        handle(file)?.below { $0.xDeviceCharacteristics?($1) } ?? 0
+        guard let handle = handle(file) else { return 0 }
+        if handle.isImmutable { return SQLITE_IOCAP_IMMUTABLE }
+        return handle.below { $0.xDeviceCharacteristics?($1) } ?? 0
     }
 }
 
@@ -218,10 +221,17 @@ private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
         handle(file)?.below { $0.xCheckReservedLock?($1, out) } ?? SQLITE_IOERR
     }
     methods.pointee.xShmMap = { file, index, size, extends, out in
-        handle(file)?.below { $0.xShmMap?($1, index, size, extends, out) } ?? SQLITE_IOERR
+        guard let handle = handle(file) else { return SQLITE_IOERR }
+        if handle.index.mode == .unshared {
+            out?.pointee = handle.index.region(Int(index), size: Int(size))
+            return SQLITE_OK
+        }
+        return handle.below { $0.xShmMap?($1, index, size, extends, out) } ?? SQLITE_IOERR
     }
     methods.pointee.xShmLock = { file, offset, count, flags in
-        handle(file)?.below { $0.xShmLock?($1, offset, count, flags) } ?? SQLITE_IOERR
+        guard let handle = handle(file) else { return SQLITE_IOERR }
+        if let code = handle.index.lock(at: offset, flags: flags) { return code }
+        return handle.below { $0.xShmLock?($1, offset, count, flags) } ?? SQLITE_IOERR
     }
     methods.pointee.xShmBarrier = { file in
         _ = handle(file)?.below { methods, inner in
@@ -230,6 +240,7 @@ private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
         }
     }
     methods.pointee.xShmUnmap = { file, deletes in
-        handle(file)?.below { $0.xShmUnmap?($1, deletes) } ?? SQLITE_IOERR
+        handle(file)?.index.unmap()
+        return handle(file)?.below { $0.xShmUnmap?($1, deletes) } ?? SQLITE_IOERR
     }
 }

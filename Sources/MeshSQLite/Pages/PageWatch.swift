@@ -1,10 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshStore
 internal import Synchronization
 
 /// Counts the checksum failures of one database, across all of its connections.
 final class PageWatch: Sendable {
+    /// Whether the files can change.
+    enum Medium {
+        case writable
+        case readOnly(hasLog: Bool)
+    }
+
     private struct State {
+        var medium: Medium = .writable
         var failureCount = 0
         var fencesOnCorruption = false
         var isFenced = false
@@ -18,6 +26,7 @@ final class PageWatch: Sendable {
 
     /// Must hear of every change to the main file before it is made.
     let snapshots = PageSnapshots()
+    let calls = DiskCalls()
     private let path: String
     private let state = Mutex(State())
     /// Whether a page was ever rewritten in place. Locked during each such write.
@@ -49,6 +58,12 @@ final class PageWatch: Sendable {
 
     /// Whether writes are refused, so that the files stay as they are until they are salvaged.
     var isFenced: Bool { state.withLock { $0.isFenced } }
+
+    /// Applies to the connections that are opened afterwards.
+    var medium: Medium {
+        get { state.withLock { $0.medium } }
+        set { state.withLock { $0.medium = newValue } }
+    }
 
     func fence() { state.withLock { $0.isFenced = true } }
 

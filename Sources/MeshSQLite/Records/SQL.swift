@@ -179,6 +179,21 @@ extension StoreError {
         self = code & 0xff == SQLITE_FULL ? .diskFull : .database(code: code, message: message)
     }
 
+    /// Whether the disk refused a write, which says nothing against the data on it.
+    var isWriteRefusal: Bool {
+        guard case .database(let code, _) = self else { return self == .diskFull }
+        return [SQLITE_READONLY, SQLITE_CANTOPEN].contains(code & 0xff)
+            || code & 0xff == SQLITE_IOERR && Corruption(self) == nil
+    }
+
+    /// A transaction's error, made transient if only a temporary file could not be opened.
+    var toleratingFileShortage: StoreError {
+        guard case .database(let code, let message) = self, code & 0xff == SQLITE_CANTOPEN else {
+            return self
+        }
+        return .unavailable("\(message); descriptors or inodes may have run out")
+    }
+
     /// Any error of a transaction as one of ours.
     init(translating error: any Error) {
         switch error {
@@ -200,7 +215,8 @@ extension DatabasePool {
     /// Changes that are made together or not at all.
     func change<T>(_ body: (Database) throws -> T) throws -> T {
         try writeWithoutTransaction { db in
-            try db.transaction("BEGIN IMMEDIATE") { try body(db) }
+            defer { db.advanceReadMark() }
+            return try db.transaction("BEGIN IMMEDIATE") { try body(db) }
         }
     }
 }

@@ -43,7 +43,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     ///     on the caller's: how many jobs meet in one transaction must not depend on the machine.
     package init(
         path: String, trust: TrustDirectory, seal: StorageSeal? = nil, hasThread: Bool = true,
-        history: SchemaHistory = .released
+        history: SchemaHistory = .released, isReadOnly: Bool = false
     ) throws(StoreError) {
         self.seal = RowSeal(seal)
         queue = hasThread ? DispatchQueue(label: "mesh.store.writer") : nil
@@ -51,8 +51,11 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             try SchemaProbe.check(path, history: history)
             ballast = Ballast(path: path + "-ballast")
             watch = try PageLayer.watch(path)
+            let hasLog: Bool = isReadOnly && LocalDisk().size(of: path + "-wal") ?? 0 > 0
+            watch.medium = isReadOnly ? .readOnly(hasLog: hasLog) : .writable
+            let configuration: Configuration = Schema.configuration(isReadOnly: isReadOnly)
             pool = try ballast.opening {
-                try DatabasePool(path: path, configuration: Schema.configuration())
+                try DatabasePool(path: path, configuration: configuration)
             }
             try Schema.prepare(pool, history)
             try self.seal.match(pool, path)
@@ -65,6 +68,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     func attach(_ observer: CorruptionGuard, reserve: SpaceReserve) throws {
         writer.withLock { $0.reserve = reserve }
         try corruptionGuard.storeIfNil(observer).attach()
+        if queue != nil { try guarded { try pool.openReaders() } }
     }
 
     // MARK: The right to write
@@ -90,9 +94,9 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 }
             } catch {
                 // A full disk is no error of the disk: what is there is read and told to others.
-                guard StoreError(translating: error) == .diskFull else {
-                    throw StoreError(translating: error)
-                }
+                let failure = StoreError(translating: error)
+                let isExpected: Bool = pool.configuration.readonly && failure.isWriteRefusal
+                guard failure == .diskFull || isExpected else { throw failure }
                 lease = try pool.look { try SQLiteStart.judge($0, start) }
                 writer.unsaved = lease
             }
@@ -117,7 +121,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             do {
                 result = .success(try self.guarded { try self.perform(transaction, lease) })
             } catch {
-                result = .failure(StoreError(translating: error))
+                result = .failure(StoreError(translating: error).toleratingFileShortage)
             }
             if case .success(let committed) = result { self.news.tell(committed, under: lease) }
             done(result)
@@ -215,6 +219,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
 
     /// How many pages were met that are not what was written there.
     package var rottenPageCount: Int { watch.failureCount }
+
+    package var diskCalls: DiskCalls { watch.calls }
 
     /// Translates errors, and reports corruption to the guard so that the database is rebuilt.
     private func guarded<T>(_ body: () throws -> T) throws -> T {
@@ -357,7 +363,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                     try pool.look { try digests.note(refresh, $0) }
                     writer.changes?.forgetDirty()
                 } catch {
-                    guard StoreError(translating: error) == .diskFull else { throw error }
+                    guard StoreError(translating: error).isWriteRefusal else { throw error }
                     try pool.look { db in
                         digests.unsaved = try DigestRefresh(db)
                         try digests.note(digests.unsaved, db)

@@ -66,8 +66,10 @@ enum Schema {
         """
 
     /// What every connection is set to before it is used.
-    static func configuration() -> Configuration {
+    static func configuration(isReadOnly: Bool = false) -> Configuration {
         var configuration = Configuration()
+        configuration.readonly = isReadOnly
+        configuration.persistentReadOnlyConnections = true
         // Four for tasks, four for long reads of the API, four for lanes and event loops.
         configuration.maximumReaderCount = 12
         configuration.prepareDatabase { db in
@@ -93,6 +95,10 @@ enum Schema {
     static func prepare(_ pool: DatabasePool, _ history: SchemaHistory) throws {
         let found = try pool.read { try Int.fetchOne($0, sql: "PRAGMA user_version") ?? 0 }
         try history.check(found)
+        if pool.configuration.readonly {
+            if found == history.latest { return }
+            throw StoreError.unusable("the database needs an upgrade, but its disk is read-only")
+        }
         // GRDB sets NORMAL after its preparation hook, so FULL is set here and read back.
         try pool.writeWithoutTransaction { db in
             try db.execute(sql: "PRAGMA synchronous = FULL")

@@ -89,7 +89,10 @@ struct LocalDisk: DatabaseDisk {
         guard statvfs(DataDirectory.folder(of: path), &disk) == 0, disk.f_blocks > 0 else {
             return .max
         }
-        return Int(clamping: (geteuid() == 0 ? disk.f_bfree : disk.f_bavail) &* disk.f_frsize)
+        if DiskProbe.lacksInodes(free: disk.f_favail, total: disk.f_files) { return 0 }
+        // ext4 counts up to 4,096 blocks as free that not even root may use.
+        let forRoot: UInt = max(disk.f_bavail, disk.f_bfree - min(disk.f_bfree, 4096))
+        return Int(clamping: (geteuid() == 0 ? forRoot : disk.f_bavail) &* disk.f_frsize)
     }
 
     func canAllocate(_ count: Int, beside path: String) -> Bool {

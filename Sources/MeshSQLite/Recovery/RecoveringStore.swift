@@ -10,6 +10,8 @@ package struct SQLiteHost: Sendable {
     package var disk: any DatabaseDisk = LocalDisk()
     /// See `SQLiteRecords.init`.
     package var hasThread = true
+    /// Whether the files are opened as they are, without recovery and for reading only.
+    var isReadOnly: Bool = false
     package var random: @Sendable (Int) -> [UInt8] = Sodium.random
     /// Milliseconds since 1970.
     let wallMilliseconds: @Sendable () -> UInt64
@@ -46,17 +48,22 @@ package struct RecoveringStore: NodeStorage {
         notify: (StorageEvent) -> Void, makeStore: (any RecordStore, any NoteStore) throws -> Store
     ) throws -> RecoveringStore {
         let files = DatabaseFiles(database: path, disk: host.disk)
-        files.discardDraft()
-        try files.installCommittedDraft()
+        if !host.isReadOnly {
+            files.discardDraft()
+            try files.installCommittedDraft()
+        }
         try SchemaProbe.check(path, on: host.disk)
         let journal = RecoveryJournal(of: files)
 
         func openStore(_ corruptionGuard: CorruptionGuard) throws -> RecoveringStore {
             let records = try SQLiteRecords(
                 path: path, trust: TrustDirectory(root: identity.root, own: identity.certificate),
-                seal: seal, hasThread: host.hasThread)
+                seal: seal, hasThread: host.hasThread, isReadOnly: host.isReadOnly)
             try records.attach(corruptionGuard, reserve: SpaceReserve(files: files))
-            let notes = try SQLiteNotes(path: path + "-notes", on: host.disk)
+            let notes =
+                try host.isReadOnly
+                ? SQLiteNotes(readOnly: path + "-notes")
+                : SQLiteNotes(path: path + "-notes", on: host.disk)
             return RecoveringStore(
                 store: try makeStore(records, notes), journal: journal,
                 backups: DatabaseSnapshot(
@@ -86,6 +93,7 @@ package struct RecoveringStore: NodeStorage {
             return opened
         }
 
+        if host.isReadOnly { return try openStore(CorruptionGuard(files)) }
         if let found = try corruptionToRebuild(in: files) {
             return try rebuildAndOpen(after: found)
         }

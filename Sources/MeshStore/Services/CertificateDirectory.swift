@@ -51,6 +51,10 @@ struct CertificateDirectory {
 
     /// Keeps a certificate that was verified.
     func keep(_ certificate: Certificate) throws {
+        if let refusal = store.suspension {
+            if try keptCertificates(of: certificate.node).contains(certificate) { return }
+            throw refusal
+        }
         // Only a hint for the next start, by which it links with the same node as now.
         try? store.noteUse(certificate)
         if try keptCertificates(of: certificate.node).contains(certificate) { return }
