@@ -43,6 +43,10 @@ package enum LogCode: String, CaseIterable, Sendable {
     // Records and their disk.
     case retentionFailed = "retention_failed"
     case diskFailed = "disk_failed"
+    case diskStalled = "disk_stalled"
+    case diskReadOnly = "disk_read_only"
+    case diskFull = "disk_full"
+    case diskRecovered = "disk_recovered"
     case databaseCorrupt = "database_corrupt"
     case databaseRebuilt = "database_rebuilt"
     case writesLost = "writes_lost"
@@ -100,6 +104,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .addressCacheFailed, .keepAliveShortened: .links
         case .fleetChanged, .fleetNotSaved: .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
+        case .diskStalled, .diskReadOnly, .diskFull, .diskRecovered: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
             .retentionFailed, .housekeepingFailed:
             .records
@@ -149,6 +154,9 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .databaseAvailable, .standby: .notice
         case .databaseCorrupt, .probeFailed: .error
         case .diskFailed, .revoked, .writesLost: .critical
+        case .diskStalled, .diskReadOnly: .critical
+        case .diskFull: .error
+        case .diskRecovered: .notice
         }
     }
 
