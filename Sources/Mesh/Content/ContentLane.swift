@@ -46,6 +46,10 @@ final class ContentLane: Sendable {
     let verifier = FileVerifier()
     /// The files that requests found damaged, until the queue gets to them.
     private let suspects = Mutex<[Digest: Set<Int>]>([:])
+    let lastReport = LastKnown<[ChannelReport]>()
+    let lastOverview = LastKnown<ContentOverview>()
+    /// Keeps ticks from piling up behind a stalled disk.
+    private let isTickQueued = Atomic<Bool>(false)
     private let probeCommand: String?
     private let around: Surroundings
     private let queue = DispatchQueue(label: "mesh.content")
@@ -287,7 +291,9 @@ final class ContentLane: Sendable {
     ///   - gone: the servers that left or were replaced.
     ///   - owned: the ranges of this server's partition; nil if it sees every site.
     func tick(_ sitePeers: [NodeID], gone: Set<NodeID>, owned: [SiteRange]?) {
+        if isTickQueued.exchange(true, ordering: .relaxed) { return }
         perform { worker in
+            self.isTickQueued.store(false, ordering: .relaxed)
             var fleet: [RolloutMember] = []
             worker.wallClock.reading = self.clockReading.withLock { $0 }
             if worker.rollout.needsFleet(at: worker.time) {
