@@ -102,6 +102,12 @@ package struct HTTPServer: Sendable {
     private func bind(_ endpoint: Endpoint, _ open: OpenConnections) async throws -> any Channel {
         let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.backlog, value: 512)
+            .serverChannelInitializer { channel in
+                // Without a pause, a process that is out of descriptors would spin on `accept`.
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
+                }
+            }
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelInitializer { channel in
