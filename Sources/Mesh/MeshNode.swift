@@ -46,6 +46,7 @@ public final class MeshNode: Sendable {
     let beaconBudget = Mutex(Budget(perSecond: 500))
     private let lane: StoreLane
     let files = FileLane()
+    let diskMonitor: DiskMonitor
     private let fleetRecorder = FleetRecorder()
     let contentLane: ContentLane
     private let started = ContinuousClock.now
@@ -85,6 +86,10 @@ public final class MeshNode: Sendable {
         (inbox, feed) = AsyncStream.makeStream(of: Item.self)
         let feed = feed
         lane = StoreLane(store: store) { _ = feed.yield(.input($0)) }
+        diskMonitor = DiskMonitor(store: store, directory: configuration.directory, logger: logger)
+        {
+            _ = feed.yield(.input(.host($0)))
+        }
         let (connections, started) = (connections, started)
         contentLane = try ContentLane(
             store: store, settings: configuration.content, logger: logger,
@@ -206,6 +211,7 @@ public final class MeshNode: Sendable {
         if failure.withLock({ $0 }) != nil || isDone { return end.finish() }
         let wall = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
         store.beat(at: wall)
+        if diskMonitor.tick(at: now) { renewal.withLockIfAvailable { $0 = .now } }
         guard post(.tick(wall: wall)) else { return end.finish() }
         let quiet = contentLane.isBusy ? 0 : (quiet + 1) % 5
         if quiet == 0 { feed.yield(.roll) }

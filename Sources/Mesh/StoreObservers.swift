@@ -27,6 +27,7 @@ extension MeshNode {
             content.changed(news)
         }
         observers.failed = { error in
+            if self.diskMonitor.confirmsRefusal() { return }
             if StorageMonitor(node: self).recoversFromFailure() { return }
             self.logger.log(.diskFailed, "The disk failed", metadata: ["error": "\(error)"])
             onFailure(error)

@@ -172,6 +172,11 @@ public struct APIServer: Sendable {
 
     private func serveSocket(ready: @escaping @Sendable () async -> Void) async throws {
         let path = configuration.adminSocket
+        if let refusal = node.diskRefusal {
+            // The node restarts once the disk accepts writes, and creates the socket then.
+            logger.log(.diskReadOnly, "Running without the admin socket: \(refusal)")
+            return await ready()
+        }
         unlink(path)
         // The socket is made under this mask, so that it is never open to others, not for a moment.
         let mask = umask(0o177)

@@ -62,7 +62,7 @@ extension Response.Body {
     fileprivate var isMadeAsItIsSent: Bool { if case .stream = self { true } else { false } }
 
     /// Lets go of a file that is not sent.
-    func close() {
+    package func close() {
         if case .file(let handle, _) = self { try? handle.close() }
     }
 }

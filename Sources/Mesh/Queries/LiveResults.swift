@@ -99,7 +99,8 @@ final class QueryEngine: Sendable {
 
     init(_ store: Store, directory: String) {
         // The index holds values in the clear, so with encrypted records it stays in memory.
-        index = FieldIndex(of: store, path: store.seal == nil ? directory + "/index.sqlite" : nil)
+        let isOnDisk: Bool = store.seal == nil && store.suspension == nil
+        index = FieldIndex(of: store, path: isOnDisk ? directory + "/index.sqlite" : nil)
         spoolSpace = SpoolSpace(directory: directory)
     }
 
