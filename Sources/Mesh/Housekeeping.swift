@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Glibc
-internal import MeshEngine
 package import MeshMembership
 internal import MeshProcess
 internal import MeshReplication
@@ -28,12 +27,17 @@ extension MeshNode {
         var cursor = store.scrubber.savedCursor
         var due = ContinuousClock.now
         var memory = Memory(written: store.writtenCount)
+        var rememberedAt: Int?
         while !Task.isCancelled {
-            post(.host(host))
+            diskMonitor.report(space: disk)
+            if store.writtenCount != rememberedAt {
+                rememberedAt = store.writtenCount
+                await content.rememberStatus()
+            }
             await activity.sample()
             try? await Task.sleep(for: Self.pause, tolerance: .seconds(2))
             if Task.isCancelled { return }
-            if due <= .now {
+            if due <= .now, store.suspension == nil {
                 let (next, isWhole) = scrub(from: cursor)
                 if next != cursor { store.scrubber.save(next) }
                 cursor = next
@@ -47,14 +51,6 @@ extension MeshNode {
         }
     }
 
-    /// How this host is now.
-    private var host: HostState {
-        var state = HostState()
-        state.program = meshVersion
-        state.disk = disk
-        return state
-    }
-
     /// The disk with the records; nil where it cannot be asked.
     package var disk: ServerReport.Disk? {
         var disk = statvfs()
@@ -63,7 +59,8 @@ extension MeshNode {
         let (total, overflow) = UInt64(disk.f_blocks).multipliedReportingOverflow(by: block)
         // What only root may still use is no room for this server.
         guard !overflow, disk.f_bavail <= disk.f_blocks else { return nil }
-        return ServerReport.Disk(free: UInt64(disk.f_bavail) * block, total: total)
+        let isFull: Bool = DiskProbe.lacksInodes(free: disk.f_favail, total: disk.f_files)
+        return ServerReport.Disk(free: isFull ? 0 : UInt64(disk.f_bavail) * block, total: total)
     }
 
     /// Reads what comes next, and has what rotted fetched again.

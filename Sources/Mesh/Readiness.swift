@@ -16,6 +16,7 @@ extension MeshNode {
     /// Why apps had better use another server now; nil if nothing speaks against this one.
     package func obstacle() async -> String? {
         if store.isRevoked(certificate) { return "this server was revoked and accepts no writes" }
+        if let suspension = store.suspension { return "\(suspension)" }
         if let corruption = storage.corruption {
             return "the database is corrupt: \(corruption.cause)"
         }

@@ -39,6 +39,8 @@ struct StorageMonitor {
         var unverified = 0
         var failure: String?
         while (try? await Task.sleep(for: Self.interval, tolerance: Self.interval / 4)) != nil {
+            // Neither housekeeping nor a rebuild can succeed on a disk that accepts no writes.
+            guard node.store.suspension == nil else { continue }
             maintain(isIdle: transactions == node.store.writtenCount, lastFailure: &failure)
             transactions = node.store.writtenCount
             if restartIfCorrupt() { return }

@@ -62,6 +62,14 @@ package enum StoreWork: Sendable {
         }
     }
 
+    /// Whether the engine asks for it periodically, so that dropping it loses nothing.
+    var recurs: Bool {
+        switch self {
+        case .look, .rewriteUnproven, .keepReports: true
+        default: false
+        }
+    }
+
     /// What the engine is told where the store could not take a message: a later comparison brings
     /// it again.
     package static var unavailable: IngestOutcome {
@@ -168,6 +176,7 @@ package enum StoreWork: Sendable {
 final class StoreLane: Sendable {
     private struct State {
         var work = FairQueue<LinkID?, StoreWork>()
+        var count: Int = 0
         var isBusy = false
         var isClosed = false
     }
@@ -177,6 +186,9 @@ final class StoreLane: Sendable {
     /// Bytes of records after which a transaction takes no further message: what it changes is to
     /// fit into the database's cache.
     private static let bytesAtOnce = 2 << 20
+
+    /// While the store is suspended, further work is dropped. Its links then time out.
+    private static let suspendedBacklogLimit: Int = 4096
 
     private let store: Store
     private let answer: @Sendable (Input) -> Void
@@ -189,11 +201,21 @@ final class StoreLane: Sendable {
         self.answer = answer
     }
 
-    /// What waits here is bounded by the credit of each link and one turn a link.
+    /// What waits here is bounded by the credit of each link and one turn a link. Links come and go
+    /// while a stalled disk blocks the lane, so stricter limits apply then.
     func add(_ work: StoreWork) {
+        let isSuspended: Bool = store.suspension != nil
+        if isSuspended, case .ingest(let id, let ticket) = work {
+            return answer(.ingested(id, ticket, StoreWork.unavailable))
+        }
         let isIdle = state.withLock { state in
             if state.isClosed { return false }
+            if isSuspended, state.count >= (work.recurs ? Self.atOnce : Self.suspendedBacklogLimit)
+            {
+                return false
+            }
             state.work.add(work, for: work.link)
+            state.count += 1
             defer { state.isBusy = true }
             return !state.isBusy
         }
@@ -208,7 +230,9 @@ final class StoreLane: Sendable {
         while true {
             let work: [StoreWork] = state.withLock { state in
                 if state.work.isEmpty { state.isBusy = false }
-                return state.work.take(atMost: Self.atOnce)
+                let taken: [StoreWork] = state.work.take(atMost: Self.atOnce)
+                state.count -= taken.count
+                return taken
             }
             if work.isEmpty { return }
             if !perform(work[...]) { return }

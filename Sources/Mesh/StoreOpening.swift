@@ -28,9 +28,10 @@ extension StorageBackend {
                 "The runtime directory is not in memory, not private to this server, or already in use",
                 metadata: ["folder": "\(folder)"])
         }
-        let request = StorageRequest(
+        var request = StorageRequest(
             directory: directory, identity: identity, lock: lock, seal: key?.seal, machine: machine,
             wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
+        request.writeRefusal = StoreError(refusal: DiskProbe(directory).testReopening())
         let storage = try open(request) { StorageMonitor.log($0, to: logger) }
         storage.store.guardRepairs(following: storage.journal)
         return storage

@@ -122,7 +122,8 @@ struct APIHandler: RequestHandler {
                     try PartitionRouter(resources: resources).answer(call, to: match.route)
                     ?? node.withoutBlocking { try match.route.act(resources, call) }
                     ?? .blocking { try match.route.act(resources, call) }
-                return Audit(call, to: match.route, on: node)?.observing(answer) ?? answer
+                let audited = Audit(call, to: match.route, on: node)?.observing(answer) ?? answer
+                return try DiskGate(node: node).guarding(audited, to: match.route)
             })
     }
 
