@@ -53,8 +53,10 @@ struct LineLogHandler: LogHandler {
         LogTail.add(line)
         // 'journalctl' shows the message alone.
         let words = sorted.reduce("\(event.message)") { $0 + " \($1.key)=\($1.value)" }
-        if journal?.write(words, event.level, code: name, fields: sorted) != true {
-            StandardStream.errors.write((line + "\n").utf8)
+        LogWriter.submit { [journal, level = event.level] in
+            if journal?.write(words, level, code: name, fields: sorted) != true {
+                StandardStream.errors.write((line + "\n").utf8)
+            }
         }
     }
 

@@ -23,6 +23,7 @@ struct ServerProcess {
     func run(ready: @escaping @Sendable () -> Void = {}) async throws {
         let (levels, isJSON, journal) = (settings.logLevels, settings.isJSONLog, Journal())
         LoggingSystem.bootstrap { _ in LineLogHandler(levels, isJSON: isJSON, journal: journal) }
+        defer { LogWriter.flush() }
         raiseFileLimit()
         // Until the services handle signals. PID 1 of a container ignores one without a handler,
         // and a locked server may wait here for days.
@@ -72,7 +73,10 @@ struct ServerProcess {
                 services: [
                     .init(service: service, successTerminationBehavior: .gracefullyShutdownGroup)
                 ], logger: logger))
-        let watch = Supervisor.watch { _ = await node.neighbours() }
+        let watch = Supervisor.watch {
+            _ = await node.neighbours()
+            return node.diskStallDuration
+        }
         let reloading =
             Self.isReloadable
             ? Task { [source] in await Self.hearReloads(of: node, logger, source) } : nil
@@ -108,6 +112,7 @@ struct ServerProcess {
         EndRequests.holdBack()
         guard !EndRequests.hasCome else { return }
         if let key { KeyHandover.leave(key) }
+        LogWriter.flush()
         let words = CommandLine.arguments.map { strdup($0) } + [nil]
         execv("/proc/self/exe", words)
     }

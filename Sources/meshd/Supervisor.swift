@@ -8,6 +8,12 @@ import Synchronization
 enum Supervisor {
     /// Covers two attempts to dial a keeper, which are ten seconds apart.
     private static let unlockGrace = Duration.seconds(15)
+    /// The watchdog is fed during this many of its own periods of a stalled disk. A restart cures
+    /// few stalls, and it stops the content that is still served.
+    private static let toleratedStallPeriods: Int = 2
+    /// Opened once, so that a process without spare descriptors is not taken for dead.
+    private static let notifier: CInt = socket(
+        AF_UNIX, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
     private static let whileLocked = Mutex<Task<Void, Never>?>(nil)
 
     /// Tells it that the node serves.
@@ -24,39 +30,36 @@ enum Supervisor {
             task = Task {
                 do { try await Task.sleep(for: unlockGrace) } catch { return }
                 tell("READY=1")
-                await feedWatchdog {}
+                await feedWatchdog { .zero }
             }
         }
     }
 
-    /// Tells it again and again that the node lives, if it wants to know: as long as the engine
-    /// answers.
-    static func watch(_ ask: @escaping @Sendable () async -> Void) -> Task<Void, Never>? {
+    /// Feeds the watchdog while the node responds and its disk has not hung for long.
+    ///
+    /// - Parameter ask: returns how long the disk has been stalled, once the engine has responded.
+    static func watch(_ ask: @escaping @Sendable () async -> Duration) -> Task<Void, Never>? {
         whileLocked.withLock { $0?.cancel() }
-        guard watchdogInterval != nil else { return nil }
+        guard watchdogPeriod != nil else { return nil }
         return Task { await feedWatchdog(after: ask) }
     }
 
-    private static var watchdogInterval: Duration? {
+    private static var watchdogPeriod: Duration? {
         let text = ProcessInfo.processInfo.environment["WATCHDOG_USEC"]
         guard let limit = text.flatMap({ Int64($0) }), limit > 0 else { return nil }
-        return .microseconds(limit / 3)
+        return .microseconds(limit)
     }
 
-    private static func feedWatchdog(after ask: @Sendable () async -> Void) async {
-        guard let interval = watchdogInterval else { return }
+    private static func feedWatchdog(after ask: @Sendable () async -> Duration) async {
+        guard let period = watchdogPeriod else { return }
         while !Task.isCancelled {
-            await ask()
-            tell("WATCHDOG=1")
-            try? await Task.sleep(for: interval)
+            if await ask() < period * toleratedStallPeriods { tell("WATCHDOG=1") }
+            try? await Task.sleep(for: period / 3)
         }
     }
 
     private static func tell(_ message: String) {
         guard let path = ProcessInfo.processInfo.environment["NOTIFY_SOCKET"] else { return }
-        let socket = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue), 0)
-        guard socket >= 0 else { return }
-        defer { close(socket) }
-        Datagram.send(message, to: path, by: socket)
+        Datagram.send(message, to: path, by: notifier)
     }
 }
