@@ -63,6 +63,8 @@ package struct RuleInput: Sendable {
     package let wall: UInt64
     /// Who holds the counter rights of the site's former servers.
     package let succession: RightsSuccession
+    /// What the database may lack.
+    package var missing = MissingRecords()
 
     /// Names what is so.
     package init(

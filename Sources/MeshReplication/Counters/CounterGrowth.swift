@@ -26,9 +26,12 @@ extension CounterCell {
     ///   - cells: all that live. The new one counts all that the node's own count, but for what a
     ///     machine took under numbers that were taken, what others say of this very life, and lives
     ///     for which it has no room: such a cell goes on to live beside it.
+    ///   - isComplete: false if newer cells, or those of other nodes, may be missing. The cells of
+    ///     earlier lives then stay as they are: joining them would sign an outdated state again,
+    ///     and could unlist an increment that a missing cell lists too.
     package static func grown(
         by increment: Increment, for receiver: Transfer? = nil, of author: Author,
-        beside cells: [Written]
+        beside cells: [Written], isComplete: Bool = true
     ) -> CounterCell {
         var (joined, apart) = (CounterCell([]), cells.filter { $0.author.node != author.node })
         // The present life's own state first, then the longest, of which others are likely a part.
@@ -37,6 +40,10 @@ extension CounterCell {
             return mine > theirs
         }
         for one in own {
+            guard isComplete || one.author.life == author.life else {
+                apart.append(one)
+                continue
+            }
             let both = joined.joining(one, keeping: author.life)
             let lives = both.entries.count { $0.life != author.life }
             if lives < CounterTuning.livesMax, both.hasRoomForTransfers, both.counts(joined),

@@ -34,6 +34,7 @@ package struct DuplicateIncrements: Sendable {
     package private(set) var failures = 0
 
     private let author: Author
+    private let isComplete: Bool
     private var cells: [CounterCell.Written]
 
     /// Plans the corrections.
@@ -42,15 +43,23 @@ package struct DuplicateIncrements: Sendable {
     ///   - duplicates: In the order in which they were found; an increment may have several rivals.
     ///   - author: This node, in the life that writes.
     ///   - cells: The live cells of the counter.
-    package init(_ duplicates: [Duplicate], of author: Author, among cells: [CounterCell.Written]) {
-        (self.author, self.cells) = (author, cells)
+    ///   - isComplete: See `CounterCell.grown`.
+    package init(
+        _ duplicates: [Duplicate], of author: Author, among cells: [CounterCell.Written],
+        isComplete: Bool
+    ) {
+        (self.author, self.cells, self.isComplete) = (author, cells, isComplete)
         var seen: Set<Increment> = []
         let lost = duplicates.filter {
             $0.rival < author.node && seen.insert($0.increment).inserted
         }
         let won = duplicates.filter { seen.insert($0.increment).inserted }
         if lost.contains(where: { !isDeduplicatedByName($0.increment) }) { cancel(lost) }
-        let unlisted = won.filter { one in !own.contains { $0.names(one.increment) } }
+        // A refill replays claims that were settled long ago. For a new one of an earlier life, the
+        // rival cancels when it receives the cell that listed it.
+        let unlisted = won.filter { one in
+            (isComplete || one.life == author.life) && !own.contains { $0.names(one.increment) }
+        }
         for start in stride(from: 0, to: unlisted.count, by: CounterSpecification.sharedMax) {
             announce(Array(unlisted[start...].prefix(CounterSpecification.sharedMax)))
         }
@@ -73,18 +82,24 @@ package struct DuplicateIncrements: Sendable {
         return Increment(name: name, amount: amount)
     }
 
+    private func grown(by mark: Increment) -> CounterCell {
+        .grown(by: mark, of: author, beside: cells, isComplete: isComplete)
+    }
+
     private mutating func cancel(_ all: [Duplicate]) {
-        // A full cell is never rewritten. It goes on listing its increments, and they count once.
-        let next = CounterCell.grown(by: mark(all, amount: 0), of: author, beside: cells)
+        // A cell that is not rewritten goes on listing its increments, and they count once.
+        let next = grown(by: mark(all, amount: 0))
         let frozen = own.filter { !next.counts($0) }
+        let entries = own.flatMap(\.entries)
+        // The same holds for an increment that two lives of this node took: one cancellation would
+        // unlist both copies.
         let duplicates = all.filter { one in
-            own.contains { $0.entries.contains { $0.life == one.life } }
-                && !frozen.contains { $0.names(one.increment) }
+            !frozen.contains { $0.names(one.increment) }
+                && !entries.contains { $0.life != one.life && $0.named.contains(one.increment) }
         }
         if duplicates.isEmpty { return }
         guard let total = Self.sum(duplicates) else { return failures += duplicates.count }
-        var cell = CounterCell.grown(
-            by: mark(duplicates, amount: -total), of: author, beside: cells)
+        var cell = grown(by: mark(duplicates, amount: -total))
         cell.unlist(
             Set(duplicates.map(\.increment)), beside: cells.filter { $0.author.node != author.node }
         )
@@ -102,7 +117,7 @@ package struct DuplicateIncrements: Sendable {
     }
 
     private mutating func announce(_ duplicates: [Duplicate]) {
-        var cell = CounterCell.grown(by: mark(duplicates, amount: 0), of: author, beside: cells)
+        var cell = grown(by: mark(duplicates, amount: 0))
         var excess = cell.entries.reduce(duplicates.count) { $0 + $1.shared.count }
         excess -= CounterSpecification.sharedMax
         for index in cell.entries.indices {

@@ -72,6 +72,11 @@ extension RecordTransaction {
         }
     }
 
+    /// Whether a rebuild may have lost a record of an answer.
+    func isMissing(_ answer: StoredAnswer, in scope: Scope) -> Bool {
+        answer.receipts.lazy.compactMap(\.dot).contains { input.missing.includes($0, in: scope) }
+    }
+
     /// The trace of a request that this server is about to apply.
     func trace(of part: RequestPart, _ merge: MergeKind) -> RequestTrace? {
         part.naming.map {

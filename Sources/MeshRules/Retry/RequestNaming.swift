@@ -63,12 +63,35 @@ enum IncrementMemory {
     }
 
     /// The entry for an increment that the cell at `dot` counts.
-    static func entry(_ increment: Increment, at dot: Dot, trace: RequestTrace? = nil)
-        -> StoredAnswer
-    {
-        StoredAnswer(
-            request: hash(increment), receipts: [Receipt(dot: dot, live: [dot], isNew: false)],
-            trace: trace)
+    ///
+    /// - Parameter count: For an increment of this server, how many that cell's life had taken.
+    static func entry(
+        _ increment: Increment, at dot: Dot, count: UInt64? = nil, trace: RequestTrace? = nil
+    ) -> StoredAnswer {
+        let receipt = Receipt(
+            dot: dot, live: count == nil ? [dot] : [], isNew: false,
+            value: count.map { Int64(clamping: $0) })
+        return StoredAnswer(request: hash(increment), receipts: [receipt], trace: trace)
+    }
+
+    /// Whether a live cell counts an entry's increment. A rebuild can save the entry and lose the
+    /// cell. For an older entry without a count, the life must be present.
+    static func isCounted(_ entry: StoredAnswer, among versions: [HeldVersion]) -> Bool {
+        guard let receipt = entry.receipts.first, let author = receipt.dot?.author else {
+            return false
+        }
+        return count(of: author, among: versions) >= UInt64(clamping: receipt.value ?? 1)
+    }
+
+    /// How many increments of a life the cells count.
+    static func count(of author: Author, among versions: [HeldVersion]) -> UInt64 {
+        states(of: author.node, among: versions).filter { $0.life == author.life }.map(\.count)
+            .max() ?? 0
+    }
+
+    /// The states of all lives in a node's cells.
+    static func states(of node: NodeID, among versions: [HeldVersion]) -> [CounterCell.Entry] {
+        versions.filter { $0.dot.author.node == node }.compactMap(\.cell).flatMap(\.entries)
     }
 
     /// The entry after this server has cancelled its copy: it gains a receipt without a dot.

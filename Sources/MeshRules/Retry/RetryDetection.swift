@@ -102,6 +102,11 @@ struct RetryDetection {
                 }
             }
             repair.claims[name, default: []] += claims + dropped
+            // A rebuild may have lost the entries of increments that this node still lists.
+            let isShared = claims.contains { claim in
+                own.contains { $0.cell?.names(claim.increment) ?? false }
+            }
+            if isShared || !dropped.isEmpty { repair.counters.insert(name) }
             let since = before.map(\.record.stamp).max() ?? HybridTime(0)
             let missed = cell.unlistedCount(since: cells)
             if missed > 0, own.contains(where: { $0.record.stamp > since }) {
@@ -109,6 +114,27 @@ struct RetryDetection {
             }
         }
         return (new, unverified)
+    }
+
+    /// The increments that this node may have cancelled in cells that a peer now returns to it.
+    ///
+    /// A restored database has outdated entries for them, which would cancel them a second time.
+    var settledIncrements: [(key: RecordKey, increment: Increment, dot: Dot)] {
+        let node = next.author.node
+        guard header.author.node == node else { return [] }
+        var settled: [(key: RecordKey, increment: Increment, dot: Dot)] = []
+        for record in admitted.records {
+            guard let cell = CounterCell(record) else { continue }
+            for held in work.live(KeyName(scope: header.scope, key: record.key)) {
+                guard held.dot.author.node == node, let old = held.cell, cell.counts(old),
+                    old.cancellations != cell.cancellations
+                else { continue }
+                for increment in old.entries.flatMap(\.named) where !cell.names(increment) {
+                    settled.append((record.key, increment, held.dot))
+                }
+            }
+        }
+        return settled
     }
 
     /// Whether this node has dropped entries of its own requests from after a timestamp.

@@ -162,14 +162,28 @@ struct RetryRepair {
             work.certificates(of: $0.node).first?.ticket.site == site
         }
         return ((claims[name] ?? []) + current).compactMap { claim in
-            let stored = work.answer(
-                IncrementMemory.own(claim.increment.name, of: name.key, in: name.scope))
-            guard let stored, stored.request == IncrementMemory.hash(claim.increment),
-                !IncrementMemory.isCancelled(stored), let dot = stored.receipts.first?.dot
-            else { return nil }
-            return DuplicateIncrements.Duplicate(
-                claim.increment, in: dot.author.life, rival: claim.node, witness: claim.witness)
+            life(counting: claim.increment, of: name, work, context.node).map {
+                DuplicateIncrements.Duplicate(
+                    claim.increment, in: $0, rival: claim.node, witness: claim.witness)
+            }
         }
+    }
+
+    /// The life of this node whose cell counts an increment; nil if none does, or it is cancelled.
+    private func life(
+        counting increment: Increment, of name: KeyName, _ work: Workspace, _ node: NodeID
+    ) -> Life? {
+        let live = work.live(name)
+        let entry = IncrementMemory.own(increment.name, of: name.key, in: name.scope)
+        guard let stored = work.answer(entry) else {
+            // Entries are not replicated, but cells are, and a cancellation unlists the increment.
+            return IncrementMemory.states(of: node, among: live)
+                .first { $0.named.contains(increment) }?.life
+        }
+        guard stored.request == IncrementMemory.hash(increment),
+            !IncrementMemory.isCancelled(stored), IncrementMemory.isCounted(stored, among: live)
+        else { return nil }
+        return stored.receipts.first?.dot?.author.life
     }
 
     /// How many increments in gaps neither side can check. The neighbour checks them against this

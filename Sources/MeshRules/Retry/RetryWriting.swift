@@ -20,6 +20,14 @@ extension RecordTransaction {
         if admitted.merge == .counter {
             let found = RetryDetection(admitted: admitted, work: work, next: next)
                 .findIncrements(for: &repair)
+            let settled = RetryDetection(admitted: admitted, work: work, next: next)
+                .settledIncrements
+            for one in settled {
+                work.remember(
+                    IncrementMemory.own(one.increment.name, of: one.key, in: scope),
+                    IncrementMemory.cancelled(
+                        IncrementMemory.entry(one.increment, at: one.dot), at: stamp))
+            }
             conclusion.counts.retriesUnverified += found.unverified
             for one in found.new { remember(one.increment, of: one.key, at: one.dot, in: scope) }
         } else {
@@ -90,7 +98,8 @@ extension RecordTransaction {
         if duplicates.isEmpty { return }
         if hasLostOwn(in: name.scope) { beginLife() }
         let plan = DuplicateIncrements(
-            duplicates, of: author, among: writtenCells(live(name.key, in: name.scope)))
+            duplicates, of: author, among: writtenCells(live(name.key, in: name.scope)),
+            isComplete: !input.missing.mayAffect(name.scope))
         for cell in plan.corrections {
             // In a commit of its own, so that the next cell does not keep it from being sent.
             signDrafts()

@@ -38,12 +38,16 @@ extension RecordTransaction {
         }
     }
 
-    /// The stored entries under an increment's name, except those that a revocation has removed.
+    /// The stored entries under an increment's name, except those of revoked or lost increments.
     func entries(for increment: Increment, of key: RecordKey, in scope: Scope) -> [StoredAnswer] {
         [
             IncrementMemory.own(increment.name, of: key, in: scope),
             IncrementMemory.name(increment.name, of: key, in: scope),
-        ].compactMap(work.answer).filter { !isRevoked($0, in: scope) }
+        ].compactMap(work.answer).filter { entry in
+            !isRevoked(entry, in: scope)
+                && (!isMissing(entry, in: scope)
+                    || IncrementMemory.isCounted(entry, among: live(key, in: scope)))
+        }
     }
 
     /// What is told of an increment that a cell counts.
@@ -54,12 +58,13 @@ extension RecordTransaction {
     }
 
     /// The answer to increments of a request of which a neighbour's records show another part: he
-    /// took it whole. What no cell names any more is counted in a cell of his that is later.
+    /// took it whole. What no cell names any more is counted in a cell of his that is later, if the
+    /// same life wrote it. Another life may have begun because that increment was lost.
     ///
     /// - Parameter taken: who took it, and when.
     /// - Returns: nil where that is not sure of each of them.
     func counted(
-        _ part: RequestPart, taken: [(node: NodeID, stamp: HybridTime)]
+        _ part: RequestPart, taken: [(author: Author, stamp: HybridTime)]
     ) -> [Receipt]? {
         if taken.isEmpty { return nil }
         var receipts: [Receipt] = []
@@ -73,7 +78,7 @@ extension RecordTransaction {
             let later = versions.first { version in
                 version.cell != nil
                     && taken.contains {
-                        $0.node == version.dot.author.node && $0.stamp <= version.record.stamp
+                        $0.author == version.dot.author && $0.stamp <= version.record.stamp
                     }
             }
             guard let later else { return nil }
@@ -95,9 +100,11 @@ extension RecordTransaction {
         }
         for (index, step) in plan.steps.enumerated() {
             guard case .increment(let increment) = step, let dot = made[index].dot else { continue }
+            let key = part.writes[index].key
+            let count = IncrementMemory.count(of: dot.author, among: live(key, in: part.scope))
             work.remember(
-                IncrementMemory.own(increment.name, of: part.writes[index].key, in: part.scope),
-                IncrementMemory.entry(increment, at: dot, trace: trace))
+                IncrementMemory.own(increment.name, of: key, in: part.scope),
+                IncrementMemory.entry(increment, at: dot, count: count, trace: trace))
         }
     }
 
@@ -142,10 +149,11 @@ extension RecordTransaction {
     /// The cell of this node with one more increment, or one more transfer of rights.
     func grownCell(
         of versions: [HeldVersion], by increment: Increment,
-        for receiver: CounterCell.Transfer? = nil, in life: Life
+        for receiver: CounterCell.Transfer? = nil, in life: Life, scope: Scope
     ) -> CounterCell {
-        let author = Author(node: context.node, life: life)
-        return .grown(by: increment, for: receiver, of: author, beside: writtenCells(versions))
+        .grown(
+            by: increment, for: receiver, of: Author(node: context.node, life: life),
+            beside: writtenCells(versions), isComplete: !input.missing.mayAffect(scope))
     }
 
     /// Writes this node's next cell. If a duplicate has left its recent list, it may be time to

@@ -68,7 +68,8 @@ extension RecordTransaction {
             name: Increment.name(of: chance.bytes, at: conclusion.counts.transferred), amount: 0)
         let receiver = CounterCell.Transfer.name(of: wish.receiver)
         let cell = grownCell(
-            of: versions, by: mark, for: .init(to: receiver, amount: amount), in: life)
+            of: versions, by: mark, for: .init(to: receiver, amount: amount), in: life,
+            scope: scope)
         // One that peers refuse, since it has no room for more, would block this log for good.
         guard cell.isValid else {
             return conclusion.counts.transfersRefused += 1

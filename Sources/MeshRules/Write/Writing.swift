@@ -130,20 +130,26 @@ extension RecordTransaction {
     /// Who took a part of a request, and when, by the records that are here.
     private func takers(
         of part: RequestPart, _ receipts: [Receipt]
-    ) -> [(node: NodeID, stamp: HybridTime)] {
+    ) -> [(author: Author, stamp: HybridTime)] {
         zip(part.writes, receipts).compactMap { write, receipt in
             let version = live(write.key, in: part.scope).first { $0.dot == receipt.dot }
-            return version.map { ($0.dot.author.node, $0.record.stamp) }
+            return version.map { ($0.dot.author, $0.record.stamp) }
         }
     }
 
-    /// What this server answered to a part of a request before.
+    /// What this server answered to a part of a request before, unless a rebuild lost the writes.
     private func ownAnswer(to part: RequestPart) throws(WriteRefusal) -> [Receipt]? {
         guard let naming = part.naming, let stored = work.answer(naming.key(in: part.scope)) else {
             return nil
         }
         guard stored.request == naming.hash else { throw .idempotencyMismatch }
-        return stored.receipts
+        let isLost = zip(part.writes, stored.receipts).contains { write, receipt in
+            guard let dot = receipt.dot, input.missing.includes(dot, in: part.scope) else {
+                return false
+            }
+            return !live(write.key, in: part.scope).contains { $0.dot == dot }
+        }
+        return isLost ? nil : stored.receipts
     }
 
     func live(_ key: RecordKey, in scope: Scope) -> [HeldVersion] {
@@ -213,7 +219,7 @@ extension RecordTransaction {
         case .fields(let parts): for part in parts { put(part, extensions) }
         case .increment(let increment):
             let place = nextPlace(in: scope, policy.id, merge)
-            let cell = grownCell(of: before, by: increment, in: place.author.life)
+            let cell = grownCell(of: before, by: increment, in: place.author.life, scope: scope)
             append(cell, of: write.key, at: place, to: scope)
             last = place
             value = counterValue(of: live(write.key, in: scope))
