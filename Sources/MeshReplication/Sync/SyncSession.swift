@@ -33,6 +33,8 @@ package struct SyncSession: Sendable {
         package var weLack: UInt64 = 0
         /// Logs that differ and that one end cannot take further now.
         package var held = 0
+        /// What the turn shows about single scopes.
+        package var scopes: ScopeAgreement?
 
         /// Nothing follows yet.
         package init() {}
@@ -105,6 +107,9 @@ package struct SyncSession: Sendable {
             try answer(part, index, outcome: &outcome)
         }
         outcome.windows = window.count
+        outcome.scopes = ScopeAgreement(
+            turn, in: self, isInStep: outcome.isInStep, numbered: shared,
+            covers: { [mayShare, window] in mayShare($0) && window.holds($0) })
         return outcome
     }
 

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+
+/// What one turn of anti-entropy shows about single scopes.
+///
+/// Busy servers seldom agree on all scopes at once, but they do agree on the quiet ones.
+package struct ScopeAgreement: Sendable {
+    private enum Finding {
+        case allEqual
+        /// The responder's roots. A scope that is not listed is empty there.
+        case roots([SyncPart.ScopeEntry])
+        /// The initiator's reply to those roots, which mentions every scope that differs.
+        case objections(SyncTurn, numbered: [Scope])
+    }
+
+    private let finding: Finding
+    private let salt: Salt
+    private let covers: @Sendable (Scope) -> Bool
+
+    /// Returns nil for a turn that does not compare scopes.
+    ///
+    /// - Parameters:
+    ///   - turn: The peer's turn, which `session` has just answered.
+    ///   - numbered: The scopes in the order in which the turn refers to them.
+    ///   - covers: Whether the session is about a scope.
+    init?(
+        _ turn: SyncTurn, in session: SyncSession, isInStep: Bool, numbered: [Scope],
+        covers: @escaping @Sendable (Scope) -> Bool
+    ) {
+        if isInStep {
+            finding = .allEqual
+        } else if session.role == .responder, session.turns == 2 {
+            finding = .objections(turn, numbered: numbered)
+        } else if session.role == .initiator, case .scopes(let entries)? = turn.parts.first {
+            finding = .roots(entries)
+        } else {
+            return nil
+        }
+        salt = session.salt
+        self.covers = covers
+    }
+
+    /// Whether `isEqual` can be asked again later, to see if the missing records have arrived.
+    package var isRepeatable: Bool {
+        if case .roots = finding { true } else { false }
+    }
+
+    /// Whether this server holds what the peer held of a scope; nil if the turn does not show it.
+    package func isEqual(_ scope: Scope, in index: some RecordIndex) throws -> Bool? {
+        guard covers(scope) else { return nil }
+        switch finding {
+        case .allEqual: return true
+        case .roots(let entries):
+            let theirs = entries.first { $0.scope == scope }?.root ?? salt.short(AuthorTrie().root)
+            return try salt.short(index.trie(of: scope).root) == theirs
+        case .objections(let turn, let numbered):
+            let number = numbered.firstIndex(of: scope)
+            let isMentioned = turn.parts.contains { part in
+                if case .scopes(let added) = part { return added.contains { $0.scope == scope } }
+                return number != nil && part.scopeNumber == number
+            }
+            if isMentioned { return false }
+            // A turn near its size limit may have left parts for the next round.
+            return turn.encoded.count < SyncTuning.turnBytes / 2 ? true : nil
+        }
+    }
+}
