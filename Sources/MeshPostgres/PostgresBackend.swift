@@ -83,7 +83,6 @@ private final class PostgresStorage: NodeStorage {
     private struct NeverRebuilt: RecoveryStatus {
         var awaitsRefill: Bool { false }
         var warnings: [String] { [] }
-        func awaitsRefill(of scope: Scope) -> Bool { false }
         func dismissIfRemoved() {}
         func finishRefill(of store: Store) -> [String] { [] }
     }

@@ -101,8 +101,14 @@ package protocol RecoveryStatus: Sendable {
     /// Whether records are missing that peers may still supply.
     var awaitsRefill: Bool { get }
 
-    /// Whether records of one scope are missing that peers may still supply.
-    func awaitsRefill(of scope: Scope) -> Bool
+    /// What the rebuilds may have lost.
+    var missing: MissingRecords { get }
+
+    /// Records that a peer lacks one of this server's logs beyond a sequence number.
+    func noteUnreplicated(_ log: LogName, after sequence: UInt64) throws
+
+    /// Records in which scopes a peer holds the same as this server.
+    func noteAgreement(on isEqual: (Scope) throws -> Bool) throws
 
     /// Lines for `meshctl status`.
     var warnings: [String] { get }
@@ -112,4 +118,18 @@ package protocol RecoveryStatus: Sendable {
 
     /// Records that peers have sent what they hold, and returns the newly confirmed losses.
     func finishRefill(of store: Store) throws -> [String]
+}
+
+extension RecoveryStatus {
+    /// Whether records of one scope are missing that peers may still supply.
+    package func awaitsRefill(of scope: Scope) -> Bool { missing.mayAffect(scope) }
+
+    /// A database that is never rebuilt lacks nothing.
+    package var missing: MissingRecords { MissingRecords() }
+
+    /// A database that is never rebuilt has no loss to count.
+    package func noteUnreplicated(_ log: LogName, after sequence: UInt64) {}
+
+    /// A database that is never rebuilt has no loss to count.
+    package func noteAgreement(on isEqual: (Scope) throws -> Bool) {}
 }

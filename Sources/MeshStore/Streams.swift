@@ -5,6 +5,7 @@ internal import MeshCrypto
 package import MeshReplication
 internal import MeshRules
 internal import MeshTrust
+internal import Synchronization
 
 /// Some messages of a stream, and what is left of it.
 package struct StreamChunk: Sendable {
@@ -22,6 +23,13 @@ extension Store {
     ///
     /// Every record and every commit is verified as it is read; what has rotted is not sent.
     package func next(_ request: StreamRequest) throws -> StreamChunk {
+        switch request {
+        case .tail(let scope, let author, let after), .history(let scope, let author, let after):
+            guard author.node == identity.certificate.node else { break }
+            let log = LogName(scope: scope, author: author)
+            try recovery.withLock { $0 }?.noteUnreplicated(log, after: after)
+        case .dots, .commits, .evidence, .losers: break
+        }
         var missing: Set<Damage> = []
         let chunk = try read { snapshot in
             var reader = StreamReader(snapshot: snapshot)

@@ -114,7 +114,10 @@ struct DatabaseRebuild {
             if !expected.hasLogHeads || !(0...absent).contains(shortfall ?? 0) {
                 report.isExtentUnknown = true
             }
-            guard absent > 0, let name = logs.first?.name.scope else { continue }
+            // Without a gap, the count still shows when a whole log of the scope has vanished.
+            guard absent > 0 || shortfall ?? 0 > 0, let name = logs.first?.name.scope else {
+                continue
+            }
             report.add(
                 .init(scope: "\(name)", missing: max(0, shortfall ?? absent), ownLogs: own))
         }

@@ -3,6 +3,7 @@
 package import MeshCrypto
 internal import MeshRules
 package import MeshStore
+internal import MeshTrust
 internal import Synchronization
 
 /// What a database uses of its machine. The simulator replaces each part.
@@ -53,7 +54,7 @@ package struct RecoveringStore: NodeStorage {
             try files.installCommittedDraft()
         }
         try SchemaProbe.check(path, on: host.disk)
-        let journal = RecoveryJournal(of: files)
+        let journal = RecoveryJournal(of: files, node: identity.certificate.node)
 
         func openStore(_ corruptionGuard: CorruptionGuard) throws -> RecoveringStore {
             let records = try SQLiteRecords(

@@ -2,44 +2,49 @@
 
 internal import Foundation
 internal import MeshCore
+internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
 /// The reports of recent rebuilds, kept beside the database so that a restart hides no loss.
 final class RecoveryJournal: RecoveryStatus {
+    private struct Summary {
+        var reports: [RecoveryReport] = []
+        var missing = MissingRecords()
+    }
+
     private static let maxReports = 16
 
     private let path: String
     private let disk: any DatabaseDisk
+    private let node: NodeID
+    /// Held while the file is written, so that concurrent changes are not lost.
     private let reports: Mutex<[RecoveryReport]>
+    /// What requests need of the reports. Reading it never waits for the disk.
+    private let summary = Mutex(Summary())
     private let isUnreadable: Bool
 
-    init(of files: DatabaseFiles) {
+    init(of files: DatabaseFiles, node: NodeID) {
+        self.node = node
         disk = files.disk
         path = files.journal
         let data = disk.contents(of: path)
         let stored = data.flatMap { try? JSONDecoder().decode([RecoveryReport].self, from: $0) }
         isUnreadable = data != nil && stored == nil
         reports = Mutex(stored ?? [])
+        publish(stored ?? [])
     }
 
     /// Whether records are missing that peers may still supply.
-    var awaitsRefill: Bool { reports.withLock { $0.contains(where: \.awaitsRefill) } }
+    var awaitsRefill: Bool { summary.withLock { $0.reports.contains(where: \.awaitsRefill) } }
 
-    /// Whether records of one scope are missing that peers may still supply.
-    func awaitsRefill(of scope: Scope) -> Bool {
-        reports.withLock { reports in
-            reports.lazy.filter(\.awaitsRefill).contains { report in
-                report.isExtentUnknown || report.shortfalls.contains { $0.scope == "\(scope)" }
-            }
-        }
-    }
+    var missing: MissingRecords { summary.withLock { $0.missing } }
 
     /// Lines for `meshctl status`. They stay until the operator removes the journal.
     var warnings: [String] {
         let dismiss = "(to dismiss: rm \(path))"
-        let lines = reports.withLock { $0 }.reversed().compactMap { report in
+        let lines = summary.withLock { $0.reports }.reversed().compactMap { report in
             report.awaitsRefill
                 ? "\(report.summary) and waits for peers to resend missing records (run: meshctl peers)"
                 : report.loss.map { "\(report.summary): \($0) \(dismiss)" }
@@ -51,8 +56,25 @@ final class RecoveryJournal: RecoveryStatus {
     /// Forgets the reports if the operator has removed the journal.
     func dismissIfRemoved() {
         reports.withLock {
-            if !$0.isEmpty, !disk.exists(path) { $0 = [] }
+            guard !$0.isEmpty, !disk.exists(path) else { return }
+            $0 = []
+            publish([])
         }
+    }
+
+    /// Called before the log is sent, since the peer's frontier shows nothing afterwards.
+    func noteUnreplicated(_ log: LogName, after sequence: UInt64) throws {
+        guard missing.ownWrites[log] != nil else { return }
+        try updateGaps(in: { $0 == log.scope }) { gaps in
+            guard gaps.life == log.author.life.value else { return }
+            gaps.sentAfter = min(gaps.sentAfter ?? .max, sequence)
+        }
+    }
+
+    /// Peers do not return superseded records. Those are not lost if a peer had received them.
+    func noteAgreement(on isEqual: (Scope) throws -> Bool) throws {
+        guard !missing.ownWrites.isEmpty else { return }
+        try updateGaps(in: isEqual) { $0.dropReplicated() }
     }
 
     /// Records that peers have sent what they hold, and counts what is still missing.
@@ -60,28 +82,58 @@ final class RecoveryJournal: RecoveryStatus {
     /// Call again later: a peer that was unreachable may have returned more.
     /// - Returns: The losses of the rebuilds that were waiting for this.
     func finishRefill(of store: Store) throws -> [String] {
-        let before = reports.withLock { $0 }
-        var (updated, losses) = (before, [String]())
-        for (index, old) in before.enumerated() where old.awaitsRefill || !old.lostWrites.isEmpty {
-            try store.read {
-                try updated[index].countLoss(of: store.identity.certificate.node, in: $0)
-            }
-            updated[index].isRefilled = true
-            if old.awaitsRefill, let loss = updated[index].loss { losses.append(loss) }
+        let isOpen = { (report: RecoveryReport) in report.awaitsRefill || !report.lostWrites.isEmpty
         }
-        if updated != before { try save(updated) }
+        guard summary.withLock({ $0.reports }).contains(where: isOpen) else { return [] }
+        var losses: [String] = []
+        try store.read { snapshot in
+            try update { reports in
+                for (index, old) in reports.enumerated() where isOpen(old) {
+                    try reports[index].countLoss(of: node, in: snapshot)
+                    reports[index].isRefilled = true
+                    if old.awaitsRefill, let loss = reports[index].loss { losses.append(loss) }
+                }
+            }
+        }
         return losses
     }
 
     func append(_ report: RecoveryReport) throws {
-        let unresolved = reports.withLock { $0 }.filter { $0.awaitsRefill || $0.loss != nil }
-        try save((unresolved + [report]).suffix(Self.maxReports))
+        try update { reports in
+            let unresolved = reports.filter { $0.awaitsRefill || $0.loss != nil }
+            reports = (unresolved + [report]).suffix(Self.maxReports)
+        }
     }
 
-    private func save(_ updated: [RecoveryReport]) throws {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        try disk.write(Array(encoder.encode(updated)), to: path)
-        reports.withLock { $0 = updated }
+    private func updateGaps(
+        in isSelected: (Scope) throws -> Bool, _ change: (inout RecoveryReport.LogGaps) -> Void
+    ) throws {
+        // Replication must go on when the disk is full, so a failed write is not repeated.
+        try update(survivesFailure: true) { reports in
+            for index in reports.indices { try reports[index].updateGaps(in: isSelected, change) }
+        }
+    }
+
+    /// - Parameter survivesFailure: Whether the change stays in memory if it cannot be written.
+    private func update(
+        survivesFailure: Bool = false, _ change: (inout [RecoveryReport]) throws -> Void
+    ) throws {
+        try reports.withLock { reports in
+            var updated = reports
+            try change(&updated)
+            guard updated != reports else { return }
+            defer { publish(reports) }
+            if survivesFailure { reports = updated }
+            let encoder = JSONEncoder()
+            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+            try disk.write(Array(encoder.encode(updated)), to: path)
+            reports = updated
+        }
+    }
+
+    private func publish(_ reports: [RecoveryReport]) {
+        var missing = MissingRecords()
+        for report in reports { report.add(to: &missing, of: node) }
+        summary.withLock { [missing] in $0 = Summary(reports: reports, missing: missing) }
     }
 }

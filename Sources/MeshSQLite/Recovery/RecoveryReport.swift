@@ -11,7 +11,16 @@ struct RecoveryReport: Codable, Equatable, Sendable {
     /// Sequence numbers without a record in one of this server's own logs.
     struct LogGaps: Codable, Equatable {
         let life: UInt64
-        let ranges: [ClosedRange<UInt64>]
+        var ranges: [ClosedRange<UInt64>]
+        /// The lowest frontier from which the log was sent to a peer since the rebuild.
+        var sentAfter: UInt64?
+
+        /// Drops the gaps that a peer with the same log must have received before the rebuild.
+        mutating func dropReplicated() {
+            let replicated = sentAfter ?? .max
+            ranges = ranges.filter { $0.upperBound > replicated }
+                .map { max($0.lowerBound, replicated + 1)...$0.upperBound }
+        }
     }
 
     /// A scope that was not salvaged completely.
@@ -63,6 +72,31 @@ struct RecoveryReport: Codable, Equatable, Sendable {
         }
     }
 
+    /// Adds what this rebuild may have lost of `node`'s database.
+    func add(to missing: inout MissingRecords, of node: NodeID) {
+        if awaitsRefill, isExtentUnknown { missing.isExtentUnknown = true }
+        for shortfall in shortfalls where awaitsRefill || lostWrites[shortfall.scope] != nil {
+            guard let scope = Scope(shortfall.scope) else { continue }
+            if awaitsRefill { missing.scopes.insert(scope) }
+            for gaps in shortfall.ownLogs where !gaps.ranges.isEmpty {
+                let log = LogName(scope: scope, author: Author(node: node, life: Life(gaps.life)))
+                missing.ownWrites[log, default: []] += gaps.ranges
+            }
+        }
+    }
+
+    /// Changes the gaps in this server's logs of the selected scopes.
+    mutating func updateGaps(
+        in isSelected: (Scope) throws -> Bool, _ change: (inout LogGaps) -> Void
+    ) rethrows {
+        for (index, shortfall) in shortfalls.enumerated() {
+            guard shortfall.ownLogs.contains(where: { !$0.ranges.isEmpty }),
+                let scope = Scope(shortfall.scope), try isSelected(scope)
+            else { continue }
+            for log in shortfall.ownLogs.indices { change(&shortfalls[index].ownLogs[log]) }
+        }
+    }
+
     /// Updates `lostWrites`. Other servers' writes do not count, since their authors have them.
     mutating func countLoss(of node: NodeID, in snapshot: any RecordSnapshot) throws {
         for index in shortfalls.indices {
@@ -70,9 +104,9 @@ struct RecoveryReport: Codable, Equatable, Sendable {
             guard let scope = Scope(shortfall.scope) else { continue }
             let remaining = try shortfall.ownLogs.map { gaps in
                 let log = LogName(scope: scope, author: Author(node: node, life: Life(gaps.life)))
-                return LogGaps(
-                    life: gaps.life, ranges: try Self.unreturned(gaps.ranges, of: log, in: snapshot)
-                )
+                var gaps = gaps
+                gaps.ranges = try Self.unreturned(gaps.ranges, of: log, in: snapshot)
+                return gaps
             }
             shortfalls[index].ownLogs = remaining
             let lost = min(
