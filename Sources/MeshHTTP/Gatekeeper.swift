@@ -3,6 +3,7 @@
 internal import Mesh
 internal import MeshAPI
 internal import MeshHTTPServer
+internal import MeshReplication
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -18,9 +19,7 @@ struct Gatekeeper: Sendable {
         if isAdminSocket { return .admin }
         try checkHost(request)
         if !isForDisplay { try checkSite(request) }
-        if let secret = Self.secret(of: request),
-            let token = try node.trust.tokens.token(withSecret: secret)
-        {
+        if let secret = Self.secret(of: request), let token = try lookUp(secret) {
             return .token(token)
         }
         // A cookie that counts no more is as none; whoever says that he has a token must have one.
@@ -30,6 +29,13 @@ struct Gatekeeper: Sendable {
             !Self.isForwarded(request)
         else { throw Problem.unauthorised }
         return .local
+    }
+
+    /// Throws a `Problem` if the token cannot be checked yet, which counts as a failed attempt.
+    private func lookUp(_ secret: String) throws -> AppToken? {
+        do { return try node.trust.tokens.token(withSecret: secret) } catch let error as MeshError {
+            throw Problem(error.code, error.description)
+        }
     }
 
     /// The cookie in which a browser keeps a token: no page can read it, and no page of another

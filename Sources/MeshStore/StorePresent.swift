@@ -71,7 +71,7 @@ extension Store {
     func nextInput() -> RuleInput {
         let now = milliseconds
         let isFeedAhead = lastPosition >= FeedPosition(at: now)
-        return present.withLock { present in
+        var input = present.withLock { present in
             // A machine that is put back twice may draw the same bits twice.
             let spare = Life(drawn: Self.number(random(8)) ^ now)
             return RuleInput(
@@ -81,6 +81,8 @@ extension Store {
                 spareEpoch: random(8), stamp: present.stamp, wall: now,
                 succession: present.succession)
         }
+        input.missing = accessScopes.missing
+        return input
     }
 
     /// This node as it writes now.

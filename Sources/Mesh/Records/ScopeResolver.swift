@@ -25,9 +25,11 @@ struct ScopeResolver {
 
     func policy(of namespace: String) throws -> NamespacePolicy {
         if let policy = try node.store.policy(of: namespace) { return policy }
-        if node.mayLackNamespaces {
-            throw MeshError(.damaged, "the list of namespaces is being repaired; try again")
+        guard node.store.accessScopes.hasAllPolicies else {
+            throw MeshError.catchingUp("namespaces")
         }
+        // The policy may have arrived between the lookup and that check.
+        if let policy = try node.store.policy(of: namespace) { return policy }
         throw StoreError.unknownNamespace(namespace)
     }
 

@@ -54,6 +54,14 @@ package enum Access: Sendable, Equatable {
 }
 
 extension MeshError {
+    /// The server is new, restored or rebuilt, and may lack the records that decide a request.
+    static func catchingUp(_ subject: String) -> MeshError {
+        MeshError(
+            .damaged,
+            "this server has not yet received all \(subject) from its peers; try again or use another server"
+        )
+    }
+
     /// The client's token lacks a grant.
     static func denied(_ action: String, needs grant: String) -> MeshError {
         MeshError(.forbidden, "the token does not allow \(action); use one with the grant \(grant)")

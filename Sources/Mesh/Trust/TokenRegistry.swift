@@ -14,8 +14,17 @@ package struct TokenRegistry: Sendable {
     private var store: Store { node.store }
 
     /// The valid token that has this secret, if any.
+    ///
+    /// - Throws: `MeshError` if the token or its revocation may not have arrived yet.
     package func token(withSecret secret: String) throws -> AppToken? {
-        try store.token(of: secret)
+        // These are read first, because the lookup may miss records that arrive during it.
+        let isComplete = store.accessScopes.hasAllTokens
+        let mayAccept = store.accessScopes.mayAcceptTokens(uptime: node.uptime)
+        let token = try store.token(of: secret)
+        guard token == nil ? isComplete : mayAccept else {
+            throw MeshError.catchingUp("tokens and revocations")
+        }
+        return token
     }
 
     /// The seconds until a token expires; nil if it never does.
@@ -55,7 +64,9 @@ package struct TokenRegistry: Sendable {
     }
 
     package func revoke(named name: String, of site: String?) async throws {
+        let isComplete = store.accessScopes.hasAllTokens
         guard try await store.revokeTokens(named: name, of: try resolve(site)) else {
+            guard isComplete else { throw MeshError.catchingUp("tokens") }
             throw MeshError(.notFound, "no token is named '\(name)' (run: meshctl token list)")
         }
     }

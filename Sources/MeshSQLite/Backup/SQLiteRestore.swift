@@ -46,6 +46,11 @@ package enum SQLiteRestore {
         try open(path) { try Meta.remove($0, "epoch") }
     }
 
+    /// Makes the server distrust the tokens and policies in a database until a peer confirms them.
+    package static func markRestored(_ path: String) throws {
+        try DataDirectory.write([], to: DataDirectory.catchUpMarker(of: path), mode: 0o600)
+    }
+
     /// Removes what an earlier database of the same name has left, except its notes.
     package static func removeRemains(of path: String) {
         let files = DatabaseFiles(database: path, disk: LocalDisk())

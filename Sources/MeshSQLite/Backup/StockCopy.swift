@@ -31,6 +31,7 @@ enum StockCopy {
             (try? check(files.database)) != nil
         else { return }
         files.forgetLog()
+        try SQLiteRestore.markRestored(files.database)
         try writeChecksums(files.database)
     }
 

@@ -68,6 +68,7 @@ struct ServerRestore {
         let summary = try staging.extract(input, isComplete: true)
         _ = try DataDirectory(staging.path).identity()
         try SQLiteRestore.endWriterGeneration(staging.database)
+        try SQLiteRestore.markRestored(staging.database)
         var status = stat()
         // Others may pass through to published content, and no more.
         guard stat(path, &status) == 0,
@@ -87,6 +88,7 @@ struct ServerRestore {
         let lock = try directory.lock()
         defer { withExtendedLifetime(lock) {} }
         SQLiteRestore.removeRemains(of: directory.database)
+        try SQLiteRestore.markRestored(directory.database)
         try install(["mesh.sqlite"], from: staging)
         Console.line("restored the database of \(ticket.site)/\(ticket.node) to \(path)")
         return nil

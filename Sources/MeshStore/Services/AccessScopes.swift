@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+internal import MeshRules
+internal import MeshTrust
+internal import Synchronization
+
+/// Tracks whether the scopes that decide access are complete: tokens, revocations and policies.
+///
+/// It collects the evidence from anti-entropy. `CatchUp` decides what follows from it.
+package struct AccessScopes {
+    struct State {
+        var catchUp = CatchUp()
+        /// For each unconfirmed scope, the last comparison, which arriving records may satisfy.
+        var awaited: [Scope: ScopeAgreement] = [:]
+    }
+
+    let store: Store
+
+    private var tokens: Scope { SiteTokens.scope(of: store.appSite) }
+    private var rebuilds: MissingRecords {
+        store.recovery.withLock { $0 }?.missing ?? MissingRecords()
+    }
+    private var catchUp: CatchUp { store.accessState.withLock { $0.catchUp } }
+
+    /// Everything that the database may lack.
+    var missing: MissingRecords { catchUp.missing(after: rebuilds) }
+
+    /// The scopes that wait for confirmation.
+    package var unconfirmed: [Scope] {
+        let (catchUp, rebuilds) = (catchUp, rebuilds)
+        return [NamespacePolicy.scope, Revocation.scope, tokens].filter {
+            !catchUp.isComplete($0, after: rebuilds)
+        }
+    }
+
+    /// Whether the database is new or restored, and has not caught up with a peer since.
+    package var isNewOrRestored: Bool { catchUp.isNewOrRestored }
+
+    /// Whether an unknown token is invalid.
+    package var hasAllTokens: Bool { catchUp.isComplete(tokens, after: rebuilds) }
+
+    /// Whether an unknown namespace does not exist.
+    package var hasAllPolicies: Bool { catchUp.isComplete(NamespacePolicy.scope, after: rebuilds) }
+
+    /// Whether a stored token may be accepted. Its revocation, or its author's, may be missing.
+    package func mayAcceptTokens(uptime: Duration) -> Bool {
+        let (catchUp, rebuilds) = (catchUp, rebuilds)
+        return catchUp.isUsable(tokens, after: rebuilds, uptime: uptime)
+            && catchUp.isUsable(Revocation.scope, after: rebuilds, uptime: uptime)
+    }
+
+    /// Whether any namespace is defined here. Without one, nothing has come from the centre.
+    package func hasPolicies() throws -> Bool {
+        try store.liveCount(in: NamespacePolicy.scope) > 0
+    }
+
+    /// Call this before the server serves or links.
+    package func start(isNewOrRestored: Bool, isEmpty: Bool) {
+        store.accessState.withLock {
+            ($0.catchUp.isNewOrRestored, $0.catchUp.startedEmpty) = (isNewOrRestored, isEmpty)
+        }
+    }
+
+    /// Records that a new or restored database holds all that its peers hold.
+    package func finish() {
+        store.accessState.withLock { ($0.catchUp.isNewOrRestored, $0.awaited) = (false, [:]) }
+    }
+
+    /// Records that there is no other copy of a scope to wait for.
+    package func confirm(_ scope: Scope) { note(.confirmed, of: scope) }
+
+    /// Checks whether the records that a peer was seen to hold have arrived.
+    package func recheck() throws {
+        let awaited = store.accessState.withLock { $0.awaited }
+        if awaited.isEmpty { return }
+        try store.consult { index in
+            for (scope, comparison) in awaited {
+                guard let evidence = try Self.evidence(in: comparison, for: scope, index),
+                    evidence != .differs
+                else { continue }
+                note(evidence, of: scope, awaiting: comparison)
+            }
+        }
+    }
+
+    func note(_ comparison: ScopeAgreement, in index: some RecordIndex) throws {
+        for scope in unconfirmed {
+            guard let evidence = try Self.evidence(in: comparison, for: scope, index) else {
+                continue
+            }
+            note(evidence, of: scope, awaiting: comparison.isRepeatable ? comparison : nil)
+        }
+    }
+
+    private func note(
+        _ evidence: CatchUp.Evidence, of scope: Scope, awaiting comparison: ScopeAgreement? = nil
+    ) {
+        store.accessState.withLock { state in
+            state.catchUp.note(evidence, of: scope)
+            state.awaited[scope] = evidence == .confirmed ? nil : comparison
+        }
+    }
+
+    private static func evidence(
+        in comparison: ScopeAgreement, for scope: Scope, _ index: some RecordIndex
+    ) throws -> CatchUp.Evidence? {
+        guard let isEqual = try comparison.isEqual(scope, in: index) else { return nil }
+        guard isEqual else { return .differs }
+        // Two new servers of a site agree with each other before either has met the centre.
+        let policies = NamespacePolicy.scope
+        if try index.trie(of: policies).states.isEmpty { return .unknown }
+        return try comparison.isEqual(policies, in: index) == false ? .unknown : .confirmed
+    }
+}
+
+extension Store {
+    /// Whether this server has the records that decide access.
+    package var accessScopes: AccessScopes { AccessScopes(store: self) }
+
+    /// Answers a peer's turn of anti-entropy, and notes which scopes it shows to be complete here.
+    package func answer(_ turn: SyncTurn, in session: inout SyncSession) throws
+        -> SyncSession.Outcome
+    {
+        try consult { index in
+            let outcome = try session.answer(turn, index)
+            guard let comparison = outcome.scopes else { return outcome }
+            try accessScopes.note(comparison, in: index)
+            try recovery.withLock { $0 }?.noteAgreement {
+                try comparison.isEqual($0, in: index) == true
+            }
+            return outcome
+        }
+    }
+}
+
+extension DataDirectory {
+    /// The file that exists while a new or restored database has not caught up with a peer.
+    package static func catchUpMarker(of database: String) -> String { database + "-catching-up" }
+}
