@@ -81,6 +81,7 @@ public final class MeshNode: Sendable {
         store = storage.store
         self.configuration = configuration
         self.logger = logger
+        CatchUpMonitor(store: store, configuration: configuration, logger: logger).start()
         queryEngine = QueryEngine(store, directory: configuration.dataDirectory)
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         (inbox, feed) = AsyncStream.makeStream(of: Item.self)
@@ -148,6 +149,10 @@ public final class MeshNode: Sendable {
             }
             tasks.addTask(executorPreference: store.readers) {
                 await StorageMonitor(node: self).run()
+            }
+            let catchUp = CatchUpMonitor(store: store, configuration: configuration, logger: logger)
+            tasks.addTask(executorPreference: store.readers) {
+                await catchUp.run { await self.snapshot() }
             }
             tasks.addTask(executorPreference: store.readers) {
                 await self.fleet.inquiries.respond()

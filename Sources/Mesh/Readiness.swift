@@ -24,6 +24,9 @@ extension MeshNode {
         if store.statistics.isDiskFull.load(ordering: .relaxed) {
             return "the disk is full, so writes fail"
         }
+        guard store.accessScopes.mayAcceptTokens(uptime: uptime) else {
+            return "the server is still catching up on tokens and revocations"
+        }
         let neighbours = await neighbours().linked
         guard uptime < Self.patience || storage.journal.awaitsRefill, !neighbours.isEmpty else {
             return nil
@@ -36,9 +39,6 @@ extension MeshNode {
 
     /// Rebuilds of the database that are unfinished or lost writes.
     package var storageWarnings: [String] { storage.journal.warnings }
-
-    /// Whether namespace definitions may be among the records that peers have yet to resend.
-    package var mayLackNamespaces: Bool { storage.journal.awaitsRefill(of: NamespacePolicy.scope) }
 
     /// Whether a key that is absent from `scope` may only be waiting for a peer to resend it.
     package func isRepairing(_ scope: Scope) throws -> Bool {

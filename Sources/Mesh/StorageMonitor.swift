@@ -109,10 +109,6 @@ struct StorageMonitor {
             return !Task.isCancelled && snapshot.addresses.isEmpty
                 && (try? node.store.certificates().count) == 1
         }
-        let synced = snapshot.peers.filter {
-            snapshot.exchanges[$0.certificate.node]?.inStep != nil
-        }
-        return synced.count == snapshot.peers.count
-            || synced.contains { $0.certificate.ticket.site == node.certificate.ticket.site }
+        return snapshot.hasCaughtUp(at: node.store.site)
     }
 }

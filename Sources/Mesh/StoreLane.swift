@@ -149,15 +149,13 @@ package enum StoreWork: Sendable {
         var session = session
         let result: ComparisonResult
         do {
-            result = .outcome(
-                try store.consult { index in
-                    guard let turn else {
-                        var outcome = SyncSession.Outcome()
-                        outcome.reply = try session.begin(index)
-                        return outcome
-                    }
-                    return try session.answer(turn, index)
-                })
+            if let turn {
+                result = .outcome(try store.answer(turn, in: &session))
+            } else {
+                var outcome = SyncSession.Outcome()
+                outcome.reply = try store.consult { try session.begin($0) }
+                result = .outcome(outcome)
+            }
         } catch let refusal as SyncRefusal {
             result = .refused(refusal)
         } catch {

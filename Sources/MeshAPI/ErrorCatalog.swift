@@ -244,7 +244,8 @@ extension ErrorCode {
             remains: .nothing, again: .operators),
         .damaged: Entry(
             503, "Repair in progress",
-            meaning: "The data is corrupt on this server and is being fetched again from a peer.",
+            meaning:
+                "This server is new, restored or repairing corrupt data, and waits for a peer.",
             remains: .nothing,
             again: .same),
         .storage: Entry(

@@ -43,6 +43,7 @@ package final class Store: Sendable {
     let caches: ReadCaches
     let certificateCache: CertificateDirectory.Cache
     let recovery = Mutex<(any RecoveryStatus)?>(nil)
+    let accessState = Mutex(AccessScopes.State())
     let revocationPlans = Revocations.Plans()
     /// Erasures and the progress of retention.
     package let purging: PurgeState
