@@ -117,6 +117,14 @@ struct NamespaceRestore {
         guard let live = views.first(where: { $0.current == true }) ?? views.first else {
             throw Failure("the server has no namespace '\(namespace)'; create it first", code: 4)
         }
+        if live.dropped == true {
+            throw Failure("'\(namespace)' was dropped, and no server accepts its records again")
+        }
+        if live.writers == NamespacePolicy.Writers.nobody.name, !options.dryRun {
+            throw Failure(
+                "'\(namespace)' is retired, so no server accepts writes to it; make it writable with 'meshctl namespace create --change' first"
+            )
+        }
         guard live.merge == policy.merge.name else {
             throw Failure(
                 "'\(namespace)' has the merge kind \(policy.merge.name) in the backup and \(live.merge) on the server"
