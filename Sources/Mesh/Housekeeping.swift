@@ -27,13 +27,8 @@ extension MeshNode {
         var cursor = store.scrubber.savedCursor
         var due = ContinuousClock.now
         var memory = Memory(written: store.writtenCount)
-        var rememberedAt: Int?
         while !Task.isCancelled {
             diskMonitor.report(space: disk)
-            if store.writtenCount != rememberedAt {
-                rememberedAt = store.writtenCount
-                await content.rememberStatus()
-            }
             await activity.sample()
             try? await Task.sleep(for: Self.pause, tolerance: .seconds(2))
             if Task.isCancelled { return }

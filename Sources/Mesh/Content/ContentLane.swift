@@ -46,8 +46,6 @@ final class ContentLane: Sendable {
     let verifier = FileVerifier()
     /// The files that requests found damaged, until the queue gets to them.
     private let suspects = Mutex<[Digest: Set<Int>]>([:])
-    let lastReport = LastKnown<[ChannelReport]>()
-    let lastOverview = LastKnown<ContentOverview>()
     /// Keeps ticks from piling up behind a stalled disk.
     private let isTickQueued = Atomic<Bool>(false)
     private let probeCommand: String?

@@ -45,23 +45,11 @@ package struct ContentService: Sendable {
 
     /// The state of every channel, by name.
     package func report() async throws -> [ChannelReport] {
-        try await lane.lastReport.value(watching: lane.store) {
-            try await lane.run { Self.reports($0) }
-        }
+        try await lane.run { Self.reports($0) }
     }
 
     /// The same, with the names of the servers and this server's clock.
     package func overview() async throws -> ContentOverview {
-        try await lane.lastOverview.value(watching: lane.store) { try await currentOverview() }
-    }
-
-    /// Refreshes what `report` and `overview` return while the disk is stalled.
-    func rememberStatus() async {
-        // After a failure they keep their previous results.
-        _ = try? await (report(), overview())
-    }
-
-    private func currentOverview() async throws -> ContentOverview {
         let store = lane.store
         return try await lane.run { worker in
             var servers: [NodeID: ContentOverview.Server] = [:]
