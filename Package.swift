@@ -72,7 +72,9 @@ let package = Package(
                 "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshLink",
                 "MeshDiscovery", "MeshMembership",
             ]),
-        target("MeshHealth", ["MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine"]),
+        target(
+            "MeshHealth",
+            ["MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine", "MeshContent"]),
         target("MeshQuery", ["CRE2", "MeshCore"]),
         // Judges what servers show from what apps did alone; shares nothing with what it judges.
         target("MeshOracle"),

@@ -22,7 +22,7 @@ PURE = {
     "MeshQuery": {"CRE2", "MeshCore"},
     "MeshOracle": set(),
     "MeshTable": {"MeshCore"},
-    "MeshHealth": {"MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine"},
+    "MeshHealth": {"MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine", "MeshContent"},
     "MeshLink": {"CZstd", "MeshCore", "MeshCrypto", "MeshTrust"},
     "MeshDiscovery": {"MeshCore", "MeshCrypto"},
     "MeshMembership": {"MeshCore", "MeshCrypto"},
