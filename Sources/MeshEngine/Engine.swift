@@ -158,6 +158,7 @@ package struct Engine: ~Copyable {
         case .measured(let id, let log, let end): measured(id, log, end: end)
         case .heardTwin: reporting.twinHeard = now
         case .host(let state): reporting.host = state
+        case .certificateExpiry(let time): reporting.certificateExpiry = time
         case .looked(let holdings): looked(holdings, now)
         case .downloading(let releases): gateway.downloading(releases, now: now)
         case .recalledDelivery(let logs):
@@ -212,7 +213,7 @@ package struct Engine: ~Copyable {
             emit(.beacon(counter: counter))
         }
         membership.tick(now)
-        if reporting.book.isLookDue(now: now) { emit(.look) }
+        tickReports(now)
         pollDelivery(now)
         guard links.count <= tuning.linksAtOnce || nextLook <= now else { return }
         nextLook = now.advanced(by: tuning.lookInterval)

@@ -73,6 +73,8 @@ package enum Input: Sendable {
     case heardTwin
     /// How this host is; said whenever it was looked at.
     case host(HostState)
+    /// The TLS certificate of the API expires at this time, in seconds since 1970.
+    case certificateExpiry(UInt64)
     /// How much is known here, and what is wrong with it.
     case looked(Holdings)
     /// The bytes that have arrived of each release that may be downloaded now, by manifest.
