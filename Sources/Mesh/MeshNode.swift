@@ -56,6 +56,7 @@ public final class MeshNode: Sendable {
     let queryEngine: QueryEngine
     let discoveryLog = Mutex(DiscoveryLog())
     let inquiryState = InquiryState()
+    let healthState = HealthMonitorState()
     let partitionState = PartitionState()
     let activityLog = ActivityLog()
     let hasLeft = Mutex(false)
@@ -160,6 +161,7 @@ public final class MeshNode: Sendable {
             tasks.addTask(executorPreference: store.readers) {
                 await self.fleetRecorder.run(on: self)
             }
+            tasks.addTask { await self.fleet.monitor.run() }
             if let lease = store.leased {
                 tasks.addTask { await LeaseMonitor(node: self, lease: lease).run() }
             }
