@@ -27,6 +27,9 @@ extension MeshNode {
         guard store.accessScopes.mayAcceptTokens(uptime: uptime) else {
             return "the server is still catching up on tokens and revocations"
         }
+        if await fleet.monitor.hasExpiredCertificate() {
+            return "the TLS certificate has expired, so clients reject it"
+        }
         let neighbours = await neighbours().linked
         guard uptime < Self.patience || storage.journal.awaitsRefill, !neighbours.isEmpty else {
             return nil
