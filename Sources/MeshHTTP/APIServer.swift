@@ -134,7 +134,10 @@ public struct APIServer: Sendable {
             tasks.addTask { try await serveSocket(ready: ready) }
             let endpoints = AppEndpoints(node: node, configuration: configuration)
             tasks.addTask(executorPreference: node.readers) { await endpoints.tell() }
-            if let tls { tasks.addTask { await remind(of: tls) } }
+            if let tls {
+                tasks.addTask { await remind(of: tls) }
+                tasks.addTask(executorPreference: node.readers) { await watchExpiry(of: tls) }
+            }
             for (listen, face) in [
                 (configuration.listen, APIHandler.Audience.apps),
                 (configuration.contentListen, .content),
@@ -169,6 +172,15 @@ public struct APIServer: Sendable {
     }
 
     private static let daysOfWarning = 30
+
+    /// Keeps the health report current, also when the files are replaced and no client connects.
+    private func watchExpiry(of tls: ServerTLS) async {
+        while !Task.isCancelled {
+            tls.reloadIfChanged()
+            node.fleet.monitor.note(certificateExpiry: UInt64(clamping: tls.end))
+            try? await Task.sleep(for: .seconds(5), tolerance: .seconds(1))
+        }
+    }
 
     private func serveSocket(ready: @escaping @Sendable () async -> Void) async throws {
         let path = configuration.adminSocket

@@ -71,20 +71,26 @@ package final class ServerTLS: Sendable {
         #endif
     }
 
-    /// What a new connection begins with.
-    package func handler() throws(TLSError) -> any ChannelHandler {
+    /// Reads the files again if they have changed.
+    package func reloadIfChanged() {
         #if TLS
-            let context = state.withLock { state in
-                // Two files are looked at for each connection, which costs less than its handshake.
+            state.withLock { state in
                 let now = Self.stamp(certificate, key)
-                guard now != state.seen else { return state.context }
+                guard now != state.seen else { return }
                 state.seen = now
                 do throws(TLSError) { state = try Self.read(certificate, key) } catch {
                     complain("\(error); keeping the previous certificate")
                 }
-                return state.context
             }
-            return NIOSSLServerHandler(context: context)
+        #endif
+    }
+
+    /// What a new connection begins with.
+    package func handler() throws(TLSError) -> any ChannelHandler {
+        #if TLS
+            // Two files are looked at for each connection, which costs less than its handshake.
+            reloadIfChanged()
+            return NIOSSLServerHandler(context: state.withLock(\.context))
         #else
             throw .left
         #endif
