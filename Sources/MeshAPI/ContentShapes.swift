@@ -10,6 +10,8 @@ public struct ContentView: Codable, Sendable {
     public var freshSeconds: Double?
     /// The answering node's clock as `yyyy-MM-ddTHH:mm`, to compare with activation times.
     public var localTime: String?
+    /// False if the centre may have releases that cannot arrive here now.
+    public var centreReachable: Bool?
     /// The sites that are left out because their partition is unavailable; nil if none is.
     public var missing: [MissingRange]?
 
@@ -59,7 +61,7 @@ public struct ServerContentView: Codable, Sendable {
     public var active: String?
     /// What it goes for.
     public var target: String
-    /// `active`, `fetching`, `ready`, `held` or `failed`.
+    /// `active`, `fetching`, `ready`, `held` or `failed`; `unknown` if it has reported nothing.
     public var phase: StableWord<ServerContentView>
     /// Bytes of the target that are there.
     public var bytesHere: UInt64
@@ -71,6 +73,14 @@ public struct ServerContentView: Codable, Sendable {
     public var toldSeconds: Double?
     /// The server's stage in the rollout of its target, from 1; nil if that is not staged.
     public var stage: Int?
+    /// How this compares with `intended`; nil from a server that predates the field.
+    public var state: StableWord<ContentState>?
+    /// The newest release that is due and open to the server.
+    public var intended: String?
+    /// Whether the server responds, so that this line is current.
+    public var reachable: Bool?
+    /// The health issue behind the state `behind` or `failed`.
+    public var issue: IssueView?
 
     /// Fills in a line.
     public init(

@@ -186,6 +186,7 @@ extension PeerView {
             writer.member("content", content)
             writer.member("disk_free_bytes", diskFreeBytes)
             writer.array("groups", groups) { $0.string($1) }
+            if let health { writer.nested("health") { health.write(to: &$0) } }
             writer.member("id", id)
             writer.member("last_sync_seconds", lastSyncSeconds)
             writer.member("node", node)

@@ -92,6 +92,8 @@ public struct PeerView: Codable, Sendable {
     public var clockOffsetSeconds: Double?
     /// Its program's version.
     public var version: String?
+    /// Its assessment; nil if it is no member, and from a server that predates the field.
+    public var health: HealthView?
 
     /// Fills in what every line has.
     public init(node: String, id: String, site: String, role: String, groups: [String]) {
@@ -228,6 +230,8 @@ public struct StatusView: Codable, Sendable {
     public var trouble: [String]
     /// The same as structured data; nil from a server that predates it.
     public var issues: [IssueView]?
+    /// The assessment of this server alone; nil from a server that predates it.
+    public var health: HealthView?
 
     /// A scope and how much is in it.
     public struct ScopeView: Codable, Sendable {

@@ -8,7 +8,8 @@ enum OperatorSchemas {
 
     static var all: [String: Object] {
         [
-            "Issue": issue, "Status": status, "Peer": peer, "Peers": peers, "Site": site,
+            "Issue": issue, "Health": health, "Status": status, "Peer": peer, "Peers": peers,
+            "Site": site,
             "Sites": sites, "Address": address, "Why": why, "Discovery": discovery,
             "LogLines": response(["node": text("The server."), "lines": texts("Oldest first.")]),
             "Left": response([:], optional: ["heir": text("The peer that holds all its records.")]),
@@ -27,6 +28,12 @@ enum OperatorSchemas {
                 "subject": text("A server (SITE/NAME), scope, address or interface."),
                 "parameters": parameters, "message": text("What is wrong, in English."),
             ], optional: ["advice": text("What to do.")])
+    }
+
+    private static var health: Object {
+        let state = text("`ok`, `unknown` or `issues`.")
+        let checks: Object = ["type": "object", "additionalProperties": state]
+        return object(["state": state, "checks": checks, "issues": issues])
     }
 
     private static var status: Object {
@@ -53,7 +60,7 @@ enum OperatorSchemas {
                 "gateway": text("The server that links this site to others."),
                 "clock_offset_seconds": real("How far the peers' clocks are ahead, at the median."),
                 "centre_reachable": flag("Whether it is central or reaches a central server."),
-                "issues": issues,
+                "issues": issues, "health": OpenAPI.reference("Health"),
             ]) { $1 })
     }
 
@@ -76,7 +83,7 @@ enum OperatorSchemas {
                 "content": text("`ok`, `failed`, or current channels of all, such as `2/3`."),
                 "last_sync_seconds": real("Seconds since both were found in sync."),
                 "clock_offset_seconds": real("How far its clock is ahead of this host's."),
-                "version": text("Its version of meshd."),
+                "version": text("Its version of meshd."), "health": OpenAPI.reference("Health"),
             ]) { $1 })
     }
 

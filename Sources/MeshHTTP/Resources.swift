@@ -48,7 +48,7 @@ struct Resources: Sendable {
     var fleetChanges: FleetChangeResource { FleetChangeResource(registry: node.trust.fleetChanges) }
     var root: RootResource { RootResource(root: node.trust.root) }
     var channels: ChannelResource {
-        ChannelResource(content: node.content, partitions: node.partitions)
+        ChannelResource(content: node.content, fleet: fleet.service, partitions: node.partitions)
     }
     var releases: ReleaseResource { ReleaseResource(content: node.content) }
     var caller: CallerResource { CallerResource(node: node, configuration: configuration) }

@@ -104,10 +104,17 @@ struct Gathering: Sendable {
                 part.channels.first { $0.channel == channel.channel }
             }
             var channel = channel
-            channel.servers = parts.owned(
-                { find($0).map { $0.servers + [$0.own] } ?? [] }, site: \.site
-            )
-            .filter { ($0.site, $0.node) != (channel.own.site, channel.own.node) }
+            func lines(_ part: ContentView) -> [ServerContentView] {
+                find(part).map { $0.servers + [$0.own] } ?? []
+            }
+            // Each partition assesses its own servers.
+            let ofPartitions = parts.byPartition.sorted { $0.key < $1.key }
+                .flatMap { site, part in lines(part).filter { $0.site == site } }
+            let ofSites = parts.owned(lines, site: \.site).filter {
+                parts.byPartition[$0.site] == nil
+            }
+            let own = (channel.own.site, channel.own.node)
+            channel.servers = (ofPartitions + ofSites).filter { ($0.site, $0.node) != own }
             let releases = parts.byPartition.values.compactMap(find).flatMap(\.releases)
             channel.releases = channel.releases.map { Self.countStages(of: $0, in: releases) }
             return channel

@@ -47,7 +47,7 @@ extension SiteCommand {
         private var signer: RevocationSigner {
             get throws {
                 RevocationSigner(
-                    folder: try keys.folder(for: connection), reason: "the site was closed",
+                    folder: try keys.folder(for: connection), reason: siteClosureReason,
                     erases: erase)
             }
         }
