@@ -4,6 +4,7 @@ import ArgumentParser
 import Foundation
 import MeshClient
 import MeshCore
+import MeshCrypto
 import MeshDiscovery
 import MeshIdentity
 import MeshTrust
@@ -23,8 +24,8 @@ struct SiteCommand: AsyncParsableCommand {
                 added if the connected server knows them.
 
                 The first call creates a certificate authority in the key directory: tls.key and \
-                tls.crt. Configure clients and browsers to trust tls.crt. Protect tls.key like the \
-                other keys, because it can impersonate any server.
+                tls.crt. Configure clients and browsers to trust tls.crt. tls.key can impersonate \
+                any server, so it is encrypted if the directory has a passphrase.
 
                 On each server, set http.tls.certificate to SITE.crt and http.tls.key to SITE.key. \
                 Servers load replaced files automatically.
@@ -59,6 +60,7 @@ struct SiteCommand: AsyncParsableCommand {
         }
 
         func run() async throws {
+            try Sodium.start()
             let folder = try keys.folder()
             let authority = try TLSAuthority(folder)
             let names = (hosts + ["localhost", "127.0.0.1"] + (await announcedHosts())).compactMap {
@@ -82,6 +84,18 @@ struct SiteCommand: AsyncParsableCommand {
                     """)
             }
             return peers.filter(\.state.isMember).map { ServiceResponder.host(ofID: $0.id) }
+        }
+    }
+}
+
+extension KeyFolder {
+    /// The name of a key that is encrypted; nil if the directory has no passphrase.
+    fileprivate func encryptedKeyName() throws -> String? {
+        try FileManager.default.contentsOfDirectory(atPath: path).sorted().first { name in
+            guard name.hasSuffix(".key"), name.hasPrefix("enrol") || name.hasPrefix("revoke") else {
+                return false
+            }
+            return SealedBytes.isSealed(try read(name))
         }
     }
 }
@@ -117,7 +131,12 @@ struct TLSAuthority {
         self.folder = folder
         // Nobody is to have keys of a mesh here by a typing mistake.
         _ = try folder.root()
-        if FileManager.default.fileExists(atPath: "\(folder.path)/tls.key") { return }
+        if FileManager.default.fileExists(atPath: "\(folder.path)/tls.key") {
+            try encryptPlainKey()
+            return
+        }
+        // Opening a key makes its passphrase that of the new one.
+        if let name = try folder.encryptedKeyName() { _ = try folder.readSecret(name) }
         let key = try Self.newKey()
         let certificate = try Self.request(
             for: "Apps of the mesh", days: 7300, key: key,
@@ -127,6 +146,24 @@ struct TLSAuthority {
             ])
         try folder.write(certificate, "tls.crt")
         try folder.writeSecret(key, "tls.key")
+    }
+
+    /// Earlier releases left the key in plain text. A script without the passphrase still works.
+    private func encryptPlainKey() throws {
+        guard !SealedBytes.isSealed(try folder.read("tls.key")),
+            let other = try folder.encryptedKeyName()
+        else { return }
+        let path = "\(folder.path)/tls.key"
+        guard
+            ProcessInfo.processInfo.environment[Passphrase.variable] != nil
+                || isatty(STDIN_FILENO) == 1
+        else {
+            Console.complain("! \(path) is not encrypted; run this on a terminal to encrypt it")
+            return
+        }
+        _ = try folder.readSecret(other)
+        try folder.writeSecret(try folder.readSecret("tls.key"), "tls.key")
+        Console.complain("encrypted \(path) with the directory's passphrase")
     }
 
     /// Writes a certificate and its key.
