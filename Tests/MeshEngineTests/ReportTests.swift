@@ -105,6 +105,23 @@ import Testing
         #expect(told.first?.1.content.troubles == [.diskFull])
     }
 
+    @Test func `name a stalled disk although the store never answers, and stay fresh`() {
+        var bench = Bench(own)
+        let (_, _) = bench.link(centre, dialled: true)
+        _ = bench.give(holdings([menu: 1]))
+        var host = HostState()
+        host.diskCondition = .stalled
+        _ = bench.give(.host(host))
+        let first = reports(bench.wait(3)).map { $0.1.content }
+        #expect(first.map(\.troubles) == [[.diskStalled]] && first.first?.known == [menu: 1])
+        _ = bench.wait(200)
+        let age = bench.engine.reports.own.map { bench.now.since($0.at) }
+        #expect(age.map { $0 < ReportTuning.freshness } == true)
+        _ = bench.give(.host(HostState()))
+        _ = bench.wait(3)
+        #expect(bench.engine.reports.own?.report.content.troubles == [])
+    }
+
     @Test
     func `tell what a server lacks, but for what was on its way, and only while they are fresh`() {
         var bench = Bench(own)

@@ -21,6 +21,11 @@ package enum CentreReach: Hashable, Sendable {
         case .unknown, .unreachable: false
         }
     }
+
+    /// Whether a dead seed does harm. The only central server needs none once others link to it.
+    package func needsSeed(isCentral: Bool, isLinked: Bool) -> Bool {
+        !hasPath && !(self == .unknown && isCentral && isLinked)
+    }
 }
 
 extension Engine {
@@ -28,16 +33,36 @@ extension Engine {
     package func centreReach(now: Instant) -> CentreReach {
         let centres = self.centres.certificates.values
             .filter { own.ticket.isCentral || $0.ticket.serves(site: own.ticket.site) }
-            .compactMap { membership.member($0.node) }.sorted { $0.node < $1.node }
-        let responding = centres.filter { $0.state == .alive || $0.state == .suspect }
-        if let first = responding.first {
-            let late = overdue(at: now)
-            let isReachable = responding.contains {
-                $0.state == .alive && !$0.isDoubtful && !late.contains($0.node)
-            }
-            return isReachable ? .reachable : .doubtful(first.node)
+            .compactMap { membership.member($0.node) }
+            .filter { $0.state != .left && $0.state != .revoked }.sorted { $0.node < $1.node }
+        let late = overdue(at: now)
+        func responds(_ member: Member) -> Bool {
+            member.state == .alive && !member.isDoubtful && !late.contains(member.node)
         }
-        let last = centres.filter { $0.state == .away }.max { $0.inStateSince < $1.inStateSince }
+        var doubtful: NodeID?
+        for centre in centres where centre.state != .away {
+            let isDirect = centre.isLinked || own.ticket.isCentral
+            let witnesses = isDirect ? [centre] : relays(to: centre, now)
+            if responds(centre), witnesses.contains(where: responds) { return .reachable }
+            if !witnesses.isEmpty { doubtful = doubtful ?? centre.node }
+        }
+        if let doubtful { return .doubtful(doubtful) }
+        let last = centres.max { $0.inStateSince < $1.inStateSince }
         return last.map { .unreachable($0.node) } ?? .unknown
+    }
+
+    /// The neighbours through which this server reaches a central server.
+    ///
+    /// A vouch outlives the link that brought it, and another site's server carries none of this
+    /// site's records. So a voucher counts only if it is a neighbour with a working WAN path, and
+    /// is linked with this server or still passes on the centre's reports.
+    private func relays(to centre: Member, _ now: Instant) -> [Member] {
+        let home = own.ticket.site
+        let isHeard =
+            reporting.book.all[centre.node]?.isFresh(now: now) == true
+            && links.values.contains { $0.site == home }
+        return centre.vouchers.compactMap { membership.member($0) }.filter {
+            $0.site == home && $0.presence?.wan != .broken && ($0.isLinked || isHeard)
+        }
     }
 }

@@ -24,7 +24,16 @@ package struct Holdings: Sendable {
 /// What a server says of itself comes from here, and what others say of themselves goes there.
 struct Reporting {
     var book: ReportBook
-    var host = HostState()
+    var host = HostState() {
+        didSet { if host.diskCondition != oldValue.diskCondition { isHostUnreported = true } }
+    }
+    /// Whether the disk's condition has changed since the last report.
+    var isHostUnreported = false
+    /// The store's latest answer, which a report repeats while the disk gives no newer one.
+    var store: (holdings: Holdings, isDamaged: Bool)?
+    /// When the TLS certificate expires, in seconds since 1970.
+    var certificateExpiry: UInt64?
+    var blocked = BlockedNeighbours()
     /// When a beacon was heard that another process sent under this node's key.
     var twinHeard: Instant?
     var ledger = DeliveryLedger()
@@ -43,20 +52,37 @@ extension Engine {
 
     // MARK: Speaking
 
+    /// Asks the store for its counts. A sick disk may never answer, so its report does not wait.
+    mutating func tickReports(_ now: Instant) {
+        let isDue = reporting.book.isLookDue(now: now)
+        if isDue { emit(.look) }
+        if reporting.isHostUnreported || (isDue && reporting.host.diskCondition != .working) {
+            publishReport(now)
+        }
+    }
+
     mutating func looked(_ holdings: Holdings, _ now: Instant) {
         if holdings.isDiskFull { gateway.uplink.storeFailed(now: now) }
         reporting.book.look(holdings.known, now: now)
         if let effect = takeUnsaved(now: now) { emit(effect) }
         let reported = reportedCounts(now)
         reporting.lag.observe(own: holdings.known, reported: reported, now: now)
+        let isDamaged = mendDamage(holdings, now)
+        reporting.store = (holdings, isDamaged)
+        publishReport(now)
+    }
+
+    private mutating func publishReport(_ now: Instant) {
+        let holdings = reporting.store?.holdings ?? Holdings()
+        let unlinked = unlinkedNeighbours
         var content = ServerReport.Content()
+        content.blockedNeighbour = reporting.blocked.observe(unlinked, now: now)?.short
+        content.certificateExpiry = reporting.certificateExpiry
         content.unsent = unsent(now: now).map { PendingRecords(sum: $0.values) }
         content.program = reporting.host.program
         content.wireVersion = LinkSpecification.versions.upperBound
         content.disk = reporting.host.disk
-        content.troubles = troubles(holdings, isDamaged: mendDamage(holdings, now), now)
-        if content.unsent?.isStalled == true { content.troubles.append(.unsent) }
-        if missing.values.contains(where: \.isStalled) { content.troubles.append(.behind) }
+        content.troubles = (hostTroubles(now) + meshTroubles(content, now)).sorted()
         // Of very many scopes those of other sites go first: each site knows its own.
         let home = Audience.site(own.ticket.site)
         let named = holdings.known.keys.sorted().filter { scope in
@@ -65,8 +91,9 @@ extension Engine {
         }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes)
         content.known = holdings.known.filter { named.contains($0.key) }
         content.isWhole =
-            content.known.count
-            == holdings.known.keys.count { !fleet.withdraws($0, from: own.ticket) }
+            reporting.store != nil
+            && content.known.count
+                == holdings.known.keys.count { !fleet.withdraws($0, from: own.ticket) }
         let incarnation = membership.presence.version.incarnation
         if let report = reporting.book.speak(
             content, as: membership.identity, incarnation: incarnation,
@@ -74,28 +101,64 @@ extension Engine {
         {
             pass(report, from: nil, now)
         }
+        if reporting.book.own?.report.content.troubles == content.troubles {
+            reporting.isHostUnreported = false
+        }
     }
 
-    private func troubles(
-        _ holdings: Holdings, isDamaged: Bool, _ now: Instant
-    ) -> [ServerReport.Trouble] {
+    private func hostTroubles(_ now: Instant) -> [ServerReport.Trouble] {
         var troubles: [ServerReport.Trouble] = []
-        if holdings.isDiskFull {
+        switch reporting.host.diskCondition {
+        case .working: break
+        case .stalled: troubles.append(.diskStalled)
+        case .readOnly: troubles.append(.diskReadOnly)
+        }
+        if reporting.store?.holdings.isDiskFull == true {
             troubles.append(.diskFull)
         } else if let disk = reporting.host.disk, disk.free < disk.total / Self.lowDiskPart {
             troubles.append(.diskLow)
         }
+        if reporting.store?.isDamaged == true { troubles.append(.damaged) }
         if clockError != nil { troubles.append(.clockWrong) }
-        if isDamaged { troubles.append(.damaged) }
+        if let expiry = reporting.certificateExpiry, let wall = clock.wall(now: now) {
+            // Clients judge the certificate by their own clocks, so a wrong one here is corrected.
+            let time = Duration.milliseconds(wall) + (clockError ?? .zero)
+            let left = Duration.seconds(expiry) - time
+            if left < ReportTuning.certificateWarning {
+                troubles.append(left < .zero ? .certificateExpired : .certificateExpiring)
+            }
+        }
+        return troubles
+    }
+
+    private func meshTroubles(
+        _ content: ServerReport.Content, _ now: Instant
+    ) -> [ServerReport.Trouble] {
+        var troubles: [ServerReport.Trouble] = []
         if hasTwin(now) { troubles.append(.copied) }
+        if content.unsent?.isStalled == true { troubles.append(.unsent) }
+        if missing.values.contains(where: \.isStalled) { troubles.append(.behind) }
+        if content.blockedNeighbour != nil { troubles.append(.linkBlocked) }
         let isSilent = dials.known.contains {
             $0.rung == .seed && $0.failures >= Self.seedFailuresMax
         }
-        // Who leaves the site's lines to another does not learn that a seed answers again.
-        if isSilent, membership.gateway == own.node, !centreReach(now: now).hasPath {
+        // A server that leaves the WAN to its gateway does not learn that a seed answers again.
+        if isSilent, membership.gateway == own.node,
+            centreReach(now: now).needsSeed(
+                isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)
+        {
             troubles.append(.seedSilent)
         }
         return troubles
+    }
+
+    /// Servers of this site that are alive and should be linked, but cannot be dialled.
+    private var unlinkedNeighbours: [NodeID] {
+        dials.known.filter { $0.lastFailure?.cause == .unreachable }.compactMap(\.node).filter {
+            guard let member = membership.member($0) else { return false }
+            return member.site == own.ticket.site && member.state == .alive && !member.isLinked
+                && membership.isNeighbour($0)
+        }
     }
 
     /// The effect that stores new reports and confirmations for the next start, if any are due.

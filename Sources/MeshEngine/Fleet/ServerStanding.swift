@@ -28,7 +28,7 @@ package struct ServerStanding: Sendable {
     package var state: Member.State
     /// Since when it is in that state; for one that was gone before this process began, since it
     /// was heard last.
-    package let inStateFor: Duration?
+    package var inStateFor: Duration?
     /// What it lacks.
     package let lack: Lack?
     /// What it says is wrong; empty where its report is too old.
@@ -37,6 +37,8 @@ package struct ServerStanding: Sendable {
     package let report: ServerReport.Content?
     /// How old that is.
     package let reportAge: Duration?
+    /// Whether the report is recent enough to describe the server now.
+    package let isReportFresh: Bool
 
     /// Weighs what is known of a server.
     ///
@@ -59,12 +61,15 @@ package struct ServerStanding: Sendable {
         report = entry?.report.content
         reportAge = entry.map { max(.zero, now.since($0.said)) }
         let isFresh = entry?.isFresh(now: now) ?? false
+        isReportFresh = isFresh
         troubles = isFresh ? entry?.report.content.troubles ?? [] : []
         let since = member?.inStateSince ?? peer?.since
         let wasHeard = member?.presence != nil || peer != nil
         inStateFor =
             state == .away && !wasHeard ? reportAge : since.map { max(.zero, now.since($0)) }
-        let isStuck = troubles.contains(.behind) || troubles.contains(.diskFull)
+        let isStuck = troubles.contains {
+            [.behind, .diskFull, .diskStalled, .diskReadOnly].contains($0)
+        }
         if peer != nil, isStuck, let reported = entry.flatMap({ Self.lack($0, now) }) {
             // It may have refused what the link counts as sent.
             lack = reported
@@ -105,6 +110,7 @@ package struct ServerStanding: Sendable {
         (self.name, self.site, self.state) = (name, site, state)
         (self.inStateFor, self.lack, self.troubles) = (inStateFor, lack, troubles)
         (self.report, reportAge) = (report, report.map { _ in .zero })
+        isReportFresh = report != nil
     }
 
     /// How the server is that looks: it is there, and lacks nothing of what it has.
@@ -118,106 +124,10 @@ package struct ServerStanding: Sendable {
         content?.unsent = unsent
         report = content
         troubles = report?.troubles ?? []
-        reportAge = .zero
+        (reportAge, isReportFresh) = (.zero, true)
     }
 
     private static func lack(_ entry: ReportBook.Entry, _ now: Instant) -> Lack? {
         entry.lacked.map { Lack(count: $0, age: max(.zero, now.since(entry.said))) }
-    }
-}
-
-/// How a site is: what an operator of hundreds reads first.
-package struct SiteStanding: Sendable {
-    /// The worst that is so, in the order in which it should be looked at.
-    package enum Verdict: String, Comparable, Sendable {
-        /// No server of it is heard.
-        case dark
-        /// Some of its servers are not heard.
-        case partly
-        /// A server says that something is wrong with it.
-        case troubled
-        /// A server has lacked records for longer than comparisons take.
-        case behind
-        /// A server has sent no current report, or has just stopped responding.
-        case unknown
-        /// None of that.
-        case well
-
-        private var rank: Int {
-            switch self {
-            case .dark: 0
-            case .partly: 1
-            case .troubled: 2
-            case .behind: 3
-            case .unknown: 4
-            case .well: 5
-            }
-        }
-
-        /// Worse is less.
-        package static func < (lhs: Verdict, rhs: Verdict) -> Bool { lhs.rank < rhs.rank }
-    }
-
-    /// How many records a server may lack without being behind: some are always on their way.
-    package static let lackUsual: UInt64 = 100
-
-    /// The site.
-    package let site: String
-    /// Its servers, but for those that left or were revoked, by name.
-    package let servers: [ServerStanding]
-    /// The worst that is so.
-    package let verdict: Verdict
-    /// Since when it is dark, or partly; nil otherwise.
-    package let inVerdictFor: Duration?
-
-    /// Sums up the servers of a site; nil where none is left.
-    package init?(_ site: String, _ all: [ServerStanding]) {
-        let servers = all.filter { $0.state != .left && $0.state != .revoked }
-        guard !servers.isEmpty else { return nil }
-        self.site = site
-        self.servers = servers.sorted { $0.name < $1.name }
-        let gone = servers.filter { $0.state == .away }
-        if gone.count == servers.count {
-            verdict = .dark
-            // It was dark once the last of them was gone.
-            inVerdictFor = gone.compactMap(\.inStateFor).min()
-        } else if !gone.isEmpty {
-            verdict = .partly
-            inVerdictFor = gone.compactMap(\.inStateFor).max()
-        } else {
-            inVerdictFor = nil
-            verdict =
-                if servers.contains(where: { !$0.troubles.allSatisfy(\.isAboutProgress) }) {
-                    .troubled
-                } else if servers.contains(where: {
-                    !$0.troubles.isEmpty || ($0.lack?.count ?? 0) > Self.lackUsual
-                }) {
-                    .behind
-                } else if servers.contains(where: { $0.lack == nil || $0.state == .suspect }) {
-                    .unknown
-                } else {
-                    .well
-                }
-        }
-    }
-
-    /// The most that a server of it lacks; nil where one does not say.
-    package var lack: Lack? {
-        let all = servers.map(\.lack)
-        guard !all.contains(nil) else { return nil }
-        return all.compactMap(\.self).max { $0.count < $1.count }
-    }
-
-    /// The largest count and the greatest age of unsent records that its servers report.
-    package var unsent: PendingRecords? {
-        let all = servers.compactMap(\.unsent)
-        guard let count = all.map(\.count).max(), let age = all.map(\.age).max() else { return nil }
-        return PendingRecords(count: count, age: age)
-    }
-
-    /// All sites, those with trouble first.
-    package static func all(_ servers: [ServerStanding]) -> [SiteStanding] {
-        Dictionary(grouping: servers, by: \.site).compactMap { SiteStanding($0.key, $0.value) }
-            .sorted { $0.verdict != $1.verdict ? $0.verdict < $1.verdict : $0.site < $1.site }
     }
 }

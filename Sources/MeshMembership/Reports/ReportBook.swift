@@ -25,6 +25,8 @@ package enum ReportTuning {
     package static let meteredBusyInterval = Duration.seconds(60)
     package static let meteredQuietInterval = Duration.seconds(900)
     package static let meteredFreshness = Duration.seconds(2000)
+    /// How long before its expiry a TLS certificate is reported.
+    package static let certificateWarning = Duration.seconds(30 * 86_400)
 }
 
 /// What servers say of themselves: the newest report of each, when it was said, and what its server
@@ -126,7 +128,8 @@ package struct ReportBook: Sendable {
             let isDue =
                 said.troubles != content.troubles || age >= ReportTuning.quietInterval
                 || (age >= ReportTuning.busyInterval && !said.hasSameCounts(as: content))
-            guard isDue else { return nil }
+            // Peers drop a report that follows within `pause`, and transit shortens the gap.
+            guard isDue, now.since(own.at) >= ReportTuning.pause * 2 else { return nil }
         }
         version = max(version, Presence.Version(incarnation: incarnation, counter: 0)).next
         let report = ServerReport(

@@ -32,13 +32,21 @@ package struct ServerReport: Hashable, Sendable {
         package static let unsent = Trouble(rawValue: 7)
         /// It has lacked records of other servers for too long.
         package static let behind = Trouble(rawValue: 8)
+        /// A disk operation has exceeded its deadline and has not returned.
+        package static let diskStalled = Trouble(rawValue: 9)
+        /// Its file system refuses every write.
+        package static let diskReadOnly = Trouble(rawValue: 10)
+        /// Its TLS certificate expires within `ReportTuning.certificateWarning`.
+        package static let certificateExpiring = Trouble(rawValue: 11)
+        /// Its TLS certificate has expired.
+        package static let certificateExpired = Trouble(rawValue: 12)
+        /// It cannot connect to `Content.blockedNeighbour`.
+        package static let linkBlocked = Trouble(rawValue: 13)
         /// All that this program knows.
         package static let all: [Trouble] = [
             diskFull, diskLow, clockWrong, damaged, copied, seedSilent, unsent, behind,
+            diskStalled, diskReadOnly, certificateExpiring, certificateExpired, linkBlocked,
         ]
-
-        /// Whether it describes stuck replication rather than a fault of the server.
-        package var isAboutProgress: Bool { self == .unsent || self == .behind }
 
         /// In the order of their numbers.
         package static func < (lhs: Trouble, rhs: Trouble) -> Bool { lhs.rawValue < rhs.rawValue }
@@ -74,6 +82,10 @@ package struct ServerReport: Hashable, Sendable {
         package var unsent: PendingRecords?
         /// The highest wire version that the server supports; nil before wire version 3.
         package var wireVersion: UInt8?
+        /// When its TLS certificate expires, in seconds since 1970; nil without TLS.
+        package var certificateExpiry: UInt64?
+        /// A server of its site that answers datagrams but accepts no connection.
+        package var blockedNeighbour: ShortID?
 
         /// Nothing is known, and nothing is wrong.
         package init() {}
@@ -86,9 +98,11 @@ package struct ServerReport: Hashable, Sendable {
 
     /// Most scopes that a report names: a central server has those of all sites.
     package static let scopesMax = 64
-    /// Entries of the scope list that carry `unsent` and `wireVersion`. Released servers reject
-    /// any added field, but relay these and ignore them like every reserved scope.
-    package static let reservedScopes = 3
+    /// Entries of the scope list that carry the optional fields. Released servers reject any
+    /// added field, but relay these and ignore them like every reserved scope.
+    package static let reservedScopes = 5
+    private static let tls = Scope(namespace: "_tls", audience: .all)
+    private static let blocked = Scope(namespace: "_blocked", audience: .all)
     private static let wire = Scope(namespace: "_wire", audience: .all)
     private static let unsentCount = Scope(namespace: "_unsent", audience: .all)
     private static let unsentSeconds = Scope(namespace: "_unsent-age", audience: .all)
@@ -132,6 +146,8 @@ package struct ServerReport: Hashable, Sendable {
             counts[unsentSeconds] = UInt64(UInt32(clamping: unsent.age.components.seconds))
         }
         counts[wire] = content.wireVersion.map(UInt64.init)
+        if let expiry = content.certificateExpiry { counts[tls] = expiry }
+        if let neighbour = content.blockedNeighbour { counts[blocked] = neighbour }
         writer.count(counts.count)
         for (scope, count) in counts.sorted(by: { $0.key < $1.key }) {
             writer.scope(scope)
@@ -180,6 +196,8 @@ package struct ServerReport: Hashable, Sendable {
             content.wireVersion = version
             content.known[Self.wire] = nil
         }
+        content.certificateExpiry = content.known.removeValue(forKey: Self.tls)
+        content.blockedNeighbour = content.known.removeValue(forKey: Self.blocked)
         self.content = content
         signature = try reader.signature()
         try reader.finish()
