@@ -7,35 +7,39 @@ internal import MeshMembership
 
 /// Finds the first cause that keeps a server, a scope or an address from being in sync.
 ///
-/// The result is `inSync` or `relayed` only if no user records are known to be stuck.
+/// It selects from the assessment, and adds the reasons that only matter to the one subject.
 package struct Diagnosis {
-    /// A clock difference up to this is not reported.
-    private static let clockTolerance = Duration.seconds(120)
+    private let assessment: Assessment
+    private var facts: HealthFacts { assessment.facts }
 
-    private let facts: HealthFacts
+    /// Creates a diagnosis from the assessment that this server has made.
+    package init(_ assessment: Assessment) { self.assessment = assessment }
 
-    /// Creates a diagnosis from the facts of this server.
-    package init(_ facts: HealthFacts) { self.facts = facts }
+    /// A fault of this server, which is the first cause for every subject.
+    package var ownFault: HealthIssue? { assessment.local.faults.first }
 
     /// - Parameter sharesRecords: false if its certificate grants none of the records held here.
     package func server(_ server: ServerFacts, sharesRecords: Bool) -> HealthIssue {
-        if let fault = Health.faults(facts).first { return fault }
-        if server.id == facts.own.id { return stall() ?? HealthIssue(.inSync, server.name) }
+        if let ownFault { return ownFault }
+        if server.id == facts.own.id {
+            return stall() ?? assessment.own.issues.first ?? HealthIssue(.inSync, server.name)
+        }
         switch server.standing.state {
-        case .revoked: return Health.revocation(of: server)
+        case .revoked: return HealthIssue(revocationOf: server)
         case .left: return HealthIssue(.left, server.name)
         case .alive, .suspect, .away: break
         }
-        if server.path == .absent { return unlinked(server) }
-        if let issue = Health.absence(of: server.standing) { return issue }
-        if let issue = Health.stalls(of: server.standing).first { return issue }
+        let health = assessment.health(of: server)
+        let first = health.issues.first { !(server.isLinked && $0.code == .notObserved) }
+        if server.path == .absent || health.standing.state == .away {
+            if let first, first.code == .locked { return first }
+            return dialFailure(of: server) ?? first ?? HealthIssue(.notDialled, server.name)
+        }
+        if server.isLinked, !sharesRecords { return HealthIssue(.noGrant, server.name) }
+        if let first { return first }
         if case .relay(let gateway) = server.path {
             let via: HealthIssue.Value? = gateway.map { .text($0) }
             return stall() ?? HealthIssue(.relayed, server.name, with: [.servers: via])
-        }
-        if !sharesRecords { return HealthIssue(.noGrant, server.name) }
-        if let offset = server.clockOffset, max(offset, .zero - offset) > Self.clockTolerance {
-            return HealthIssue(.clockWrong, server.name, with: [.seconds: .seconds(offset)])
         }
         return lag(of: server) ?? stall() ?? inSync(server.name, with: [server])
     }
@@ -47,19 +51,27 @@ package struct Diagnosis {
             return HealthIssue(.noGrant, name, with: [.servers: .text(facts.own.name)])
         }
         guard hasPolicy else { return HealthIssue(.policyUnknown, name) }
-        if let fault = Health.faults(facts).first { return fault }
-        if let stall = stall(in: scope) { return stall }
-        let others = facts.peers.filter {
-            replicas.contains($0.id) && $0.isMember && ($0.isLinked || facts.observes($0))
-        }
+        return ownFault ?? stall(in: scope)
+            ?? records(name, at: facts.peers.filter { replicas.contains($0.id) })
+    }
+
+    /// Diagnoses a namespace that has one scope for each site, from the centre.
+    package func everySite(of namespace: String) -> HealthIssue {
+        ownFault ?? stall() ?? records(namespace, at: facts.peers)
+    }
+
+    private func records(_ name: String, at replicas: [ServerFacts]) -> HealthIssue {
+        let others = replicas.filter { $0.isMember && ($0.isLinked || facts.observes($0)) }
+        let issues = others.lazy.filter(facts.observes).flatMap { assessment.health(of: $0).issues }
         let linked = others.filter(\.isLinked)
-        guard !linked.isEmpty else { return HealthIssue(.noReplica, name) }
-        for replica in others {
-            let standing = replica.standing
-            if let issue = Health.absence(of: standing) ?? Health.stalls(of: standing).first {
-                return issue
-            }
+        guard !linked.isEmpty else {
+            return issues.first { $0.code == .locked || $0.code == .linkBlocked }
+                ?? HealthIssue(.noReplica, name)
         }
+        let cause = issues.first {
+            [.link, .records].contains($0.code.check) || $0.code.stopsWrites || $0.code == .locked
+        }
+        if let cause { return cause }
         let worst = linked.compactMap(lag).max { $0.number(.count) ?? 0 < $1.number(.count) ?? 0 }
         return worst ?? inSync(name, with: linked)
     }
@@ -73,11 +85,11 @@ package struct Diagnosis {
     }
 
     private func stall(in scope: Scope? = nil) -> HealthIssue? {
-        Health.partition(facts, isStrict: true) ?? Health.stalls(facts, in: scope).first
+        assessment.local.partition(isStrict: true) ?? assessment.local.stalls(in: scope).first
     }
 
     private func lag(of server: ServerFacts) -> HealthIssue? {
-        if server.standing.lack?.count ?? 0 > 0 { return Health.lag(of: server.standing) }
+        if server.standing.lack?.count ?? 0 > 0 { return HealthIssue(lagOf: server.standing) }
         return server.syncAge == nil ? HealthIssue(.syncPending, server.name) : nil
     }
 
@@ -86,12 +98,11 @@ package struct Diagnosis {
         return HealthIssue(.inSync, subject, with: [.count: .count(peers.count), .seconds: age])
     }
 
-    private func unlinked(_ server: ServerFacts) -> HealthIssue {
+    private func dialFailure(of server: ServerFacts) -> HealthIssue? {
         let failed = facts.addresses.filter { $0.node == server.id && $0.failures > 0 }
         // A refusal says more than a timeout.
         let worst = failed.first { $0.lastFailure?.cause != .unreachable } ?? failed.first
         return worst.flatMap { Self.failure(of: $0, subject: server.name) }
-            ?? Health.absence(of: server.standing) ?? HealthIssue(.notDialled, server.name)
     }
 
     private static func failure(of address: AddressFacts, subject: String) -> HealthIssue? {

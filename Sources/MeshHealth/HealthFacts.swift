@@ -33,6 +33,12 @@ package struct ServerFacts: Sendable {
     package var runsAfterReplacement = false
     /// The reason that its revocation gives.
     package var revocationReason: String?
+    /// Whether it was revoked in the last weeks, other than by closing its site.
+    package var wasRevokedRecently = false
+    /// The requests for its storage key that await an operator, one for each address.
+    package var keyRequests: [(address: String, age: Duration)] = []
+    /// The port of its links.
+    package var port: UInt16?
 
     /// Creates the facts of a server that is not linked.
     package init(id: NodeID, standing: ServerStanding) { (self.id, self.standing) = (id, standing) }
@@ -79,6 +85,12 @@ package struct AddressFacts: Sendable {
 package struct HealthFacts: Sendable {
     /// This server.
     package var own: ServerFacts
+    /// The moment, on this host's monotonic clock.
+    package var now = Instant(nanoseconds: 0)
+    /// The same in seconds since 1970.
+    package var wallSeconds: UInt64 = 0
+    /// The content channels.
+    package var content = ContentFacts()
     /// Every other known server.
     package var peers: [ServerFacts] = []
     /// Whether the centre is reachable.
@@ -105,8 +117,6 @@ package struct HealthFacts: Sendable {
     package var unapprovedFingerprint: String?
     /// Servers that asked here for approval.
     package var unapproved: [(name: String, address: String)] = []
-    /// Servers that asked here for their storage key.
-    package var locked: [(name: String, address: String)] = []
     /// How many neighbours hold this server's storage key, while no central server does.
     package var keyHoldersWithoutCentre: Int?
     /// Pairs of servers that joined with one ticket.
@@ -123,8 +133,14 @@ package struct HealthFacts: Sendable {
 
     func peer(_ id: NodeID) -> ServerFacts? { peers.first { $0.id == id } }
 
+    var hasLinks: Bool { peers.contains(where: \.isLinked) }
+
+    var hasMembers: Bool { peers.contains(where: \.isMember) }
+
+    func isNeighbour(_ peer: ServerFacts) -> Bool { peer.standing.site == own.standing.site }
+
     /// Whether gossip tells this server about `peer`. A site hears nothing of other sites.
-    func observes(_ peer: ServerFacts) -> Bool {
-        own.isCentral || peer.isCentral || peer.standing.site == own.standing.site
+    package func observes(_ peer: ServerFacts) -> Bool {
+        own.isCentral || peer.isCentral || isNeighbour(peer)
     }
 }

@@ -14,12 +14,23 @@ package struct HealthIssue: Hashable, Sendable {
         case noPeers = "no_peers"
         case seedSilent = "seed_silent"
         case away, suspect, silent
+        case syncPending = "sync_pending"
+        case linkBlocked = "link_blocked"
+        case siteVacant = "site_vacant"
+        // Content.
+        case contentBehind = "content_behind"
+        case contentFailed = "content_failed"
         // Storage and host.
         case diskFull = "disk_full"
         case diskLow = "disk_low"
+        case diskStalled = "disk_stalled"
+        case diskReadOnly = "disk_read_only"
         case damaged
         case databaseRebuilt = "database_rebuilt"
         case clockWrong = "clock_wrong"
+        case certificateExpiring = "certificate_expiring"
+        case certificateExpired = "certificate_expired"
+        case versionIncompatible = "version_incompatible"
         case unknownTrouble = "unknown_trouble"
         // Identity.
         case revoked, locked, replaced, copied, forked
@@ -37,7 +48,7 @@ package struct HealthIssue: Hashable, Sendable {
         // Only as the result of a diagnosis.
         case inSync = "in_sync"
         case relayed, left
-        case syncPending = "sync_pending"
+        case notObserved = "not_observed"
         case dialFailed = "dial_failed"
         case notDialled = "not_dialled"
         case noGrant = "no_grant"
@@ -48,7 +59,7 @@ package struct HealthIssue: Hashable, Sendable {
     /// The name of a parameter. Raw values are part of the API.
     package enum Parameter: String, CaseIterable, Sendable {
         case address, cause, count, fingerprint, first, free, path, rate, reason, second, seconds
-        case servers, total
+        case servers, total, active, channel, port, release
     }
 
     /// The value of a parameter.
@@ -108,6 +119,11 @@ extension ServerReport.Trouble {
         case .seedSilent: .seedSilent
         case .unsent: .unsent
         case .behind: .behind
+        case .diskStalled: .diskStalled
+        case .diskReadOnly: .diskReadOnly
+        case .certificateExpiring: .certificateExpiring
+        case .certificateExpired: .certificateExpired
+        case .linkBlocked: .linkBlocked
         default: nil
         }
     }

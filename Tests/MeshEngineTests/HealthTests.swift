@@ -2,12 +2,12 @@
 
 import MeshCore
 import MeshDiscovery
-import MeshHealth
 import MeshMembership
 import MeshTesting
 import Testing
 
 @testable import MeshEngine
+@testable import MeshHealth
 
 private let orders = Scope("orders@site/s1")!
 private let menu = Scope("menu@all")!
@@ -16,13 +16,13 @@ private let inTransit = PendingRecords(count: 20, age: .seconds(1))
 
 private func server(
     _ name: String, _ state: Member.State = .alive, lacks: UInt64? = 0,
-    reports troubles: [ServerReport.Trouble] = []
+    reports troubles: [ServerReport.Trouble] = [], since: Int = 30
 ) -> ServerFacts {
     let isCentral = name == "centre"
     var report = ServerReport.Content()
     report.unsent = troubles.contains(.unsent) ? stuck : .zero
     let standing = ServerStanding(
-        name: name, site: isCentral ? "hq" : "s1", state: state, inStateFor: .seconds(30),
+        name: name, site: isCentral ? "hq" : "s1", state: state, inStateFor: .seconds(since),
         lack: lacks.map { Lack(count: $0, age: .zero) }, troubles: troubles, report: report)
     var facts = ServerFacts(id: TestMesh.bytes(1, name.utf8.first ?? 0), standing: standing)
     facts.isCentral = isCentral
@@ -65,8 +65,16 @@ extension HealthFacts {
     }
 
     fileprivate func why(_ scope: Scope) -> HealthIssue {
-        Diagnosis(self).scope(scope, replicas: Set([own.id] + peers.map(\.id)), hasPolicy: true)
+        Diagnosis(Assessment(self)).scope(
+            scope, replicas: Set([own.id] + peers.map(\.id)), hasPolicy: true)
     }
+}
+
+/// The site s1 as the centre assesses it.
+private func shop(_ servers: [ServerFacts]) -> SiteHealth? {
+    var facts = HealthFacts(own: server("centre"))
+    facts.peers = servers
+    return Assessment(facts).sites.first { $0.site == "s1" }
 }
 
 private let replicationCases: [Case] = [
@@ -76,7 +84,7 @@ private let replicationCases: [Case] = [
     Case("stuck in another scope", issues: [.unsent], why: .inSync) { $0.unsent = [menu: stuck] },
     Case("missing records", issues: [.behind], why: .behind) { $0.missing = [orders: stuck] },
     Case("partition", issues: [.centreUnreachable], why: .centreUnreachable) { $0.partition() },
-    Case("centre just went quiet", issues: [], why: .centreUnreachable) {
+    Case("centre just went quiet", issues: [.suspect], why: .centreUnreachable) {
         $0.centre = .doubtful($0.peers[1].id)
     },
     Case("outdated seed", issues: [], why: .inSync) { $0.addresses = [seed(failures: 9)] },
@@ -92,6 +100,12 @@ private let replicationCases: [Case] = [
     },
     Case("full centre", issues: [], why: .diskFull) {
         $0.peers[1] = server("centre", reports: [.diskFull])
+    },
+    Case("neighbour's stuck writes", issues: [.unsent], why: .unsent) {
+        $0.peers[0] = server("b", reports: [.unsent])
+    },
+    Case("no evidence", issues: [.syncPending], why: .syncPending) {
+        $0.peers[0] = server("b", lacks: nil)
     },
     Case("no first sync", issues: [], why: .syncPending) { $0.peers[0].syncAge = nil },
     Case("lone site server", issues: [.noPeers], why: .noReplica) { $0.peers = [] },
@@ -113,9 +127,29 @@ private let localCases: [Case] = [
     Case("cloned", issues: [.copied, .forked], why: .inSync) {
         ($0.isCopied, $0.forked) = (true, ["s1/a"])
     },
-    Case("keys", issues: [.approvalPending, .locked, .keyNotEscrowed], why: .inSync) {
+    Case("stalled disk", issues: [.diskStalled], why: .diskStalled) {
+        $0.own = server("a", reports: [.diskStalled])
+    },
+    Case("read-only neighbour", issues: [.diskReadOnly], why: .diskReadOnly) {
+        $0.peers[0] = server("b", reports: [.diskReadOnly])
+    },
+    Case("expired certificate", issues: [.certificateExpired], why: .inSync) {
+        $0.own = server("a", reports: [.certificateExpired])
+    },
+    Case("own clock against all", issues: [.clockWrong], why: .clockWrong) {
+        $0.clockError = .seconds(-9000)
+        for index in 0...1 { $0.peers[index].clockOffset = .seconds(9000) }
+    },
+    Case("neighbour's clock", issues: [.clockWrong], why: .inSync) {
+        ($0.peers[0].clockOffset, $0.peers[1].clockOffset) = (.seconds(9000), .zero)
+    },
+    Case("key from a neighbour", issues: [], why: .inSync) {
+        $0.peers[0].keyRequests = [("h", .seconds(60))]
+    },
+    Case("keys", issues: [.keyNotEscrowed, .locked, .approvalPending], why: .locked) {
         $0.unapproved = [("s1/c", "h")]
-        $0.locked = [("s1/d", "h")]
+        $0.peers[0] = server("b", .away)
+        $0.peers[0].keyRequests = [("h", .seconds(3))]
         $0.keyHoldersWithoutCentre = 1
     },
 ]
@@ -123,16 +157,19 @@ private let localCases: [Case] = [
 @Suite struct `Health rules` {
     @Test(arguments: replicationCases + localCases)
     fileprivate func `find the issues and the first cause`(_ example: Case) {
-        #expect(Health.issues(example.facts).map(\.code) == example.issues)
+        #expect(Assessment(example.facts).siteIssues.map(\.code) == example.issues)
         #expect(example.facts.why(orders).code == example.why)
     }
 
-    @Test(arguments: replicationCases.filter { [.unsent, .centreUnreachable].contains($0.why) })
+    @Test(
+        arguments: replicationCases.filter {
+            $0.facts.unsent?[orders] == stuck || $0.why == .centreUnreachable
+        })
     fileprivate func `call no server in sync while writes are stuck`(_ example: Case) {
         var relayed = server("c")
         relayed.path = .relay("b")
         for subject in [example.facts.own, server("b"), relayed] {
-            let cause = Diagnosis(example.facts).server(subject, sharesRecords: true)
+            let cause = Diagnosis(Assessment(example.facts)).server(subject, sharesRecords: true)
             #expect(cause.code == example.why, "\(subject.name)")
         }
     }
@@ -142,7 +179,7 @@ private let localCases: [Case] = [
         facts.unsent = [orders: stuck, menu: inTransit]
         let expected = HealthIssue(
             .unsent, "s1/a", with: [.count: .number(40), .seconds: .number(60)])
-        #expect(Health.issues(facts) == [expected])
+        #expect(Assessment(facts).siteIssues == [expected])
     }
 
     @Test func `prefer a refusal to a timeout as the reason for a missing link`() {
@@ -152,20 +189,52 @@ private let localCases: [Case] = [
         (timeout.node, refusal.node) = (peer.id, peer.id)
         var facts = replicationCases[0].facts
         facts.addresses = [timeout, refusal]
-        #expect(Diagnosis(facts).server(peer, sharesRecords: true).text(.cause) == "wrong_mesh")
+        #expect(
+            Diagnosis(Assessment(facts)).server(peer, sharesRecords: true).text(.cause)
+                == "wrong_mesh")
     }
 
     @Test func `show a site as behind while one of its servers reports stuck records`() throws {
         let servers = [server("a", reports: [.unsent]), server("b", reports: [.behind])]
-        let site = try #require(SiteStanding("s1", servers.map(\.standing)))
+        let site = try #require(shop(servers))
         #expect(site.verdict == .behind && site.unsent == stuck)
-        #expect(Health.issues(of: site).map(\.code) == [.unsent, .behind])
+        #expect(site.issues.map(\.code) == [.unsent, .behind])
     }
 
     @Test func `claim nothing about the unsent writes of an offline site`() throws {
-        let site = try #require(SiteStanding("s1", ["a", "b"].map { server($0, .away).standing }))
+        let site = try #require(shop(["a", "b"].map { server($0, .away) }))
         #expect(site.unsent == nil)
-        #expect(Health.issues(of: site).map(\.subject) == ["s1/a"])
+        #expect(site.issues.map(\.subject) == ["s1/a"])
+    }
+
+    @Test func `give a site the worst state of its servers`() {
+        func verdict(_ servers: ServerFacts...) -> SiteHealth.Verdict? { shop(servers)?.verdict }
+        var lagging = server("a", lacks: 5000)
+        #expect(verdict(lagging) == .well)
+        lagging.syncAge = .seconds(20)
+        #expect(verdict(server("a"), server("b", lacks: 20)) == .well)
+        #expect(verdict(server("a"), server("b", lacks: nil)) == .unknown)
+        #expect(verdict(lagging, server("b", lacks: nil)) == .behind)
+        #expect(verdict(lagging, server("b", reports: [.diskLow])) == .troubled)
+        #expect(verdict(server("a", .away), server("b", reports: [.diskLow])) == .partly)
+        #expect(verdict(server("a", .away), server("b", .away)) == .dark)
+        #expect(verdict(server("a", .away), server("b", .left)) == .dark)
+        #expect(verdict(server("a", .left)) == nil)
+    }
+
+    @Test func `call a site dark since the last of its servers was heard`() {
+        let site = shop([server("a", .away, since: 9000), server("b", .away, since: 60)])
+        #expect(site?.inVerdictFor == .seconds(60))
+    }
+
+    @Test func `call no check ok without a report`() {
+        var silent = server("b")
+        silent.standing = ServerStanding(
+            name: "b", site: "s1", state: .alive, inStateFor: nil, lack: Lack(count: 0, age: .zero),
+            troubles: [])
+        let health = Assessment(replicationCases[0].facts).health(of: silent)
+        #expect(health.state == .unknown && health.issues.map(\.code) == [.silent])
+        #expect(HealthCheck.allCases.filter { health[$0] == .ok } == [.link])
     }
 
     @Test func `report blocked multicast once for both address families`() {

@@ -12,12 +12,12 @@ groups:
         expr: max by (site) (mesh_site_servers_alive) == 0
         for: 5m
         labels: {severity: critical}
-        annotations: {summary: "No server of {{ $labels.site }} is heard (meshctl sites {{ $labels.site }})"}
+        annotations: {summary: "No server of {{ $labels.site }} is reachable (meshctl sites {{ $labels.site }})"}
       - alert: HoldfastServerGone
         expr: max by (site) (mesh_site_servers_alive) < max by (site) (mesh_site_servers) and max by (site) (mesh_site_servers_alive) > 0
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "A server of {{ $labels.site }} is not heard (meshctl sites {{ $labels.site }})"}
+        annotations: {summary: "A server of {{ $labels.site }} is unreachable (meshctl sites {{ $labels.site }})"}
       - alert: HoldfastSiteBehind
         expr: min by (site) (mesh_site_behind_records) > 1000
         for: 15m
@@ -28,6 +28,11 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Something is wrong at {{ $labels.site }} (meshctl sites {{ $labels.site }})"}
+      - alert: HoldfastCertificateExpiry
+        expr: min by (site) (mesh_site_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "A TLS certificate of {{ $labels.site }} expires within 30 days (meshctl sites {{ $labels.site }})"}
       - alert: HoldfastVersionsDiffer
         expr: max by (site) (mesh_site_versions) > 1
         for: 1d
@@ -37,7 +42,7 @@ groups:
         expr: mesh_ready == 0
         for: 5m
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.instance }} does not serve apps well (curl http://{{ $labels.instance }}/readyz)"}
+        annotations: {summary: "{{ $labels.instance }} is not ready (curl http://{{ $labels.instance }}/readyz)"}
       - alert: HoldfastTrouble
         expr: mesh_trouble == 1
         for: 5m
@@ -67,4 +72,4 @@ groups:
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(mesh_http_request_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "One of a hundred requests at {{ $labels.instance }} takes longer than {{ $value }} s"}
+        annotations: {summary: "The 99th percentile of request time at {{ $labels.instance }} is {{ $value }} s"}

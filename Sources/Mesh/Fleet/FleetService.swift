@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshAPI
-internal import MeshContent
 internal import MeshCore
 internal import MeshEngine
 internal import MeshHealth
@@ -22,8 +21,11 @@ public struct FleetService: Sendable {
         FleetService(node: node, sharedSurvey: SharedSurvey(of: node))
     }
 
-    private func survey() async throws -> FleetSurvey {
-        if let sharedSurvey { try await sharedSurvey.value } else { try await FleetSurvey(node) }
+    /// The source of the facts that the engine does not have.
+    package var monitor: HealthMonitor { HealthMonitor(node: node) }
+
+    private func survey() async throws -> HealthSurvey {
+        if let sharedSurvey { try await sharedSurvey.value } else { try await HealthSurvey(node) }
     }
 
     /// The node's replication state and health issues. The node must be running.
@@ -33,10 +35,12 @@ public struct FleetService: Sendable {
 
     /// The response of `/v1/status`.
     package func statusView() async throws -> StatusView {
-        let survey = try await survey()
-        let (facts, snapshot, store) = (try survey.facts(), survey.snapshot, node.store)
+        let scopes = try await monitor.scopes()
+        let health = try await survey()
+        let (survey, assessment) = (health.fleet, health.assessment)
+        let (facts, snapshot, store) = (assessment.facts, survey.snapshot, node.store)
         let (root, ticket) = (store.identity.root, node.certificate.ticket)
-        let issues = Health.issues(facts).views
+        let issues = assessment.siteIssues.views
         var view = StatusView(
             mesh: root.name, meshId: root.meshID.description, node: ticket.node,
             id: facts.own.id.description, site: ticket.site,
@@ -45,48 +49,56 @@ public struct FleetService: Sendable {
             uptimeSeconds: node.uptime.seconds, linked: snapshot.peers.count,
             gateway: survey.name(of: snapshot.gateway),
             clockOffsetSeconds: survey.medianClockOffset?.seconds,
-            scopes: try store.scopes().filter { !store.fleet.isWithdrawn($0) }.map { scope in
-                var view = StatusView.ScopeView(
-                    scope: scope.description, records: try store.liveCount(in: scope))
+            scopes: scopes.filter { !store.fleet.isWithdrawn($0.scope) }.map { scope, records in
+                var view = StatusView.ScopeView(scope: scope.description, records: records)
                 view.unsent = snapshot.unsent?[scope].flatMap { $0.count > 0 ? $0.count : nil }
                 return view
             },
-            diskBytes: try store.diskBytes(), diskFreeBytes: Int(clamping: node.disk?.free ?? 0),
+            diskBytes: health.stored.databaseBytes,
+            diskFreeBytes: Int(clamping: node.disk?.free ?? 0),
             holes: facts.corruptRecords,
             interfaces: snapshot.discovery.interfaces.map { "\($0.name) \($0.address)" },
             addresses: addresses(survey), trouble: issues.map(\.line))
         view.issues = issues
+        view.health = HealthView(assessment.own)
         view.centre = ticket.partition?.centre
         view.centreReachable = survey.isCentreReachable
         (view.unsent, view.unsentSeconds) = (survey.unsent?.count, survey.unsent?.seconds)
         return view
     }
 
-    /// The known servers of one site, or of all.
+    /// The known servers of one site, or else all that this server observes.
     package func peers(of site: String? = nil) async throws -> PeersView {
         let survey = try await survey()
-        let content = try await contentStates()
-        let peers = survey.servers.filter { site == nil || $0.facts.standing.site == site }.map {
-            var view = peer($0, in: survey)
-            view.content = content[$0.facts.id]
-            return view
+        let assessment = survey.assessment
+        let servers = survey.fleet.servers.filter { server in
+            site.map { server.facts.standing.site == $0 } ?? assessment.facts.observes(server.facts)
         }
-        var facts = try survey.facts()
-        let own = Health.issues(facts)
-        facts.peers.removeAll { site != nil && $0.standing.site != site }
-        let issues = (own + Health.peerStalls(facts)).views
+        let results = servers.map { assessment.health(of: $0.facts) }
+        let own = node.certificate.node
+        let peers = zip(servers, results).map {
+            PeerView($0, $1, in: survey.fleet.snapshot, isOwn: $0.facts.id == own)
+        }
+        let issues = assessment.issues(including: results).views
         var view = PeersView(
             node: node.certificate.ticket.node, peers: peers, trouble: issues.map(\.line))
         view.issues = issues
         return view
     }
 
-    /// All sites, the worst first.
+    /// The observed sites, the worst first.
     package func sites() async throws -> SitesView {
-        let servers = try await survey().servers.map(\.facts.standing)
-        return SitesView(
+        SitesView(
             node: node.certificate.ticket.node,
-            sites: SiteStanding.all(servers).map { SiteView($0) })
+            sites: try await survey().assessment.sites.map { SiteView($0) })
+    }
+
+    /// The channels, with the assessment of each server's content.
+    package func content() async throws -> AssessedContent {
+        guard let sharedSurvey else {
+            return try AssessedContent(try await HealthSurvey(node, awaitsContent: true))
+        }
+        return try AssessedContent(try await sharedSurvey.value)
     }
 
     /// What discovery has sent, heard and dialled.
@@ -113,26 +125,7 @@ public struct FleetService: Sendable {
 
     /// Diagnoses a server, a scope, a namespace or a dialled address.
     package func why(_ subject: String) async throws -> WhyView {
-        let survey = try await FleetSurvey(node)
-        if subject.contains("@") { return try why(Self.scope(subject), survey) }
-        if let server = Self.servers(named: subject, survey).first {
-            return try await why(server, survey)
-        }
-        if let address = survey.addresses.first(where: { $0.address == subject }) {
-            return WhyView(
-                subject, Diagnosis(try survey.facts()).address(address),
-                addresses: [AddressView(address)])
-        }
-        if let policy = try node.store.policy(of: subject) {
-            return try why(policy.scope(of: subject, site: node.store.appSite), survey)
-        }
-        if survey.servers.contains(where: { $0.facts.standing.site == subject }) {
-            throw Problem(.notFound, "'\(subject)' is a site (run: meshctl sites \(subject))")
-        }
-        throw Problem(
-            .notFound,
-            "'\(subject)' is not a known server, scope, namespace or dialled address (run: meshctl peers)"
-        )
+        try await WhyService(node: node, survey: try await HealthSurvey(node)).why(subject)
     }
 
     /// Looks up a server by `NAME`, `SITE/NAME` or at least 8 digits of its identity.
@@ -142,12 +135,7 @@ public struct FleetService: Sendable {
         guard let server = matches.first else {
             throw Problem(.notFound, "no server '\(name)' is known here")
         }
-        guard matches.count == 1 else {
-            let names = matches.map { "\($0.facts.name) (\($0.facts.id.description.prefix(8)))" }
-            throw Problem(
-                .ambiguous,
-                "several servers are called '\(name)': use one of \(names.joined(separator: ", "))")
-        }
+        guard matches.count == 1 else { throw Self.ambiguity(name, matches) }
         return server.certificate
     }
 
@@ -185,36 +173,6 @@ public struct FleetService: Sendable {
 
     // MARK: Details
 
-    private func why(_ scope: Scope, _ survey: FleetSurvey) throws -> WhyView {
-        let replicas = survey.servers.filter { $0.certificate.allows(.read, scope) }
-        let cause = Diagnosis(try survey.facts(in: scope)).scope(
-            scope, replicas: Set(replicas.map(\.facts.id)),
-            hasPolicy: try node.store.policy(of: scope.namespace) != nil)
-        return WhyView(scope.description, cause)
-    }
-
-    private func why(_ server: FleetSurvey.Server, _ survey: FleetSurvey) async throws -> WhyView {
-        var facts = server.facts
-        if facts.standing.state == .revoked {
-            facts.revocationReason = try survey.revocationReason(of: server.certificate)
-        }
-        let scopes = try node.store.scopes().filter { $0 != NamespacePolicy.scope }
-        let shares = scopes.isEmpty || scopes.contains { server.certificate.allows(.read, $0) }
-        var cause = Diagnosis(try survey.facts()).server(facts, sharesRecords: shares)
-        if cause.code == .behind, cause.subject == facts.name, let link = server.link {
-            cause.parameters[.rate] = .count(try await recordsSentInASecond(over: link))
-        }
-        let tried = survey.addresses.filter { $0.node == facts.id && !facts.isLinked }
-        return WhyView(facts.standing.name, cause, addresses: tried.map { AddressView($0) })
-    }
-
-    private func recordsSentInASecond(over link: PeerStatus) async throws -> UInt64 {
-        try await Task.sleep(for: .seconds(1))
-        let later = await node.snapshot().peers.first { $0.certificate == link.certificate }
-        let sent = later?.recordsSent ?? 0
-        return sent - min(sent, link.recordsSent)
-    }
-
     /// The current members with that name, or else the former ones.
     static func servers(named name: String, _ survey: FleetSurvey) -> [FleetSurvey.Server] {
         let matches = survey.servers.filter {
@@ -225,34 +183,25 @@ public struct FleetService: Sendable {
         return members.isEmpty ? matches : members
     }
 
-    private static func scope(_ text: String) throws -> Scope {
+    static func ambiguity(_ name: String, _ matches: [FleetSurvey.Server]) -> Problem {
+        let names = matches.prefix(20).map {
+            "\($0.facts.name) (\($0.facts.id.description.prefix(8)))"
+        }
+        let more = matches.count > names.count ? " and \(matches.count - names.count) more" : ""
+        return Problem(
+            .ambiguous,
+            "several servers are called '\(name)': use one of \(names.joined(separator: ", "))\(more)"
+        )
+    }
+
+    static func scope(_ text: String) throws -> Scope {
         guard let scope = Scope(text) else {
             throw Problem(.badScope, "'\(text)' is not a scope such as orders@site/s12")
         }
         return scope
     }
 
-    private func peer(_ server: FleetSurvey.Server, in survey: FleetSurvey) -> PeerView {
-        PeerView(server, in: survey.snapshot, isOwn: server.facts.id == node.certificate.node)
-    }
-
     private func addresses(_ survey: FleetSurvey) -> [AddressView] {
         survey.addresses.map { AddressView($0) }
-    }
-
-    /// Each server's content channels in a word: `ok`, `2/3` or `failed`.
-    private func contentStates() async throws -> [NodeID: String] {
-        var all: [NodeID: [ChannelProgress]] = [:]
-        for report in try await node.content.report() {
-            all[node.certificate.node, default: []].append(report.own)
-            for other in report.others where other.node != node.certificate.node {
-                all[other.node, default: []].append(other.line)
-            }
-        }
-        return all.mapValues { lines in
-            if lines.contains(where: \.phase.isFailure) { return "failed" }
-            let good = lines.count { $0.phase == .active || $0.phase == .held }
-            return good == lines.count ? "ok" : "\(good)/\(lines.count)"
-        }
     }
 }

@@ -7,9 +7,8 @@ internal import MeshHealth
 internal import MeshMembership
 internal import MeshStore
 internal import MeshTrust
-internal import Synchronization
 
-/// Collects the facts for the health rules from the engine and the store. It judges nothing.
+/// Joins the certificates of all servers with what the engine knows of them. It judges nothing.
 struct FleetSurvey {
     /// One known server.
     struct Server {
@@ -29,9 +28,13 @@ struct FleetSurvey {
 
     /// Reads the database, so it must not run on an event loop.
     init(_ node: MeshNode) async throws {
+        await self.init(node, certificates: try node.store.certificates())
+    }
+
+    init(_ node: MeshNode, certificates stored: [Certificate]) async {
         self.node = node
         snapshot = await node.snapshot()
-        let certificates = try node.store.certificates().map(node.store.fleet.state.current)
+        let certificates = stored.map(node.store.fleet.state.current)
         names = Dictionary(certificates.map { ($0.node, $0.ticket.node) }) { first, _ in first }
         // The elements are large, so neither the links nor the servers are moved more than once.
         let links = Dictionary(zip(snapshot.peers.lazy.map(\.certificate.node), 0...)) { first, _ in
@@ -74,39 +77,6 @@ struct FleetSurvey {
         }
     }
 
-    /// - Parameter scope: limits the count of corrupt records to one scope.
-    func facts(in scope: Scope? = nil) throws -> HealthFacts {
-        let (store, certificate) = (node.store, node.certificate)
-        var facts = HealthFacts(own: own)
-        if store.isRevoked(certificate) {
-            facts.own.standing.state = .revoked
-            facts.own.revocationReason = try revocationReason(of: certificate)
-        }
-        facts.peers = servers.map(\.facts)
-        facts.peers.removeAll { $0.id == certificate.node }
-        (facts.centre, facts.addresses) = (snapshot.centre, addresses)
-        (facts.unsent, facts.missing) = (snapshot.unsent, snapshot.missing)
-        facts.directory = node.dataDirectory
-        facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
-        facts.corruptRecords = try corruptRecords(in: scope)
-        facts.rebuilds = node.storageWarnings
-        facts.clockError = snapshot.clockError.map { .zero - $0 }
-        if !certificate.isApproved { facts.unapprovedFingerprint = "\(certificate.fingerprint)" }
-        facts.unapproved = snapshot.waiting.map { (Self.name($0.certificate), $0.remote) }
-        facts.locked = snapshot.locked.map { (Self.name($0.certificate), $0.host) }
-        facts.keyHoldersWithoutCentre = snapshot.keepers.flatMap {
-            $0.isWithCentre ? nil : $0.count
-        }
-        facts.reusedTickets = snapshot.doubles.map {
-            (Self.name($0.second), $0.first.node, $0.second.node)
-        }
-        (facts.isReplaced, facts.isCopied) = (snapshot.successor != nil, snapshot.hasTwin)
-        facts.forked = try store.forkedAuthors().map { author in
-            servers.first { $0.facts.id == author.node }?.facts.name ?? "\(author)"
-        }
-        return facts
-    }
-
     var discovery: DiscoveryFacts {
         let log = snapshot.discovery
         var facts = DiscoveryFacts()
@@ -125,28 +95,14 @@ struct FleetSurvey {
         return facts
     }
 
-    func revocationReason(of certificate: Certificate) throws -> String? {
-        try node.store.revocations().first {
-            $0.node == certificate.node || $0.serials.contains(certificate.ticket.serial)
-        }?.reason
-    }
-
-    /// Once every linked peer is in sync after the damage, none has the records: the count is 0.
-    private func corruptRecords(in scope: Scope?) throws -> Int {
-        let sinceDamage = node.store.statistics.sinceDamage ?? node.uptime
-        let isSettled = snapshot.peers.allSatisfy { peer in
-            peer.exchange.inStep.map { snapshot.at.since($0) < sinceDamage } ?? false
-        }
-        return isSettled && !snapshot.peers.isEmpty ? 0 : try node.store.damageCount(in: scope)
-    }
-
-    private var own: ServerFacts {
+    var own: ServerFacts {
         let ticket = node.certificate.ticket
         var facts = ServerFacts(
             id: node.certificate.node,
             standing: ServerStanding(
                 own: ticket.node, site: ticket.site, snapshot.reports, unsent: unsent))
         facts.isCentral = ticket.isCentral
+        facts.port = UInt16(exactly: node.configuration.listenPort).flatMap { $0 > 0 ? $0 : nil }
         return facts
     }
 
@@ -160,7 +116,9 @@ struct FleetSurvey {
         var facts = ServerFacts(id: id, standing: standing)
         facts.isCentral = ticket.isCentral
         facts.syncAge = exchange?.inStep.map { now.since($0) }
-        facts.clockOffset = link?.clockOffset
+        (facts.clockOffset, facts.port) = (link?.clockOffset, member?.presence?.port)
+        facts.keyRequests = snapshot.locked.filter { $0.certificate.node == id }
+            .map { ($0.host, now.since($0.lastHeard)) }
         if let link {
             facts.path = .link(address: link.origin.remote, isLocal: link.origin.isLocal)
         } else if let member, member.state == .alive {
@@ -168,12 +126,8 @@ struct FleetSurvey {
         }
         if let member, member.state == .left, member.presence?.status != .left {
             facts.runsAfterReplacement =
-                member.lastHeard.map { now.since($0) < Self.recently } ?? false
+                member.lastHeard.map { $0 > member.since && now.since($0) < Self.recently } ?? false
         }
         return facts
-    }
-
-    private static func name(_ certificate: Certificate) -> String {
-        "\(certificate.ticket.site)/\(certificate.ticket.node)"
     }
 }

@@ -12,13 +12,39 @@ extension [HealthIssue] {
     var views: [IssueView] { map { HealthText($0).view } }
 }
 
+extension HealthView {
+    init(_ health: ServerHealth) {
+        var checks: [String: StableWord<HealthView>] = [:]
+        for check in HealthCheck.allCases {
+            checks[check.rawValue] = health[check].map { .init(rawValue: $0.rawValue) }
+        }
+        self.init(
+            state: .init(rawValue: health.state.rawValue), checks: checks,
+            issues: health.issues.views)
+    }
+}
+
+extension [ChannelHealth] {
+    /// `ok`, `failed`, or the settled channels of all, such as `2/3`; nil without channels.
+    fileprivate var summary: String? {
+        if isEmpty { return nil }
+        if contains(where: { $0.state == .failed }) { return "failed" }
+        let settled = filter(\.state.isSettled).count
+        return settled == count ? "ok" : "\(settled)/\(count)"
+    }
+}
+
 extension PeerView {
-    init(_ server: FleetSurvey.Server, in snapshot: NodeSnapshot, isOwn: Bool) {
+    init(
+        _ server: FleetSurvey.Server, _ result: ServerHealth, in snapshot: NodeSnapshot, isOwn: Bool
+    ) {
         let (ticket, facts) = (server.certificate.ticket, server.facts)
-        let standing = facts.standing
+        let standing = result.standing
         self.init(
             node: ticket.node, id: facts.id.description, site: ticket.site,
             role: ticket.isCentral ? "central" : "edge", groups: server.certificate.groups)
+        health = facts.isMember ? HealthView(result) : nil
+        content = result.channels.summary
         behind = standing.lack?.count
         (unsent, unsentSeconds) = (standing.unsent?.count, standing.unsent?.seconds)
         guard !isOwn else {
@@ -29,8 +55,8 @@ extension PeerView {
         stateSeconds = standing.inStateFor?.seconds
         switch facts.path {
         case .link(let address, let isLocal): path = "\(isLocal ? "lan" : "wan") \(address)"
-        case .relay(let gateway): path = "via \(gateway ?? "neighbours")"
-        case .absent: break
+        case .relay(let gateway) where state != .away: path = "via \(gateway ?? "neighbours")"
+        case .relay, .absent: break
         }
         rttSeconds = (snapshot.members[facts.id]?.roundTrip ?? server.link?.roundTrip)?.seconds
         behindSeconds = standing.lack?.age.seconds
@@ -44,9 +70,8 @@ extension PeerView {
 }
 
 extension SiteView {
-    init(_ site: SiteStanding) {
-        let servers = site.servers
-        let trouble = Health.issues(of: site).map { issue in
+    init(_ site: SiteHealth) {
+        let trouble = site.issues.map { issue in
             let view = HealthText(issue).view
             var trouble = Trouble(
                 node: String(issue.subject.dropFirst(site.site.count + 1)),
@@ -57,10 +82,10 @@ extension SiteView {
         }
         self.init(
             site: site.site, state: .init(rawValue: site.verdict.rawValue),
-            stateSeconds: site.inVerdictFor?.seconds, servers: servers.count,
-            alive: servers.count { $0.state == .alive }, behind: site.lack?.count,
+            stateSeconds: site.inVerdictFor?.seconds, servers: site.servers.count,
+            alive: site.alive, behind: site.lack?.count,
             behindSeconds: site.lack?.age.seconds,
-            versions: Set(servers.compactMap(\.report?.program)).filter { !$0.isEmpty }.sorted(),
+            versions: site.versions,
             trouble: trouble)
         (unsent, unsentSeconds) = (site.unsent?.count, site.unsent?.seconds)
     }
@@ -83,17 +108,12 @@ extension WhyView {
         let code: StableWord<WhyView> =
             switch cause.code {
             case .inSync: .inStep
-            case .relayed: .relayed
-            case .behind, .unsent, .syncPending: .behind
-            case .revoked: .revoked
-            case .left: .left
-            case .noGrant: .noGrant
-            case .policyUnknown: .policyUnknown
-            case .diskFull: .diskFull
+            case .behind, .unsent, .syncPending, .contentBehind: .behind
             case .clockWrong: .clockSuspect
-            case .damaged: .damaged
+            case .versionIncompatible: .noCommonVersion
             case .dialFailed: cause.text(.cause).map { .init(rawValue: $0) } ?? .unreachable
-            default: .unreachable
+            case .notDialled, .noReplica: .unreachable
+            default: cause.code.check == .link ? .unreachable : .init(rawValue: cause.code.rawValue)
             }
         let view = HealthText(cause).view
         self.init(subject, code, detail: view.message, next: view.advice)

@@ -40,6 +40,20 @@ struct HealthText {
             "\(subject) \(unreachable)" + text(.reason, "; it last reported ")
         case .suspect: "\(subject) has stopped responding"
         case .silent: "\(subject) is up but has sent no health report\(age(" for "))"
+        case .linkBlocked:
+            "\(subject) answers UDP, but\(text(.servers, " ")) cannot connect to its TCP port\(port)"
+        case .siteVacant: "\(subject) was revoked, so its site has no server"
+        case .contentBehind:
+            "\(subject) is behind with\(release) and serves \(issue.text(.active) ?? "nothing")\(reason)"
+        case .contentFailed: "\(subject) cannot serve\(release)\(reason)"
+        case .diskStalled: "the disk of \(subject) does not respond, so it takes no writes"
+        case .diskReadOnly: "the disk of \(subject) is read-only, so it takes no writes"
+        case .certificateExpiring:
+            "the TLS certificate of \(subject) expires\(issue.number(.seconds) == nil ? " soon" : age(" in "))"
+        case .certificateExpired:
+            "the TLS certificate of \(subject) has expired, so clients reject it"
+        case .versionIncompatible: "\(subject) shares no protocol version with this server"
+        case .notObserved: "\(subject) belongs to another site, whose health is not known here"
         case .diskFull: "the disk of \(subject) is full, so it refuses writes\(space)"
         case .diskLow: "the disk of \(subject) is nearly full\(space)"
         case .damaged:
@@ -101,6 +115,15 @@ struct HealthText {
         case .away: "check its power and its network, then run 'meshctl discovery' on it"
         case .suspect, .notDialled: "in a few seconds, run: meshctl why \(subject)"
         case .silent: "run: meshctl ask \(subject) status"
+        case .linkBlocked: "allow incoming TCP\(port) in the firewall of \(subject)"
+        case .siteVacant: "join a new server there; otherwise this notice ends after 30 days"
+        case .contentBehind, .contentFailed:
+            "run: meshctl content status\(text(.channel, " "))"
+        case .diskStalled, .diskReadOnly: "run 'dmesg' on it; the disk may need replacing"
+        case .certificateExpiring, .certificateExpired:
+            "issue a new one with 'meshctl site certificate', and replace its files there"
+        case .versionIncompatible: "upgrade the older server"
+        case .notObserved: "at the centre, run: meshctl why \(subject)"
         case .diskFull, .diskLow: "free some space\(text(.path, " in "))"
         case .damaged: "check the disk with smartctl, and keep a peer linked"
         case .clockWrong: "run 'timedatectl' on it"
@@ -148,6 +171,10 @@ struct HealthText {
     private var subject: String { issue.subject }
 
     private var reason: String { text(.reason, ": ") }
+
+    private var release: String { text(.channel, " ") + text(.release, " ") }
+
+    private var port: String { issue.number(.port).map { " \($0)" } ?? "" }
 
     /// The parameter after `prefix`; empty if the issue lacks it.
     private func text(_ name: HealthIssue.Parameter, _ prefix: String) -> String {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
-internal import MeshContent
 internal import MeshCore
 internal import MeshEngine
 internal import MeshHealth
@@ -64,16 +63,19 @@ package struct Metric: Sendable {
 extension FleetService {
     /// The metrics of this node and of the sites that it knows.
     package func metrics() async throws -> [Metric] {
-        try await NodeMetrics(node: node, survey: try await FleetSurvey(node)).all()
+        let health = try await HealthSurvey(node)
+        return await NodeMetrics(node: node, health: health).all()
     }
 }
 
 /// Labels come from closed sets and from site names, never from keys or from what clients send.
 private struct NodeMetrics {
     let node: MeshNode
-    let survey: FleetSurvey
+    let health: HealthSurvey
 
-    func all() async throws -> [Metric] {
+    private var survey: FleetSurvey { health.fleet }
+
+    func all() async -> [Metric] {
         let isReady = await node.obstacle() == nil
         let events = NodeSnapshot.zeros.merging(survey.snapshot.counters) { $1 }
         let process: [Metric] = [
@@ -88,20 +90,38 @@ private struct NodeMetrics {
                     .init($0.value, ("event", $0.key))
                 }),
         ]
-        let (storage, content) = (try storage(), try await content())
-        return [process, health(), storage, rules(), content, sites()].flatMap { $0 }
+        let own = health.assessment.own
+        return [
+            process, checks(own), replication(), storage(), rules(), content(own.channels), sites(),
+        ].flatMap { $0 }
     }
 
-    private func health() -> [Metric] {
-        let snapshot = survey.snapshot
-        let troubles = snapshot.reports.own?.report.content.troubles ?? []
-        var flags: [Metric.Sample] = ServerReport.Trouble.all.map {
-            .init(troubles.contains($0) ? 1 : 0, ("code", $0.name))
+    private func checks(_ own: ServerHealth) -> [Metric] {
+        let codes: [HealthIssue.Code] =
+            ServerReport.Trouble.all.compactMap(\.code) + [
+                .revoked, .contentBehind, .contentFailed,
+            ]
+        let found = Set(own.issues.map(\.code))
+        let states = HealthCheck.allCases.compactMap { check in
+            own[check].map { Metric.Sample($0 == .ok ? 1 : 0, ("check", check.rawValue)) }
         }
-        flags.append(.init(node.store.isRevoked(node.certificate) ? 1 : 0, ("code", "revoked")))
+        return [
+            Metric(
+                "trouble", .gauge, help: "1 for each fault of this server.",
+                samples: codes.map { .init(found.contains($0) ? 1 : 0, ("code", $0.rawValue)) }),
+            Metric(
+                "check_ok", .gauge, help: "1 for each health check that this server passes.",
+                samples: states),
+            .gauge(
+                "certificate_expiry_timestamp_seconds", "When the TLS certificate expires.",
+                value: node.fleet.monitor.certificateExpiry),
+        ]
+    }
+
+    private func replication() -> [Metric] {
+        let snapshot = survey.snapshot
         let syncAges = snapshot.peers.map { snapshot.at.since($0.exchange.inStep ?? $0.since) }
         return [
-            Metric("trouble", .gauge, help: "1 for each fault of this server.", samples: flags),
             .gauge("links", "Established links.", value: snapshot.peers.count),
             .gauge(
                 "centre_reachable", "1 if this server is central or reaches a central server.",
@@ -121,10 +141,10 @@ private struct NodeMetrics {
         ]
     }
 
-    private func storage() throws -> [Metric] {
+    private func storage() -> [Metric] {
         let (store, disk) = (node.store, node.disk)
         return [
-            .gauge("store_bytes", "Size of the database.", value: try store.diskBytes()),
+            .gauge("store_bytes", "Size of the database.", value: health.stored.databaseBytes),
             .gauge("disk_free_bytes", "Free space on the data disk.", value: disk?.free),
             .gauge("disk_bytes", "Size of the data disk.", value: disk?.total),
             .counter(
@@ -139,25 +159,23 @@ private struct NodeMetrics {
         ]
     }
 
-    private func content() async throws -> [Metric] {
-        let channels = try await node.content.report().map(\.own)
-        let behind = channels.count { $0.phase != .active && $0.phase != .held }
-        return [
+    private func content(_ channels: [ChannelHealth]) -> [Metric] {
+        [
             .gauge("content_channels", "Known content channels.", value: channels.count),
             .gauge(
                 "content_channels_behind", "Channels whose latest open release is not served.",
-                value: behind),
+                value: channels.count { !$0.state.isSettled }),
             .gauge(
                 "content_channels_failed", "Channels whose release failed here.",
-                value: channels.count(where: \.phase.isFailure)),
+                value: channels.count { $0.state == .failed }),
         ]
     }
 
     /// Sites behind NAT cannot be scraped, so the centre exposes what they report.
     private func sites() -> [Metric] {
-        let sites = SiteStanding.all(survey.servers.map(\.facts.standing)).map { SiteView($0) }
+        let sites = health.assessment.sites
         func gauge<Value: Numeric>(
-            _ name: String, _ help: String, value: (SiteView) -> Value?
+            _ name: String, _ help: String, value: (SiteHealth) -> Value?
         ) -> Metric {
             let samples = sites.compactMap { site in
                 value(site).map { Metric.Sample($0, ("site", site.site)) }
@@ -165,15 +183,23 @@ private struct NodeMetrics {
             return Metric(name, .gauge, help: help, samples: samples)
         }
         return [
-            gauge("site_servers", "Servers of a site.") { $0.servers },
+            gauge("site_servers", "Servers of a site.") { $0.servers.count },
             gauge("site_servers_alive", "Reachable servers of a site.") { $0.alive },
-            gauge("site_trouble", "Health issues of a site.") { $0.trouble.count },
+            gauge("site_trouble", "Health issues of a site.") { $0.issues.count },
             gauge("site_versions", "Different meshd versions at a site.") { $0.versions.count },
-            gauge("site_behind_records", "Most records that a site's server lacks.") { $0.behind },
-            gauge("site_unsent_records", "Unsent records that a site last reported.") { $0.unsent },
-            gauge("site_unsent_age_seconds", "Age of the oldest of them.") { site in
-                site.unsent == nil ? nil : site.unsentSeconds ?? 0
+            gauge("site_behind_records", "Most records that a site's server lacks.") {
+                $0.lack?.count
             },
+            gauge("site_unsent_records", "Unsent records that a site last reported.") {
+                $0.unsent?.count
+            },
+            gauge("site_unsent_age_seconds", "Age of the oldest of them.") { site in
+                site.unsent.map { $0.seconds ?? 0 }
+            },
+            gauge(
+                "site_certificate_expiry_timestamp_seconds",
+                "When the first TLS certificate of a site expires."
+            ) { $0.certificateExpiry },
         ]
     }
 

@@ -11,15 +11,17 @@ internal import NIOHTTP1
 /// `/v1/content`: the state of channels and their rollouts, rollback and verification.
 struct ChannelResource {
     let content: ContentService
+    let fleet: FleetService
     let partitions: PartitionService
 
     func list() async throws -> Response {
-        let overview = try await content.overview()
+        let assessed = try await fleet.content()
+        let overview = assessed.overview
         let ranges = partitions.isDivided ? partitions.map.ranges(ownedBy: partitions.home) : [.all]
         var view = ContentView(
-            channels: overview.channels.map { Self.view($0, overview, counting: ranges) },
+            channels: overview.channels.compactMap { Self.view($0, assessed, counting: ranges) },
             freshSeconds: overview.heartbeatAge?.seconds)
-        view.localTime = overview.localTime
+        (view.localTime, view.centreReachable) = (overview.localTime, assessed.isCentreReachable)
         return try .json(view)
     }
 
@@ -34,37 +36,15 @@ struct ChannelResource {
     }
 
     private static func view(
-        _ report: ChannelReport, _ overview: ContentOverview, counting ranges: [SiteRange]
-    ) -> ChannelView {
-        func server(
-            _ line: ChannelProgress, _ known: ContentOverview.Server?, node: NodeID, age: Double?
-        ) -> ServerContentView {
-            var view = ServerContentView(
-                node: known?.name ?? "\(node)", site: known?.member.site ?? "?",
-                active: line.active.map { "\($0)" },
-                target: "\(max(line.target, line.active ?? line.target))",
-                phase: StableWord<ServerContentView>(rawValue: line.phase.name),
-                bytesHere: line.bytesHere, bytesAll: line.bytesAll,
-                reason: line.reason.isEmpty ? nil : line.reason, toldSeconds: age)
-            if let target = report.releases.last(where: { $0.release.number == line.target }),
-                !target.release.stages.isEmpty, let index = known?.member.stage(in: target.release)
-            {
-                view.stage = index + 1
-            }
-            return view
-        }
-        let others = report.others.map { other -> ServerContentView in
-            let age: Double = Double(overview.wallMilliseconds) - Double(other.milliseconds)
-            return server(
-                other.line, overview.servers[other.node], node: other.node, age: max(0, age / 1000))
-        }
+        _ report: ChannelReport, _ assessed: AssessedContent, counting ranges: [SiteRange]
+    ) -> ChannelView? {
+        guard let own = assessed.own[report.channel] else { return nil }
         let left = report.own.bytesAll - min(report.own.bytesAll, report.own.bytesHere)
         return ChannelView(
-            channel: report.channel,
-            own: server(report.own, overview.own, node: overview.own.member.node, age: nil),
-            bytesPerSecond: report.rate,
+            channel: report.channel, own: own, bytesPerSecond: report.rate,
             expectedSeconds: report.rate > 1 && left > 0 ? Double(left) / report.rate : nil,
-            releases: report.releases.map { view($0, overview, counting: ranges) }, servers: others)
+            releases: report.releases.map { view($0, assessed.overview, counting: ranges) },
+            servers: assessed.others[report.channel] ?? [])
     }
 
     private static func view(

@@ -3,6 +3,7 @@
 import ArgumentParser
 import Foundation
 import MeshClient
+import MeshContent
 
 /// `content list`.
 struct ContentList: AsyncParsableCommand {
@@ -72,7 +73,8 @@ struct ContentStatus: AsyncParsableCommand {
         commandName: "status", abstract: "Show each server's progress with each channel.",
         discussion: """
             A central server shows every site, and any other server shows its own site. The server \
-            that answers is marked with *.
+            that answers is marked with *. STATE is behind if a server lacks a release and is \
+            unreachable or has made no progress for a minute.
 
             Exits with 0 if every server is up to date or only waits for an activation time, 2 \
             while one is behind, and 3 if one has failed.
@@ -98,7 +100,9 @@ struct ContentStatus: AsyncParsableCommand {
             let schedule = ChannelSchedule(channel.channel, in: view)
             for server in [channel.own] + channel.servers {
                 if server.phase == .failed { return ExitCode(3) }
-                if !schedule.isUpToDate(server) { isBehind = true }
+                // Servers up to release 0.2.0 send no assessment.
+                let isDone = server.state.map { $0 == .current || $0 == .scheduled }
+                if !(isDone ?? schedule.isUpToDate(server)) { isBehind = true }
             }
         }
         return isBehind ? ExitCode(2) : .success
@@ -112,6 +116,8 @@ struct ContentStatus: AsyncParsableCommand {
                 "! no contact with the centre for \(Console.age(age)); it may have newer releases")
         } else if view.freshSeconds == nil {
             notes.append("! no contact with the centre yet; it may have newer releases")
+        } else if view.centreReachable == false {
+            notes.append("! the centre is unreachable; it may have newer releases")
         }
         for channel in view.channels {
             let schedule = ChannelSchedule(channel.channel, in: view)
@@ -122,9 +128,13 @@ struct ContentStatus: AsyncParsableCommand {
                 notes += Self.notes(on: release, of: channel.channel, schedule)
             }
             for server in [channel.own] + others {
-                guard let reason = server.reason else { continue }
-                notes.append("! \(channel.channel) on \(server.node): \(reason)")
+                if let reason = server.reason {
+                    notes.append("! \(channel.channel) on \(server.node): \(reason)")
+                } else if let issue = server.issue {
+                    notes.append("! \(issue.message)")
+                }
             }
+            notes += Self.obstacles(in: channel)
         }
         Console.table(Self.header, rows, noHeaders: look.output.noHeaders)
         // Without headers the reader is a program, which expects only rows and warnings.
@@ -146,13 +156,27 @@ struct ContentStatus: AsyncParsableCommand {
         let percent: Double = min(share, 1) * 100
         let remaining: Double? = isOwn ? channel.expectedSeconds : nil
         return [
-            channel.channel, server.site, node, active, server.target, server.phase.rawValue,
-            String(format: "%.0f%%", percent), rate, Console.age(remaining),
-            Console.age(server.toldSeconds), waitingFor(server, target: schedule[server.target]),
+            channel.channel, server.site, node, active, server.goal, server.label,
+            server.isUnaware ? "-" : String(format: "%.0f%%", percent), rate,
+            Console.age(remaining), Console.age(server.toldSeconds),
+            waitingFor(server, target: schedule[server.target]),
         ]
     }
 
+    /// Names the servers that keep the next stage of the newest release from opening.
+    private static func obstacles(in channel: ChannelView) -> [String] {
+        guard let release = channel.releases.last, !release.isHalted,
+            let open = release.stages?.firstIndex(where: { !$0.isOpened })
+        else { return [] }
+        return ([channel.own] + channel.servers)
+            .filter { $0.stage == open && ($0.issue != nil || $0.state == .unknown) }
+            .map {
+                "! \(channel.channel) \(release.release): stage \(open) is waiting for \($0.site)/\($0.node)"
+            }
+    }
+
     private static func waitingFor(_ server: ServerContentView, target: ReleaseView?) -> String {
+        if server.reachable == false, server.state != .current { return "a link" }
         if server.phase == .held {
             if target?.isHalted == true { return "a new release" }
             return server.stage.map { "stage \($0)" } ?? "its stage"
@@ -197,5 +221,28 @@ struct ContentStatus: AsyncParsableCommand {
             notes.append("\(name): \(pending) opens when \(previous) has been healthy for \(hold)")
         }
         return notes
+    }
+}
+
+extension ServerContentView {
+    /// The release that the server works on, or the newer one that it should.
+    fileprivate var goal: String {
+        guard let intended, let wanted = ReleaseNumber(intended), let known = ReleaseNumber(target)
+        else { return target }
+        return wanted > known ? intended : target
+    }
+
+    /// Whether its last report predates a release that it should have.
+    fileprivate var isUnaware: Bool {
+        goal != target || phase.rawValue == "unknown"
+            || (phase == .active && state != nil && state != .current)
+    }
+
+    /// The reported phase, unless the assessment contradicts it.
+    fileprivate var label: String {
+        guard let state, isUnaware || state == .behind || state == .unknown else {
+            return phase.rawValue
+        }
+        return state.rawValue
     }
 }

@@ -14,9 +14,8 @@ struct Why: AsyncParsableCommand {
         discussion: """
             Prints the first cause and what to do about it. Exits with 0 for in_step (in sync) and \
             relayed (in sync through another server), with 2 for behind, and with 3 for every other \
-            code: unreachable, dns_failed, web_server, own_address, wrong_mesh, \
-            no_common_version, certificate_refused, revoked, left, no_grant, policy_unknown, \
-            disk_full, clock_suspect and damaged.
+            code, such as unreachable, wrong_mesh, revoked, locked, disk_full, disk_stalled, \
+            clock_suspect, certificate_expired or content_failed.
 
             Examples:
               meshctl why shop1/a

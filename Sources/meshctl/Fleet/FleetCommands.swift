@@ -14,8 +14,8 @@ struct Sites: AsyncParsableCommand {
             States:
               dark      no server is reachable
               partly    some servers are unreachable
-              troubled  a server reports a fault
-              behind    records are stuck on their way to or from the site
+              troubled  a server has a fault
+              behind    records or a release are stuck on their way
               unknown   a server has sent no recent report
               well      healthy
 
@@ -66,7 +66,7 @@ struct Sites: AsyncParsableCommand {
                     Console.behind(site.behind, site.behindSeconds),
                     Console.unsent(site.unsent, site.unsentSeconds),
                     site.versions.isEmpty ? "-" : site.versions.joined(separator: ","),
-                    site.trouble.first?.message ?? "",
+                    site.trouble.first?.line ?? "",
                 ]
             }
             Console.table(
@@ -82,7 +82,7 @@ struct Sites: AsyncParsableCommand {
     private func show(_ site: SiteView, _ client: NodeClient) async throws -> ExitCode {
         let peers = try await client.peers(site: site.site).peers
         Peers.table(peers, output)
-        for one in site.trouble { Console.line("! \(one.issue?.line ?? one.message)") }
+        for one in site.trouble { Console.line("! \(one.line)") }
         return site.isWell ? .success : ExitCode(2)
     }
 }
@@ -166,17 +166,20 @@ extension SiteView {
     fileprivate var isWell: Bool { state == .well }
 
     fileprivate var summary: String {
-        switch state {
-        case .dark: "\(site) dark (offline)"
-        case .partly: "\(site) partly offline (\(alive) of \(servers) servers up)"
-        default: "\(site) \(state)" + (trouble.first.map { " (\($0.message))" } ?? "")
+        let first = trouble.first
+        return switch state {
+        case .dark where first?.code == "away": "\(site) dark (offline)"
+        case .partly:
+            "\(site) partly offline (\(alive) of \(servers) servers up)"
+                + (first.map { ": \($0.line)" } ?? "")
+        default: "\(site) \(state)" + (first.map { ": \($0.line)" } ?? "")
         }
     }
 }
 
 extension SiteView.Trouble {
     /// An older server's text does not name its subject.
-    fileprivate var message: String { issue?.message ?? "\(node): \(detail)" }
+    fileprivate var line: String { issue?.line ?? "\(node): \(detail)" }
 }
 
 extension Console {

@@ -12,7 +12,8 @@ struct Peers: AsyncParsableCommand {
             BEHIND counts the records that a server lacks and this one has. For a server that is not \
             linked, the figure comes from its last report and shows that report's age; ? means \
             unknown. UNSENT counts the records of its site that have not reached the centre, with the \
-            age of the oldest. Lines that start with ! are problems; the exit code is then 2.
+            age of the oldest. HEALTH is ok, unknown, or the checks that fail. Lines that start with \
+            ! are problems; the exit code is then 2. A site lists only its own servers and the centre.
 
             Examples:
               meshctl peers
@@ -28,7 +29,7 @@ struct Peers: AsyncParsableCommand {
     @Option(help: "Show only servers of this site.") var site: String?
     @Option(help: "Show only servers in this state.")
     var state: PeerState?
-    @Flag(help: "Show only servers that are unreachable, lack records or report a fault.")
+    @Flag(help: "Show only servers whose health is not ok.")
     var trouble = false
     @Flag(help: "Show only servers that are away (unreachable), have left or are revoked.")
     var gone = false
@@ -81,7 +82,7 @@ struct Peers: AsyncParsableCommand {
     static func table(_ peers: [PeerView], _ output: Output) {
         var header = [
             "NODE", "SITE", "ROLE", "STATE", "PATH", "RTT", "BEHIND", "CONTENT", "LAST-SYNC",
-            "VERSION", "UNSENT",
+            "VERSION", "UNSENT", "HEALTH",
         ]
         if output.output == .wide {
             header += ["SINCE", "CLOCK", "DISK-FREE", "LAST-REPORT", "ID"]
@@ -94,7 +95,7 @@ struct Peers: AsyncParsableCommand {
                 !peer.state.isMember
                     ? "-" : Console.behind(peer.behind, peer.behindSeconds),
                 peer.content ?? "-", Console.age(peer.lastSyncSeconds), peer.version ?? "-",
-                Console.unsent(peer.unsent, peer.unsentSeconds),
+                Console.unsent(peer.unsent, peer.unsentSeconds), peer.health?.summary ?? "-",
             ]
             if output.output == .wide {
                 row += [
@@ -113,8 +114,18 @@ extension PeerView {
     fileprivate var isGone: Bool { state == .away || !state.isMember }
 
     fileprivate var hasTrouble: Bool {
-        state == .away || state == .suspect || (trouble ?? []).isEmpty == false
+        if let health { return health.state != .ok }
+        // Servers up to release 0.2.0 send no assessment.
+        return state == .away || state == .suspect || (trouble ?? []).isEmpty == false
             || (state == .alive && behind != 0)
+    }
+}
+
+extension HealthView {
+    /// `ok`, `unknown`, or the checks that have issues.
+    fileprivate var summary: String {
+        let failing = checks.filter { $0.value == .issues }.keys.sorted()
+        return failing.isEmpty ? state.rawValue : failing.joined(separator: ",")
     }
 }
 
@@ -158,6 +169,7 @@ struct Status: AsyncParsableCommand {
             ["node", "\(view.node) (\(view.role)) at \(view.site), \(view.id.prefix(16))"],
             ["version", "\(view.version), incarnation \(view.incarnation)"],
             ["up", Console.age(view.uptimeSeconds)],
+            ["health", view.health?.summary ?? "-"],
             ["links", "\(view.linked)"],
             ["gateway", view.gateway ?? "-"],
             ["centre", view.centreReachable.map { $0 ? "reachable" : "unreachable" } ?? "-"],

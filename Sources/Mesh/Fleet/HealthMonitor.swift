@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Dispatch
+internal import MeshContent
+internal import MeshCore
+internal import MeshEngine
+internal import MeshHealth
+internal import MeshMembership
+internal import MeshStore
+internal import Synchronization
+
+/// The state that a node keeps for `HealthMonitor`.
+final class HealthMonitorState: Sendable {
+    fileprivate let stored = LastKnown(StoredFacts())
+    fileprivate let scopes = LastKnown<[(scope: Scope, records: Int)]>([])
+    fileprivate let content = LastKnown(HealthMonitor.Content())
+    fileprivate let certificateExpiry = Mutex<UInt64?>(nil)
+    /// A hung read must not take one of the threads that answer requests.
+    fileprivate let queue = DispatchQueue(label: "mesh.health")
+}
+
+/// Supplies the health facts that depend on a disk. While it is stalled, they are the last known.
+package struct HealthMonitor: Sendable {
+    /// The channels, and the history that tells progress from a stall.
+    struct Content: Sendable {
+        var overview: ContentOverview?
+        var watch = ContentWatch()
+    }
+
+    private static let interval = Duration.seconds(5)
+    /// Hashing a large release keeps the content queue busy for longer than a check may take.
+    private static let contentTimeout = Duration.seconds(3)
+
+    let node: MeshNode
+    private var state: HealthMonitorState { node.healthState }
+
+    /// Keeps the facts recent until the task is cancelled. Requests report a read that fails.
+    func run() async {
+        while !Task.isCancelled {
+            await state.stored.result(read: readStored) { try await stall() }
+            await state.content.result(read: readContent) { try await stall() }
+            try? await Task.sleep(for: Self.interval, tolerance: .seconds(1))
+        }
+    }
+
+    func stored() async throws -> StoredFacts {
+        try await state.stored.value(read: readStored) { try await stall() }
+    }
+
+    /// The stored scopes with their live records.
+    func scopes() async throws -> [(scope: Scope, records: Int)] {
+        try await state.scopes.value { _ in
+            try await read { store in try store.scopes().map { ($0, try store.liveCount(in: $0)) } }
+        } giveUp: {
+            try await stall()
+        }
+    }
+
+    /// - Parameter isPatient: whether to wait for a content queue that is merely busy.
+    func content(isPatient: Bool) async throws -> Content {
+        try await state.content.value(read: readContent) {
+            try await stall(orAfter: isPatient ? nil : Self.contentTimeout)
+        }
+    }
+
+    // MARK: The TLS certificate
+
+    /// When the API's certificate expires, in seconds since 1970; nil without TLS.
+    var certificateExpiry: UInt64? { state.certificateExpiry.withLock { $0 } }
+
+    /// Notes the expiry of the certificate that the API now presents.
+    package func note(certificateExpiry time: UInt64) {
+        guard time != certificateExpiry else { return }
+        state.certificateExpiry.withLock { $0 = time }
+        node.post(.certificateExpiry(time))
+    }
+
+    /// Whether clients reject the API's certificate.
+    func hasExpiredCertificate() async -> Bool {
+        guard let expiry = certificateExpiry, expiry < ActivityLog.nowMilliseconds / 1000 else {
+            return false
+        }
+        // The report allows for a wrong clock on this host.
+        return await reports(.certificateExpired)
+    }
+
+    // MARK: Reading
+
+    private var readStored: LastKnown<StoredFacts>.Read {
+        { last in try await read { try StoredFacts($0, after: last) } }
+    }
+
+    private var readContent: LastKnown<Content>.Read {
+        { last in
+            let overview = try await node.content.overview()
+            let channels = overview.channels.map {
+                ContentWatch.Channel($0, own: overview.own.member.node)
+            }
+            var watch = last.watch
+            watch.observe(channels, localTime: overview.localTime, now: node.now)
+            return Content(overview: overview, watch: watch)
+        }
+    }
+
+    private func read<Value: Sendable>(
+        _ body: @escaping @Sendable (Store) throws -> Value
+    ) async throws -> Value {
+        let store = node.store
+        return try await withCheckedThrowingContinuation { continuation in
+            state.queue.async { continuation.resume(with: Result { try body(store) }) }
+        }
+    }
+
+    /// Returns once the disk is known to be stalled, or after the timeout.
+    private func stall(orAfter timeout: Duration? = nil) async throws {
+        let began = ContinuousClock.now
+        repeat {
+            try await Task.sleep(for: .milliseconds(250))
+            if let timeout, ContinuousClock.now - began >= timeout { return }
+        } while await !reports(.diskStalled)
+    }
+
+    private func reports(_ trouble: ServerReport.Trouble) async -> Bool {
+        await node.snapshot().reports.own?.report.content.troubles.contains(trouble) == true
+    }
+}
+
+extension ContentWatch.Channel {
+    fileprivate init(_ report: ChannelReport, own: NodeID) {
+        var statuses = [own: report.own]
+        for other in report.others { statuses[other.node] = other.line }
+        let releases = report.releases.map { entry -> (release: Release, openStages: Set<Int>) in
+            let opened = entry.openedStages.indices.filter { entry.openedStages[$0] }
+            return (entry.release, Set(entry.isHalted ? [] : opened).union([0]))
+        }
+        self.init(report.channel, releases: releases, statuses: statuses)
+    }
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshContent
+internal import MeshCore
+internal import MeshEngine
+internal import MeshHealth
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Collects the facts of one moment and assesses them. It never waits for a stalled disk.
+struct HealthSurvey: Sendable {
+    /// For this long after its last server was revoked, a site is reported as vacant.
+    private static let vacancyMilliseconds: UInt64 = 30 * 86_400_000
+
+    let fleet: FleetSurvey
+    let stored: StoredFacts
+    /// Nil if the disk has been stalled since the start.
+    let content: ContentOverview?
+    let assessment: Assessment
+
+    /// - Parameter awaitsContent: whether the content must be current, however busy its queue is.
+    init(_ node: MeshNode, awaitsContent: Bool = false) async throws {
+        let monitor = node.fleet.monitor
+        let current = try await monitor.content(isPatient: awaitsContent)
+        stored = try await monitor.stored()
+        fleet = await FleetSurvey(node, certificates: stored.certificates)
+        content = current.overview
+        var facts = Self.facts(of: node, fleet, stored: stored)
+        facts.content.watch = current.watch
+        if content?.channels.isEmpty == false {
+            let own = node.certificate
+            for server in fleet.servers where Self.seesContent(own, of: server.certificate) {
+                facts.content.members[server.facts.id] = RolloutMember(server.certificate)
+            }
+        }
+        assessment = Assessment(facts)
+    }
+
+    /// Another partition has other sites' releases, so it assesses its own servers.
+    private static func seesContent(_ own: Certificate, of other: Certificate) -> Bool {
+        let site = other.ticket.site
+        if site == own.ticket.site { return true }
+        let scope = Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
+        return own.ticket.isCentral && own.allows(.read, scope) && other.ticket.partition == nil
+    }
+
+    private static func facts(
+        of node: MeshNode, _ fleet: FleetSurvey, stored: StoredFacts
+    ) -> HealthFacts {
+        let (store, certificate, snapshot) = (node.store, node.certificate, fleet.snapshot)
+        let wall = ActivityLog.nowMilliseconds
+        var facts = HealthFacts(own: fleet.own)
+        (facts.now, facts.wallSeconds) = (snapshot.at, wall / 1000)
+        if store.isRevoked(certificate) {
+            facts.own.standing.state = .revoked
+            facts.own.revocationReason = stored.revocationReason(of: certificate)
+        }
+        facts.peers = fleet.servers.map(\.facts)
+        facts.peers.removeAll { $0.id == certificate.node }
+        let revoked = stored.revoked(afterMilliseconds: wall - min(wall, vacancyMilliseconds))
+        for index in facts.peers.indices where facts.peers[index].standing.state == .revoked {
+            facts.peers[index].wasRevokedRecently = revoked.contains(facts.peers[index].id)
+        }
+        (facts.centre, facts.addresses) = (snapshot.centre, fleet.addresses)
+        (facts.unsent, facts.missing) = (snapshot.unsent, snapshot.missing)
+        facts.directory = node.dataDirectory
+        facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
+        facts.corruptRecords = isRepairOver(node, snapshot) ? 0 : stored.corruptRecords
+        facts.rebuilds = node.storageWarnings
+        facts.clockError = snapshot.clockError.map { .zero - $0 }
+        if !certificate.isApproved { facts.unapprovedFingerprint = "\(certificate.fingerprint)" }
+        facts.unapproved = snapshot.waiting.map { (name($0.certificate), $0.remote) }
+        facts.keyHoldersWithoutCentre = snapshot.keepers.flatMap {
+            $0.isWithCentre ? nil : $0.count
+        }
+        facts.reusedTickets = snapshot.doubles.map {
+            (name($0.second), $0.first.node, $0.second.node)
+        }
+        (facts.isReplaced, facts.isCopied) = (snapshot.successor != nil, snapshot.hasTwin)
+        facts.forked = stored.forked.filter { !store.isRevoked($0.node) }.map { author in
+            fleet.servers.first { $0.facts.id == author.node }?.facts.name ?? "\(author)"
+        }
+        return facts
+    }
+
+    /// Once every linked peer is in sync after the damage, none of them has the records.
+    private static func isRepairOver(_ node: MeshNode, _ snapshot: NodeSnapshot) -> Bool {
+        let sinceDamage = node.store.statistics.sinceDamage ?? node.uptime
+        return !snapshot.peers.isEmpty
+            && snapshot.peers.allSatisfy { peer in
+                peer.exchange.inStep.map { snapshot.at.since($0) < sinceDamage } ?? false
+            }
+    }
+
+    private static func name(_ certificate: Certificate) -> String {
+        "\(certificate.ticket.site)/\(certificate.ticket.node)"
+    }
+}

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+/// The health facts that are in the database.
+struct StoredFacts: Sendable {
+    private(set) var certificates: [Certificate] = []
+    private(set) var forked: [Author] = []
+    private(set) var corruptRecords = 0
+    private(set) var databaseBytes = 0
+    private var revocations: [Revocation] = []
+    private var revokedCount = 0
+
+    init() {}
+
+    /// Blocks on the disk.
+    init(_ store: Store, after last: StoredFacts) throws {
+        certificates = try store.certificates()
+        forked = try store.forkedAuthors()
+        corruptRecords = try store.damageCount(in: nil)
+        databaseBytes = try store.diskBytes()
+        // Reading revocations verifies each of them, so it is done only when they have changed.
+        revokedCount = certificates.count { store.isRevoked($0) }
+        revocations = revokedCount == last.revokedCount ? last.revocations : try store.revocations()
+    }
+
+    func revocationReason(of certificate: Certificate) -> String? {
+        revocations.first {
+            $0.node == certificate.node || $0.serials.contains(certificate.ticket.serial)
+        }?.reason
+    }
+
+    /// The servers that were revoked after a time, except at sites that have been closed.
+    func revoked(afterMilliseconds time: UInt64) -> Set<NodeID> {
+        let recent = Set(revocations.filter { $0.created > time }.map(\.node))
+        guard !recent.isEmpty else { return [] }
+        let closing = Set(revocations.filter { $0.reason == siteClosureReason }.map(\.node))
+        let closed = Set(certificates.filter { closing.contains($0.node) }.map(\.ticket.site))
+        return recent.subtracting(
+            certificates.filter { closed.contains($0.ticket.site) }.map(\.node))
+    }
+}

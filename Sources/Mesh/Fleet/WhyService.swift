@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshHealth
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+/// Finds out what the subject of `why` names, and diagnoses it.
+struct WhyService {
+    let node: MeshNode
+    let survey: HealthSurvey
+
+    private var diagnosis: Diagnosis { Diagnosis(survey.assessment) }
+
+    func why(_ subject: String) async throws -> WhyView {
+        if subject.contains("@") { return try why(FleetService.scope(subject)) }
+        if let server = try server(named: subject) { return try await why(server) }
+        if let address = survey.fleet.addresses.first(where: { $0.address == subject }) {
+            return WhyView(subject, diagnosis.address(address), addresses: [AddressView(address)])
+        }
+        if let policy = try node.store.policy(of: subject) {
+            let scope = policy.scope(of: subject, site: node.store.appSite)
+            guard case .site = scope.audience, node.certificate.ticket.isCentral else {
+                return try why(scope)
+            }
+            return WhyView(subject, diagnosis.everySite(of: subject))
+        }
+        if survey.fleet.servers.contains(where: { $0.facts.standing.site == subject }) {
+            throw Problem(.notFound, "'\(subject)' is a site (run: meshctl sites \(subject))")
+        }
+        throw Problem(
+            .notFound,
+            "'\(subject)' is not a known server, scope, namespace or dialled address (run: meshctl peers)"
+        )
+    }
+
+    /// At a site, a short name means the server that is listed there.
+    private func server(named name: String) throws -> FleetSurvey.Server? {
+        let all = FleetService.servers(named: name, survey.fleet)
+        let observed = all.filter { survey.assessment.facts.observes($0.facts) }
+        let matches = observed.isEmpty ? all : observed
+        if Set(matches.map(\.facts.name)).count > 1 { throw FleetService.ambiguity(name, matches) }
+        return matches.first
+    }
+
+    private func why(_ scope: Scope) throws -> WhyView {
+        var facts = survey.assessment.facts
+        if facts.corruptRecords > 0 { facts.corruptRecords = try node.store.damageCount(in: scope) }
+        let replicas = survey.fleet.servers.filter { $0.certificate.allows(.read, scope) }
+        let cause = Diagnosis(Assessment(facts)).scope(
+            scope, replicas: Set(replicas.map(\.facts.id)),
+            hasPolicy: try node.store.policy(of: scope.namespace) != nil)
+        return WhyView(scope.description, cause)
+    }
+
+    private func why(_ server: FleetSurvey.Server) async throws -> WhyView {
+        var facts = server.facts
+        facts.revocationReason = survey.stored.revocationReason(of: server.certificate)
+        var cause = try diagnosis.ownFault ?? diagnosis.server(facts, sharesRecords: shares(server))
+        if cause.code == .behind, cause.subject == facts.name, let link = server.link {
+            cause.parameters[.rate] = .count(try await recordsSentInASecond(over: link))
+        }
+        let tried = survey.fleet.addresses.filter { $0.node == facts.id && !facts.isLinked }
+        return WhyView(facts.standing.name, cause, addresses: tried.map { AddressView($0) })
+    }
+
+    /// Reads the database, so a fault of this server's disk must be ruled out first.
+    private func shares(_ server: FleetSurvey.Server) throws -> Bool {
+        let scopes = try node.store.scopes().filter { $0 != NamespacePolicy.scope }
+        return scopes.isEmpty || scopes.contains { server.certificate.allows(.read, $0) }
+    }
+
+    private func recordsSentInASecond(over link: PeerStatus) async throws -> UInt64 {
+        try await Task.sleep(for: .seconds(1))
+        let later = await node.snapshot().peers.first { $0.certificate == link.certificate }
+        let sent = later?.recordsSent ?? 0
+        return sent - min(sent, link.recordsSent)
+    }
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshMembership
+
+/// The one health result that every command, metric and page shows.
+///
+/// Servers are assessed on demand, so a question about one site costs little at a large centre.
+package struct Assessment: Sendable {
+    /// What it is based on.
+    package let facts: HealthFacts
+    let local: LocalRules
+    private let remote: PeerRules
+
+    /// Prepares the rules.
+    package init(_ facts: HealthFacts) {
+        self.facts = facts
+        let shared = SharedEvidence(facts)
+        local = LocalRules(facts: facts, shared: shared)
+        remote = PeerRules(facts: facts, shared: shared)
+    }
+
+    /// The assessment of this server.
+    package var own: ServerHealth { local.health }
+
+    /// The assessment of any server. One that is no member any more has no issues.
+    package func health(of server: ServerFacts) -> ServerHealth {
+        server.id == facts.own.id ? own : remote.health(of: server)
+    }
+
+    /// The observed sites, the worst first.
+    package var sites: [SiteHealth] {
+        let observed = facts.peers.filter { $0.isMember && facts.observes($0) }
+        var members = Dictionary(
+            grouping: [own] + observed.map(remote.health), by: \.standing.site)
+        var notices = notices
+        for server in facts.peers where server.wasRevokedRecently && !server.isCentral {
+            guard members[server.standing.site] == nil, facts.observes(server) else { continue }
+            members[server.standing.site] = []
+            notices.append(HealthIssue(.siteVacant, server.name))
+        }
+        let bySite = Dictionary(grouping: notices) { String($0.subject.prefix { $0 != "/" }) }
+        let sites = members.map { SiteHealth($0.key, $0.value, notices: bySite[$0.key] ?? []) }
+        return SiteHealth.Verdict.allCases.flatMap { verdict in
+            sites.filter { $0.verdict == verdict }.sorted { $0.site < $1.site }
+        }
+    }
+
+    /// What the operator of this server's site should look at, this server's issues first.
+    package var siteIssues: [HealthIssue] {
+        var issues = own.issues
+        let hasUnsent = issues.contains { $0.code == .unsent }
+        for peer in facts.peers where facts.isNeighbour(peer) {
+            // Neighbours count the same unsent records.
+            issues += remote.health(of: peer).issues.filter { !(hasUnsent && $0.code == .unsent) }
+        }
+        for peer in facts.peers where !peer.keyRequests.isEmpty && !facts.isNeighbour(peer) {
+            issues += remote.health(of: peer).issues.filter { $0.code == .locked }
+        }
+        if case .doubtful(let id) = facts.centre, !facts.own.isCentral,
+            let centre = facts.peer(id)
+        {
+            issues.append(HealthIssue(.suspect, centre.name))
+        }
+        // A centre whose sites are all offline is not at fault, but its operator should know.
+        if facts.own.isCentral, facts.hasMembers, !facts.hasLinks {
+            issues.append(HealthIssue(.noPeers, facts.own.name))
+        }
+        return issues + notices
+    }
+
+    /// `siteIssues`, and the known issues of those among `others` that respond from other sites.
+    package func issues(including others: [ServerHealth]) -> [HealthIssue] {
+        let home = facts.own.standing.site
+        let far = others.filter { $0.standing.site != home && $0.standing.state == .alive }
+            .flatMap(\.issues)
+        return siteIssues + far.filter { $0.code.kind == .fault || $0.code.kind == .stall }
+    }
+
+    /// Findings about identities, for which only this server may hold the evidence.
+    private var notices: [HealthIssue] {
+        var issues = facts.unapproved.map {
+            HealthIssue(.approvalPending, $0.name, with: [.address: .text($0.address)])
+        }
+        for (name, first, second) in facts.reusedTickets {
+            issues.append(
+                HealthIssue(
+                    .ticketReused, name,
+                    with: [.first: .text(first.description), .second: .text(second.description)]))
+        }
+        for peer in facts.peers where peer.runsAfterReplacement {
+            var issue = HealthIssue(.replaced, peer.name)
+            if case .link(let address, _) = peer.path {
+                issue.parameters[.address] = .text(address)
+            }
+            issues.append(issue)
+        }
+        return issues + facts.forked.map { HealthIssue(.forked, $0) }
+    }
+}

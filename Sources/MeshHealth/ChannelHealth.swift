@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshContent
+
+/// One server's content channel, compared with the release that it should serve.
+package struct ChannelHealth: Sendable {
+    /// Raw values are part of the API. `Documentation/Health.md` explains them.
+    package enum State: String, Sendable {
+        case current, scheduled, updating, held, unknown, behind, failed
+
+        /// Whether the server has nothing to do until a time comes or a stage opens.
+        package var isSettled: Bool { self == .current || self == .scheduled || self == .held }
+    }
+
+    /// The channel.
+    package let channel: String
+    /// How the server's status compares with `intended`.
+    package let state: State
+    /// The newest release that is due and open to the server; nil if there is none.
+    package let intended: ReleaseNumber?
+    /// The newest release that is open to it and that it does not serve, whether due or not.
+    package let pending: ReleaseNumber?
+    /// What the server last reported; nil if it never has.
+    package let status: ChannelProgress?
+
+    /// The issue of the named server, if this state is one.
+    package func issue(of server: String) -> HealthIssue? {
+        guard state == .behind || state == .failed else { return nil }
+        let release = state == .failed ? status?.target : pending ?? status?.target
+        let reason = status?.reason ?? ""
+        return HealthIssue(
+            state == .failed ? .contentFailed : .contentBehind, server,
+            with: [
+                .channel: .text(channel), .release: release.map { .text($0.description) },
+                .active: status?.active.map { .text($0.description) },
+                .reason: reason.isEmpty ? nil : .text(reason),
+            ])
+    }
+}

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshContent
+package import MeshCore
+
+/// Remembers when each release opened and when each server last made progress, on this host's
+/// monotonic clock. That separates a download that is under way from one that is stuck.
+package struct ContentWatch: Sendable {
+    /// The releases of one channel, and what servers have reported about it.
+    package struct Channel: Sendable {
+        let name: String
+        /// Oldest first, each with the stages that may serve it.
+        let releases: [(release: Release, openStages: Set<Int>)]
+        let statuses: [NodeID: ChannelProgress]
+
+        /// Joins the parts.
+        package init(
+            _ name: String, releases: [(release: Release, openStages: Set<Int>)],
+            statuses: [NodeID: ChannelProgress]
+        ) { (self.name, self.releases, self.statuses) = (name, releases, statuses) }
+    }
+
+    /// A release that one stage may download and, if it is due, activate.
+    private struct Opening: Hashable {
+        let channel: String
+        let number: ReleaseNumber
+        let stage: Int
+        let isDue: Bool
+    }
+
+    /// A server that gets no closer to a release for this long is behind.
+    private static let stallLimit = Duration.seconds(60)
+    /// A stored release waits for the site's own clock, and time zones span 26 hours.
+    private static let readyLimit = Duration.seconds(26 * 3600)
+    /// A status names this setting while the server may not download.
+    private static let hoursSetting = "content.hours"
+
+    private var channels: [Channel] = []
+    private var localTime = ""
+    private var openedAt: [Opening: Instant] = [:]
+    private var progressedAt: [NodeID: Instant] = [:]
+
+    /// Knows no channel.
+    package init() {}
+
+    /// Takes the current state of every channel.
+    ///
+    /// - Parameter localTime: this host's clock, in the format of activation times.
+    package mutating func observe(_ current: [Channel], localTime: String, now: Instant) {
+        let before = self
+        (channels, self.localTime, openedAt, progressedAt) = (current, localTime, [:], [:])
+        for channel in current {
+            for (release, stages) in channel.releases {
+                for stage in stages {
+                    let opening = opening(of: release, to: stage)
+                    openedAt[opening] = before.openedAt[opening] ?? now
+                }
+            }
+            let earlier = before.channels.first { $0.name == channel.name }?.statuses
+            for (node, new) in channel.statuses {
+                let old = earlier?[node]
+                let isSame =
+                    old?.phase == new.phase && old?.active == new.active
+                    && old?.bytesHere == new.bytesHere
+                progressedAt[node] =
+                    isSame ? progressedAt[node] ?? before.progressedAt[node] ?? now : now
+            }
+        }
+    }
+
+    /// Assesses the channels that a server reports or should have.
+    ///
+    /// - Parameters:
+    ///   - isAble: false if it is unreachable or cannot write, so that no progress can show.
+    ///   - upFor: how long it has been reachable; nil for always.
+    package func channels(
+        of member: RolloutMember, isAble: Bool, upFor: Duration?, now: Instant
+    ) -> [ChannelHealth] {
+        channels.compactMap { channel -> ChannelHealth? in
+            let status = channel.statuses[member.node]
+            let pending = pending(in: channel, for: member, above: status?.active)
+            guard status != nil || !pending.isEmpty else { return nil }
+            let awaited = pending.last(where: \.isDue) ?? pending.first
+            let moments = [awaited.flatMap { openedAt[$0] }, progressedAt[member.node]]
+            let ages: [Duration?] = moments.map { $0.map { now.since($0) } } + [upFor]
+            let idle = ages.compactMap { $0 }.min() ?? .zero
+            let state =
+                status.flatMap { waiting($0, in: channel, pending, idle: isAble ? idle : nil) }
+                ?? (isAble && idle < Self.stallLimit ? .updating : .behind)
+            return ChannelHealth(
+                channel: channel.name, state: state,
+                intended: pending.first(where: \.isDue)?.number ?? status?.active,
+                pending: pending.first?.number, status: status)
+        }
+    }
+
+    /// The state of a server that is not expected to make progress; nil if it is.
+    ///
+    /// - Parameter idle: the time without progress; nil if none can show.
+    private func waiting(
+        _ status: ChannelProgress, in channel: Channel, _ pending: [Opening], idle: Duration?
+    ) -> ChannelHealth.State? {
+        let due = pending.first(where: \.isDue)
+        switch status.phase {
+        case .failed, .refused: return .failed
+        case .active: return pending.isEmpty ? .current : nil
+        case .held:
+            guard pending.isEmpty else { return nil }
+            let target = channel.releases.last { $0.release.number == status.target }
+            return target?.release.activateAt ?? "" > localTime ? .scheduled : .held
+        case .fetching:
+            return idle != nil && status.reason.contains(Self.hoursSetting) ? .held : nil
+        case .ready:
+            let isProbing = status.target == status.active
+            if isProbing, !status.reason.isEmpty { return nil }
+            if let due, status.target < due.number { return nil }
+            if due == nil, !isProbing { return .scheduled }
+            guard let idle else { return .unknown }
+            return idle < Self.readyLimit ? .updating : .behind
+        }
+    }
+
+    /// The releases that are open to a server and newer than the one it serves, newest first.
+    private func pending(
+        in channel: Channel, for member: RolloutMember, above active: ReleaseNumber?
+    ) -> [Opening] {
+        var found: [Opening] = []
+        for (release, stages) in channel.releases.reversed() {
+            if let active, release.number <= active { break }
+            guard let stage = member.stage(in: release), stages.contains(stage) else { continue }
+            found.append(opening(of: release, to: stage))
+        }
+        return found
+    }
+
+    private func opening(of release: Release, to stage: Int) -> Opening {
+        Opening(
+            channel: release.channel, number: release.number, stage: stage,
+            isDue: release.activateAt <= localTime)
+    }
+}
+
+/// The input of the content rules.
+package struct ContentFacts: Sendable {
+    /// The channels and their history.
+    package var watch = ContentWatch()
+    /// The servers whose content status reaches this one.
+    package var members: [NodeID: RolloutMember] = [:]
+
+    func channels(
+        of server: NodeID, isAble: Bool, upFor: Duration?, now: Instant
+    ) -> [ChannelHealth] {
+        members[server].map { watch.channels(of: $0, isAble: isAble, upFor: upFor, now: now) } ?? []
+    }
+}

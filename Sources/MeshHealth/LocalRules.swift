@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshDiscovery
+internal import MeshEngine
+internal import MeshMembership
+
+/// Assesses the server that answers, of which more is known than its report says.
+struct LocalRules: Sendable {
+    let facts: HealthFacts
+    let shared: SharedEvidence
+
+    private var name: String { facts.own.name }
+
+    var health: ServerHealth {
+        let faults = faults
+        let channels = facts.content.channels(
+            of: facts.own.id, isAble: !faults.contains { $0.code.stopsWrites }, upFor: nil,
+            now: facts.now)
+        let rebuilds = facts.rebuilds.map {
+            HealthIssue(.databaseRebuilt, name, with: [.reason: .text($0)])
+        }
+        let issues: [[HealthIssue]] = [
+            rebuilds, faults, identity, reported(.certificateExpired), stalls(), connectivity,
+            channels.compactMap { $0.issue(of: name) }, reported(.certificateExpiring, .diskLow),
+        ]
+        // Without the centre, the newest release is not known.
+        return ServerHealth(
+            standing: facts.own.standing, issues: issues.flatMap { $0 }, channels: channels,
+            unproven: partition(isStrict: false) == nil ? [] : [.content])
+    }
+
+    /// Faults that keep this server from replicating with anyone.
+    var faults: [HealthIssue] {
+        var issues: [HealthIssue] = []
+        if facts.own.standing.state == .revoked {
+            issues.append(HealthIssue(revocationOf: facts.own))
+        }
+        issues += reported(.diskStalled, .diskReadOnly)
+        if facts.isDiskFull {
+            issues.append(HealthIssue(.diskFull, name, with: [.path: .text(facts.directory)]))
+        }
+        if let error = facts.clockError {
+            issues.append(HealthIssue(.clockWrong, name, with: [.seconds: .seconds(error)]))
+        }
+        if facts.corruptRecords > 0 {
+            issues.append(HealthIssue(.damaged, name, with: [.count: .count(facts.corruptRecords)]))
+        }
+        return issues
+    }
+
+    /// User records that are stuck on their way from or to this server, in one scope or in all.
+    func stalls(in scope: Scope? = nil) -> [HealthIssue] {
+        func stall(_ code: HealthIssue.Code, _ all: [Scope: PendingRecords]) -> [HealthIssue] {
+            let total = PendingRecords(sum: all.filter { scope == nil || $0.key == scope }.values)
+            return total.isStalled ? [HealthIssue(code, name, records: total)] : []
+        }
+        return stall(.unsent, facts.unsent ?? [:]) + stall(.behind, facts.missing)
+    }
+
+    /// The partition of this server's site from the centre, if there is one.
+    ///
+    /// - Parameter isStrict: whether a centre that has only just stopped responding counts.
+    func partition(isStrict: Bool) -> HealthIssue? {
+        guard !facts.own.isCentral else { return nil }
+        let id: NodeID
+        switch facts.centre {
+        case .unreachable(let node): id = node
+        case .doubtful(let node) where isStrict: id = node
+        case .doubtful, .reachable, .unknown: return nil
+        }
+        let centre = facts.peer(id)
+        let age = centre?.standing.state == .away ? centre?.standing.inStateFor : nil
+        let unsent = facts.unsent.map { PendingRecords(sum: $0.values).count }
+        return HealthIssue(
+            .centreUnreachable, name,
+            with: [
+                .servers: centre.map { .text($0.name) }, .seconds: age.map { .seconds($0) },
+                .count: unsent.map { .count($0) },
+            ])
+    }
+
+    private func reported(_ troubles: ServerReport.Trouble...) -> [HealthIssue] {
+        let standing = facts.own.standing
+        return troubles.filter { standing.troubles.contains($0) }
+            .map { shared.issue(for: $0, of: standing) }
+    }
+
+    private var connectivity: [HealthIssue] {
+        var issues = [partition(isStrict: false), shared.blockage(of: facts.own)].compactMap { $0 }
+        let seeds = facts.addresses.filter { $0.source == .seed }
+        let failing = seeds.filter { $0.failures >= Engine.seedFailuresMax }
+        if facts.centre.needsSeed(isCentral: facts.own.isCentral, isLinked: facts.hasLinks) {
+            issues += failing.map { seed in
+                HealthIssue(
+                    .seedSilent, name,
+                    with: [
+                        .address: .text(seed.address),
+                        .reason: seed.lastFailure.map { .text($0.reason) },
+                    ])
+            }
+        }
+        // A central server needs no link, unless it has yet to join a mesh through its seeds.
+        let needsLink = !facts.own.isCentral || (!seeds.isEmpty && facts.peers.isEmpty)
+        if needsLink, !facts.hasLinks { issues.append(HealthIssue(.noPeers, name)) }
+        return issues
+    }
+
+    private var identity: [HealthIssue] {
+        var issues: [HealthIssue] = []
+        if let code = facts.unapprovedFingerprint {
+            issues.append(HealthIssue(.approvalPending, name, with: [.fingerprint: .text(code)]))
+        }
+        if let count = facts.keyHoldersWithoutCentre {
+            issues.append(HealthIssue(.keyNotEscrowed, name, with: [.count: .count(count)]))
+        }
+        if facts.isReplaced, facts.own.standing.state != .revoked {
+            issues.append(HealthIssue(.replaced, name, with: [.path: .text(facts.directory)]))
+        }
+        if facts.isCopied { issues.append(HealthIssue(.copied, name)) }
+        return issues
+    }
+}

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshDiscovery
+internal import MeshEngine
+internal import MeshMembership
+
+/// Assesses another server, from its report and from what links and probes show.
+struct PeerRules: Sendable {
+    /// Some records are always in transit.
+    private static let lackUsual: UInt64 = 100
+    private static let clockTolerance = Duration.seconds(120)
+    /// A locked server asks for its key every ten seconds.
+    private static let keyRequestGap = Duration.seconds(25)
+
+    private let facts: HealthFacts
+    private let shared: SharedEvidence
+    /// Servers whose last dial found no common protocol version.
+    private let incompatible: Set<NodeID>
+
+    init(facts: HealthFacts, shared: SharedEvidence) {
+        (self.facts, self.shared) = (facts, shared)
+        incompatible = Set(
+            facts.addresses.filter { $0.lastFailure?.cause == .noCommonVersion }.compactMap(\.node))
+    }
+
+    func health(of server: ServerFacts) -> ServerHealth {
+        let everything = Set(HealthCheck.allCases)
+        guard server.isMember, facts.observes(server) else {
+            return ServerHealth(
+                standing: server.standing,
+                issues: server.isMember ? [HealthIssue(.notObserved, server.name)] : [],
+                channels: [], unproven: everything)
+        }
+        let locks = locks(of: server)
+        let standing = corrected(server, isLocked: !locks.isEmpty)
+        let reported = reported(by: server)
+        let channels = facts.content.channels(
+            of: server.id,
+            isAble: standing.state != .away && !reported.contains { $0.code.stopsWrites },
+            upFor: standing.inStateFor, now: facts.now)
+        var issues: [HealthIssue] = []
+        if incompatible.contains(server.id), !server.isLinked {
+            issues.append(HealthIssue(.versionIncompatible, server.name))
+        }
+        issues += locks
+        if locks.isEmpty, let absence = Self.absence(of: standing) { issues.append(absence) }
+        if standing.state == .alive, let issue = shared.blockage(of: server) {
+            issues.append(issue)
+        }
+        issues += reported.filter { $0.code.kind == .fault }
+        issues += reported.filter { $0.code.kind != .fault }
+        issues += channels.compactMap { $0.issue(of: server.name) }
+        if standing.state == .alive, let issue = progress(of: server) { issues.append(issue) }
+        let isProven = standing.state == .alive && standing.isReportFresh
+        return ServerHealth(
+            standing: standing, issues: issues, channels: channels,
+            unproven: isProven ? [] : everything.subtracting([.link]))
+    }
+
+    private func corrected(_ server: ServerFacts, isLocked: Bool) -> ServerStanding {
+        var standing = server.standing
+        // Each request for the key is a short link, which says nothing about the outage's length.
+        if isLocked, standing.state == .away, let age = standing.reportAge {
+            standing.inStateFor = age
+        }
+        // Gossip may call the centre alive although no path leads there.
+        if server.isCentral, !facts.own.isCentral, !server.isLinked, standing.state == .alive {
+            switch facts.centre {
+            case .unreachable: (standing.state, standing.inStateFor) = (.away, nil)
+            case .doubtful: standing.state = .suspect
+            case .reachable, .unknown: break
+            }
+        }
+        return standing
+    }
+
+    /// A server that has stopped asking and has reported since got its key from a neighbour.
+    private func locks(of server: ServerFacts) -> [HealthIssue] {
+        server.keyRequests.filter { request in
+            request.age <= Self.keyRequestGap
+                || server.standing.reportAge.map { $0 >= request.age } ?? true
+        }
+        .map { HealthIssue(.locked, server.name, with: [.address: .text($0.address)]) }
+    }
+
+    /// How far its clock is ahead, if the link shows that. A site never judges the centre's clock.
+    private func clockError(of server: ServerFacts) -> Duration? {
+        guard facts.clockError == nil, facts.own.isCentral || !server.isCentral,
+            let offset = server.clockOffset, max(offset, .zero - offset) > Self.clockTolerance
+        else { return nil }
+        return offset
+    }
+
+    private func reported(by server: ServerFacts) -> [HealthIssue] {
+        // A blocked link is the other end's issue, and a seed is harmless once the centre is found.
+        let hasCentre = facts.own.isCentral ? !server.isCentral : facts.centre.hasPath
+        let offset = clockError(of: server)
+        let troubles = server.standing.troubles.filter {
+            $0 != .linkBlocked && !($0 == .seedSilent && hasCentre)
+                && !($0 == .clockWrong && offset != nil)
+        }
+        var issues = troubles.map { shared.issue(for: $0, of: server.standing) }
+        if let offset {
+            issues.append(HealthIssue(.clockWrong, server.name, with: [.seconds: .seconds(offset)]))
+        }
+        return issues.filter(\.code.stopsWrites) + issues.filter { !$0.code.stopsWrites }
+    }
+
+    /// What is missing from the evidence that a responding server has this one's records.
+    private func progress(of server: ServerFacts) -> HealthIssue? {
+        let standing = server.standing
+        if let lack = standing.lack, lack.count > Self.lackUsual,
+            !standing.troubles.contains(.behind),
+            server.syncAge ?? standing.inStateFor ?? .zero >= PendingRecords.stallThreshold
+        {
+            return HealthIssue(lagOf: standing)
+        }
+        guard standing.isReportFresh else {
+            let age: HealthIssue.Value? = standing.reportAge.map { .seconds($0) }
+            return HealthIssue(.silent, server.name, with: [.seconds: age])
+        }
+        return standing.lack == nil ? HealthIssue(.syncPending, server.name) : nil
+    }
+
+    private static func absence(of server: ServerStanding) -> HealthIssue? {
+        switch server.state {
+        case .suspect: return HealthIssue(.suspect, server.fullName)
+        case .away:
+            let last = server.report?.troubles.filter { $0 != .linkBlocked }.map(\.name) ?? []
+            return HealthIssue(
+                .away, server.fullName,
+                with: [
+                    .seconds: server.inStateFor.map { .seconds($0) },
+                    .reason: last.isEmpty ? nil : .text(last.joined(separator: ", ")),
+                ])
+        case .alive, .left, .revoked: return nil
+        }
+    }
+}

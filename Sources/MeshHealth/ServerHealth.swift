@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshEngine
+internal import MeshMembership
+
+/// One part of a server that is compared with what it should be. Raw values are part of the API.
+package enum HealthCheck: String, CaseIterable, Sendable {
+    case link, records, content, clock, certificate, identity, disk, version
+}
+
+/// The result of a check or of a server. Raw values are part of the API.
+package enum HealthState: String, Sendable {
+    case ok, unknown, issues
+
+    /// The state that these findings amount to.
+    init(_ findings: some Collection<HealthIssue>) {
+        let isCertain = findings.contains { $0.code.kind != .uncertainty }
+        self = findings.isEmpty ? .ok : isCertain ? .issues : .unknown
+    }
+}
+
+/// The assessment of one server.
+package struct ServerHealth: Sendable {
+    /// Its state, its lag and its last report, corrected by what the rules have found.
+    package let standing: ServerStanding
+    /// The first cause comes first.
+    package let issues: [HealthIssue]
+    /// Its content channels; empty if this server cannot see them.
+    package let channels: [ChannelHealth]
+    /// The checks for which there is no recent evidence.
+    let unproven: Set<HealthCheck>
+
+    /// The worst state of its checks.
+    package var state: HealthState { HealthState(issues) }
+
+    /// The state of one check; nil if it does not apply to this server.
+    package subscript(check: HealthCheck) -> HealthState? {
+        let found = HealthState(issues.filter { $0.code.check == check })
+        guard found == .ok else { return found }
+        if check == .content, channels.isEmpty { return nil }
+        if check == .certificate, standing.report?.certificateExpiry == nil { return nil }
+        return unproven.contains(check) ? .unknown : .ok
+    }
+}
+
+extension HealthIssue.Code {
+    /// What an issue says about its server, the most urgent first.
+    enum Kind: Comparable {
+        /// The server does not serve at all.
+        case outage
+        case fault
+        /// Records or releases do not arrive, usually because of an outage or a fault.
+        case stall
+        /// There is no evidence either way.
+        case uncertainty
+    }
+
+    var kind: Kind {
+        switch self {
+        case .away, .locked, .siteVacant: .outage
+        case .unsent, .behind, .contentBehind, .centreUnreachable, .noPeers: .stall
+        case .suspect, .silent, .syncPending, .notObserved: .uncertainty
+        default: .fault
+        }
+    }
+
+    /// Whether the server cannot store records.
+    var stopsWrites: Bool { self == .diskFull || self == .diskStalled || self == .diskReadOnly }
+
+    /// The check that fails; nil for findings of discovery and for the results of a diagnosis.
+    package var check: HealthCheck? {
+        switch self {
+        case .away, .suspect, .linkBlocked, .centreUnreachable, .noPeers, .seedSilent, .siteVacant,
+            .notObserved:
+            .link
+        case .unsent, .behind, .silent, .syncPending: .records
+        case .contentBehind, .contentFailed: .content
+        case .clockWrong: .clock
+        case .certificateExpiring, .certificateExpired: .certificate
+        case .revoked, .locked, .replaced, .copied, .forked, .approvalPending, .keyNotEscrowed,
+            .ticketReused:
+            .identity
+        case .diskFull, .diskLow, .diskStalled, .diskReadOnly, .damaged, .databaseRebuilt: .disk
+        case .versionIncompatible, .unknownTrouble: .version
+        case .multicastDisabled, .multicastBlocked, .noInterface, .interfaceMissing,
+            .beaconSendFailed, .beaconUnreachable, .hostRejected, .inSync, .relayed, .left,
+            .dialFailed, .notDialled, .noGrant, .noReplica, .policyUnknown:
+            nil
+        }
+    }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshEngine
+package import MeshMembership
+
+/// The assessment of a site, which follows from those of its servers.
+package struct SiteHealth: Sendable {
+    /// The worst that applies, in the order in which sites should be looked at.
+    package enum Verdict: String, CaseIterable, Sendable {
+        case dark, partly, troubled, behind, unknown, well
+    }
+
+    /// The site's name.
+    package let site: String
+    /// Its members, by name.
+    package let servers: [ServerStanding]
+    /// The most urgent first.
+    package let issues: [HealthIssue]
+    /// The worst that applies.
+    package let verdict: Verdict
+    /// How long it has been `dark` or `partly`; nil otherwise.
+    package let inVerdictFor: Duration?
+
+    /// - Parameter notices: issues about servers of the site that are not its members.
+    init(_ site: String, _ members: [ServerHealth], notices: [HealthIssue]) {
+        self.site = site
+        let members = members.sorted { $0.standing.name < $1.standing.name }
+        servers = members.map(\.standing)
+        var all = (members.flatMap(\.issues) + notices).sorted { $0.code.kind < $1.code.kind }
+        let gone = servers.filter { $0.state == .away }
+        if gone.count == servers.count {
+            (verdict, inVerdictFor) = (.dark, gone.compactMap(\.inStateFor).min())
+            // One server stands for an offline site, plus those that reported a fault before.
+            let first = all.first
+            all.removeAll { $0.code == .away && $0.text(.reason) == nil && $0 != first }
+        } else if !gone.isEmpty {
+            (verdict, inVerdictFor) = (.partly, gone.compactMap(\.inStateFor).max())
+        } else {
+            inVerdictFor = nil
+            verdict =
+                switch all.first?.code.kind {
+                case .outage, .fault: .troubled
+                case .stall: .behind
+                case .uncertainty: .unknown
+                case nil: .well
+                }
+        }
+        issues = all
+    }
+
+    /// How many of its servers respond.
+    package var alive: Int { servers.count { $0.state == .alive } }
+
+    /// The versions that its servers report, each once.
+    package var versions: [String] {
+        Set(servers.compactMap(\.report?.program)).filter { !$0.isEmpty }.sorted()
+    }
+
+    /// When the first TLS certificate of its servers expires, in seconds since 1970.
+    package var certificateExpiry: UInt64? { servers.compactMap(\.report?.certificateExpiry).min() }
+
+    /// The most records that one of its servers lacks; nil if that is not known of one.
+    package var lack: Lack? {
+        let all = servers.map(\.lack)
+        guard !all.contains(nil) else { return nil }
+        return all.compactMap(\.self).max { $0.count < $1.count }
+    }
+
+    /// The largest count and the greatest age of unsent records that its servers report.
+    package var unsent: PendingRecords? {
+        let all = servers.compactMap(\.unsent)
+        guard let count = all.map(\.count).max(), let age = all.map(\.age).max() else { return nil }
+        return PendingRecords(count: count, age: age)
+    }
+}

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshContent
+import MeshCore
+import MeshHealth
+import MeshTesting
+import Testing
+
+/// One shop and the channel `web`, with release 1.1 and a newer release 1.2.
+private struct Shop {
+    private let member = RolloutMember(
+        node: TestMesh.bytes(1, 7), site: "s1", groups: [], isCoordinator: false)
+    private var watch = ContentWatch()
+    var newer = Shop.release(2)
+    var openStages: Set<Int> = [0]
+
+    static func release(_ version: UInt64) -> Release {
+        Release(
+            channel: "web", number: ReleaseNumber(epoch: 1, version: version), audience: .all,
+            manifest: .zero, manifestBytes: 1, totalBytes: 100, files: 1, created: 0)
+    }
+
+    /// The state at a moment when the shop serves 1.1 and reports this.
+    mutating func state(
+        at seconds: Int64, _ phase: ChannelProgress.Phase, bytes: UInt64 = 0, reason: String = "",
+        isAble: Bool = true
+    ) -> ChannelHealth.State? {
+        let (older, now) = (Self.release(1), Instant(nanoseconds: seconds * 1_000_000_000))
+        let status = ChannelProgress(
+            channel: "web", active: older.number,
+            target: phase == .active ? older.number : newer.number, phase: phase, bytesHere: bytes,
+            bytesAll: 100, reason: reason)
+        let channel = ContentWatch.Channel(
+            "web", releases: [(older, [0]), (newer, openStages)], statuses: [member.node: status])
+        watch.observe([channel], localTime: "2030-01-01T12:00", now: now)
+        return watch.channels(of: member, isAble: isAble, upFor: nil, now: now).first?.state
+    }
+}
+
+@Suite struct `The content assessment` {
+    @Test func `gives a server a minute to hear of a release, unless it is unreachable`() {
+        var shop = Shop()
+        #expect(shop.state(at: 0, .active) == .updating)
+        #expect(shop.state(at: 1, .active, isAble: false) == .behind)
+        #expect(shop.state(at: 59, .active) == .updating)
+        #expect(shop.state(at: 60, .active) == .behind)
+    }
+
+    @Test func `accepts a download of any length while it makes progress`() {
+        var shop = Shop()
+        for step in 0..<20 {
+            #expect(shop.state(at: Int64(step) * 50, .fetching, bytes: UInt64(step)) == .updating)
+        }
+        #expect(shop.state(at: 1010, .fetching, bytes: 19) == .behind)
+        #expect(shop.state(at: 1011, .fetching, bytes: 19, reason: "content.hours") == .held)
+        #expect(shop.state(at: 1012, .failed) == .failed)
+    }
+
+    @Test func `starts the minute when the server's stage opens`() {
+        var shop = Shop()
+        shop.newer.stages = [.sites(["pilot"]), .all]
+        #expect(shop.state(at: 0, .held) == .held)
+        #expect(shop.state(at: 5000, .held, isAble: false) == .held)
+        shop.openStages = [0, 1]
+        #expect(shop.state(at: 5001, .held) == .updating)
+        #expect(shop.state(at: 5061, .held) == .behind)
+    }
+
+    @Test func `allows for the time zone of a scheduled release`() {
+        var shop = Shop()
+        shop.newer.activateAt = "2030-01-02T06:00"
+        #expect(shop.state(at: 0, .ready) == .scheduled)
+        #expect(shop.state(at: 500_000, .ready) == .scheduled)
+        shop.newer.activateAt = "2030-01-01T06:00"
+        #expect(shop.state(at: 500_001, .ready) == .updating)
+        #expect(shop.state(at: 530_000, .ready) == .updating)
+        #expect(shop.state(at: 530_001, .ready, isAble: false) == .unknown)
+        #expect(shop.state(at: 600_000, .ready) == .behind)
+    }
+}

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Testing
+
+@testable import Mesh
+
+@Suite struct `A last known value` {
+    private let never: @Sendable () async throws -> Void = {
+        try await Task.sleep(for: .seconds(600))
+    }
+
+    @Test func `stands in while its source hangs, and is read again afterwards`() async throws {
+        let known = LastKnown(0)
+        let (disk, thaw) = AsyncStream.makeStream(of: Void.self)
+        let (began, begin) = AsyncStream.makeStream(of: Void.self)
+        let read: LastKnown<Int>.Read = { last in
+            if last == 1 {
+                begin.finish()
+                for await _ in disk {}
+            }
+            return last + 1
+        }
+        let first = try await known.value(read: read, giveUp: never)
+        #expect(first == 1)
+        for _ in 0..<3 {
+            let value = try await known.value(read: read) { for await _ in began {} }
+            #expect(value == 1)
+        }
+        thaw.finish()
+        // The read that hung gave 2, and began too early for this caller.
+        let last = try await known.value(read: read, giveUp: never)
+        #expect(last == 3)
+    }
+}
