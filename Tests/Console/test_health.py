@@ -111,6 +111,17 @@ class Health(ConsoleTest):
         publish(self.centre, "kiosk", {"index.html": "Oops"}, "--message=New prices", "--stage=site:pilot")
         self.see("The rollout of kiosk 1.4 is halted", "pilot/backroom: ")
         self.look("content")
+        for tab in ("Site", "Fleet"):
+            self.click(tab)
+            self.see("The rollout of kiosk 1.4 is halted", within="[aria-label^=Needs]")
+            self.find("//nav//*[@aria-label='needs attention']")
+            self.look(f"{tab.lower()}-halted")
+        self.open(self.pilot)
+        self.see("New content failed on backroom.", within="h1")
+        self.see("Content fault", within="[aria-label=Servers]")
+        self.look("site-failed-release")
+        self.open(self.centre, self.operator)
+        self.click("Content")
         self.click("kiosk")
         self.see("Stage 1: site:pilot", "Will not open", "Winter menu")
         self.look("channel-halted")
@@ -125,6 +136,21 @@ class Health(ConsoleTest):
         self.click("Access")
         self.see("Change by ops", "POST /v1/content/rollback/kiosk")
         self.look("access")
+
+    def test_stage_waits_for_a_dead_server(self):
+        kitchen = self.shop[2]
+        publish(self.centre, "board", {"index.html": "Monday"})
+        eventually(lambda: kitchen.http("GET", "/content/board/").body == b"Monday", "the first release")
+        kitchen.stop(signal.SIGKILL)
+        publish(self.centre, "board", {"index.html": "Tuesday"}, "--stage=site:soho")
+        self.open(self.centre, self.operator)
+        self.visit("#/content/board")
+        self.see("Stage 1 of board 1.4 is waiting for soho/kitchen")
+        self.assertRegex(self.text("[aria-label='Progress by site'] tbody"), r"^soho kitchen\s+Unreachable")
+        self.assertIn("stage 1 is waiting for soho/kitchen", self.centre.ctl("content", "status", check=False).stdout)
+        self.look("channel-blocked")
+        self.start(kitchen)
+        eventually(lambda: self.centre.ctl("check", "--fleet", check=False).returncode == 0, "the site to recover")
 
     def test_wan_cut(self):
         self.open_healthy_shop()

@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import { bytes, count, duration, number, sentence, time } from "./format.js";
 import { problem, problemCard } from "./issues.js";
 import { link } from "./page.js";
-import { me } from "./session.js";
+import { mayRead, me } from "./session.js";
 import { badge, button, card, command, confirmChange, empty, heading, icon, loaded, muted, table } from "./widgets.js";
 
 const ROWS_PER_STEP = 50;
@@ -14,19 +14,38 @@ const FAILURES_SHOWN = 5;
 const SILENCE_SECONDS = 1800;
 
 /**
- * Worst first.
- * @type {{[phase: string]: [Tone, string]}}
+ * The server's assessment of each line, worst first.
+ * @type {{[state: string]: [Tone, string]}}
  */
-const PHASES = {
+const STATES = {
   failed: ["bad", "Failed"],
-  fetching: ["busy", "Downloading"],
+  behind: ["warn", "Behind"],
+  unknown: ["unknown", "Unknown"],
+  updating: ["busy", "Updating"],
   held: ["busy", "Held"],
-  ready: ["busy", "Ready"],
-  active: ["ok", "Up to date"],
+  scheduled: ["busy", "Scheduled"],
+  current: ["ok", "Up to date"],
 };
 
 /** @param {Progress} server */
-const rank = ({ phase }) => Object.keys(PHASES).indexOf(phase);
+const rank = ({ state }) => Object.keys(STATES).indexOf(state);
+
+/** @param {Progress} server @returns {[Tone, string]} */
+function condition({ state, reachable }) {
+  const [tone, label] = STATES[state] ?? STATES.unknown;
+  if (reachable !== false || state === "failed") return [tone, label];
+  return [state === "behind" ? "bad" : "unknown", "Unreachable"];
+}
+
+/** @param {Progress} server */
+const isObstacle = ({ state }) => state === "behind" || state === "unknown";
+
+/** @param {Progress[]} servers */
+const names = (servers) =>
+  servers
+    .slice(0, FAILURES_SHOWN)
+    .map(({ site, node }) => `${site}/${node}`)
+    .join(", ") + (servers.length > FAILURES_SHOWN ? ` and ${number(servers.length - FAILURES_SHOWN)} more` : "");
 
 /** @param {Channel} channel */
 const serversOf = ({ own, servers }) =>
@@ -57,8 +76,9 @@ function releaseState(release, { releases, own }, now) {
 function channelState(channel, now) {
   const [worst] = serversOf(channel);
   const state = releaseState(newest(channel), channel, now);
-  if (state[1] === "Halted" || (state[1] === "Scheduled" && worst.phase !== "failed")) return state;
-  return worst.phase === "active" || worst.phase === "failed" ? PHASES[worst.phase] : ["busy", "Rolling out"];
+  if (state[1] === "Halted") return state;
+  if (worst.state !== "updating" && worst.state !== "held") return STATES[worst.state] ?? STATES.unknown;
+  return state[1] === "Scheduled" ? state : ["busy", "Rolling out"];
 }
 
 /** @param {number} value @param {number} max @param {string} label */
@@ -66,9 +86,9 @@ const meter = (value, max, label) =>
   h("span.meter", null, h("progress", { max: max || 1, value: max ? value : 1, "aria-label": label }), label);
 
 /** @param {Channel} channel */
-function problems(channel) {
+export function rolloutProblems(channel) {
   const { release, is_halted, stages = [] } = newest(channel);
-  const failed = serversOf(channel).filter(({ phase }) => phase === "failed");
+  const failed = serversOf(channel).filter(({ state }) => state === "failed");
   const reasons = failed
     .slice(0, FAILURES_SHOWN)
     .map(({ site, node, reason }) =>
@@ -97,6 +117,23 @@ function problems(channel) {
     ];
   }
   const next = stages.findIndex(({ is_opened }) => !is_opened);
+  const late = serversOf(channel).filter(isObstacle);
+  if (late.length > 0) {
+    const blocking = late.filter(({ stage }) => stage === next);
+    return [
+      problem({
+        tone: "warn",
+        title:
+          blocking.length > 0
+            ? `Stage ${next} of ${channel.channel} ${release} is waiting for ${names(blocking)}`
+            : `${channel.channel} is not up to date on ${names(late)}`,
+        cause: late.slice(0, FAILURES_SHOWN).map(({ site, node, reachable, issue }) =>
+          h("div", null, sentence(reachable === false || !issue ? `${site}/${node} is unreachable` : issue.message)),
+        ),
+        next: ["Find out what keeps the server from receiving it:", command(`meshctl why ${names(late.slice(0, 1))}`)],
+      }),
+    ];
+  }
   if (stages[next - 1]?.servers !== 0) return [];
   return [
     problem({
@@ -125,7 +162,29 @@ function silence({ channels, fresh_seconds: age }) {
 }
 
 /** @param {import("./page.js").Page} page @returns {Polled<Content>} */
-const pollContent = (page) => page.poll(4, () => get(["content"], { max_age: 15 }));
+const pollContent = (page) => page.poll(4, loadContent);
+
+/** Whether the latest data had a content issue. The frame marks the tab with it. */
+export const contentAlert = { isRaised: false };
+
+/** @returns {Promise<Content>} */
+async function loadContent() {
+  /** @type {Content} */
+  const content = await get(["content"], { max_age: 15 });
+  contentAlert.isRaised = content.channels.some((channel) => serversOf(channel).some(({ issue }) => issue));
+  return content;
+}
+
+/**
+ * The channels to show beside a list of sites. A large fleet's are requested only if a site has a content issue.
+ * @param {Site[]} sites
+ * @returns {Promise<Channel[]>}
+ */
+export async function troubledChannels(sites) {
+  contentAlert.isRaised = sites.some(({ trouble }) => trouble.some(({ issue }) => issue.code.startsWith("content_")));
+  if (!contentAlert.isRaised || me().role !== "central" || !mayRead("_content")) return [];
+  return (await loadContent()).channels.filter(newest);
+}
 
 /** @type {View} */
 export function contentView(page) {
@@ -133,7 +192,7 @@ export function contentView(page) {
   /** @param {Channel} channel @param {string} now */
   function row(channel, now) {
     const [latest, servers] = [newest(channel), serversOf(channel)];
-    const done = servers.filter(({ phase }) => phase === "active").length;
+    const done = servers.filter(({ state }) => state === "current").length;
     return [
       h("a.name", { href: link(["content", channel.channel]) }, channel.channel),
       badge(...channelState(channel, now)),
@@ -147,7 +206,7 @@ export function contentView(page) {
     loaded(content, (data) => {
       const channels = data.channels.filter(newest);
       return [
-        problemCard([...channels.flatMap(problems), ...silence(data)]),
+        problemCard([...channels.flatMap(rolloutProblems), ...silence(data)]),
         card(
           "Channels",
           channels.length > 0
@@ -172,12 +231,14 @@ function stageList({ release, stages = [], is_halted, hold_seconds = 0 }, server
     "ol.stages",
     null,
     stages.map((stage, index) => {
-      const own = servers.filter((server) => server.target === release && server.stage === index + 1);
-      const done = own.filter(({ phase }) => phase === "active").length;
+      const own = servers.filter((one) => [one.target, one.intended].includes(release) && one.stage === index + 1);
+      const done = own.filter(({ state }) => state === "current").length;
+      const late = own.filter(isObstacle);
       const total = stage.servers ?? own.length;
       /** @type {[Tone, string]} */
       let state = ["busy", `${number(done)} of ${count(total, "server")} updated`];
-      if (own.some(({ phase }) => phase === "failed")) state = ["bad", "Failed"];
+      if (own.some((one) => one.state === "failed")) state = ["bad", "Failed"];
+      else if (late.length > 0) state = ["warn", `Waiting for ${names(late)}`];
       else if (!stage.is_opened)
         state = [
           "idle",
@@ -197,22 +258,27 @@ function stageList({ release, stages = [], is_halted, hold_seconds = 0 }, server
 /** @param {Progress} server @param {Channel} channel */
 function progressRow(server, { releases }) {
   const target = releases.find(({ release }) => release === server.target);
+  const isUnaware = server.intended !== undefined && server.intended !== server.target && server.phase === "active";
   let note = server.reason;
+  if (isUnaware) note ??= `should serve ${server.intended}`;
   if (server.phase === "held")
     note ??= target?.is_halted ? "the rollout is halted" : `until stage ${server.stage ?? ""} opens`;
   if (server.phase === "ready" && server.active === server.target) note ??= "being checked";
   if (server.phase === "ready")
     note ??= target?.activate_at ? `until ${localTime(target.activate_at)}` : "waiting for the site's other servers";
+  const unreported = server.phase === "unknown" ? "never" : "now";
   return [
     [h("span.name", null, server.site), muted(` ${server.node}`)],
-    [badge(...(PHASES[server.phase] ?? ["unknown", server.phase])), " ", muted(note)],
+    [badge(...condition(server)), " ", muted(note)],
     server.active ?? muted("nothing yet"),
-    meter(
-      server.bytes_here,
-      server.bytes_all,
-      `${Math.floor((100 * server.bytes_here) / server.bytes_all) || (server.bytes_all ? 0 : 100)}% of ${server.target}`,
-    ),
-    server.told_seconds === undefined ? "now" : `${duration(server.told_seconds)} ago`,
+    isUnaware || server.phase === "unknown"
+      ? muted("–")
+      : meter(
+          server.bytes_here,
+          server.bytes_all,
+          `${Math.floor((100 * server.bytes_here) / server.bytes_all) || (server.bytes_all ? 0 : 100)}% of ${server.target}`,
+        ),
+    server.told_seconds === undefined ? unreported : `${duration(server.told_seconds)} ago`,
   ];
 }
 
@@ -274,7 +340,7 @@ export function channelView(page) {
               ]
             : muted("Rolling back needs _operator:w"),
         ),
-        problemCard([...problems(channel), ...silence(data)]),
+        problemCard([...rolloutProblems(channel), ...silence(data)]),
         latest.stages && card(`Stages of ${latest.release}`, stageList(latest, servers)),
         card("Progress by site", [
           table(

@@ -2,6 +2,7 @@
 // Every site at a glance, and one site in detail.
 import { get } from "./api.js";
 import { connectorCard, connectorLag, needsAttention, pollConnectors } from "./connectors.js";
+import { rolloutProblems, troubledChannels } from "./content.js";
 import { h } from "./dom.js";
 import { count, duration, number, since } from "./format.js";
 import { explain, issueProblem, problem, problemCard, ranked } from "./issues.js";
@@ -47,8 +48,12 @@ const ORDER = Object.keys(STATES);
 /** @param {string} state */
 const condition = (state) => STATES[state] ?? STATES.unknown;
 
-/** @param {import("./page.js").Page} page @returns {Polled<{sites: Site[]}>} */
-const pollSites = (page) => page.poll(5, () => get(["sites"], { max_age: 15 }));
+/** @param {import("./page.js").Page} page @returns {Polled<{sites: Site[], channels: Channel[]}>} */
+const pollSites = (page) =>
+  page.poll(5, async () => {
+    const { sites } = await get(["sites"], { max_age: 15 });
+    return { sites, channels: await troubledChannels(sites) };
+  });
 
 /** @typedef {Site & {connectors: Connector[]}} Entry */
 
@@ -77,7 +82,8 @@ const backlog = ({ site, unsent, unsent_seconds: age }) =>
 
 /** @param {Site} site */
 function cause({ state, state_seconds: seconds, trouble }) {
-  if (state === "dark") return seconds === undefined ? "No server is reachable" : `Since ${since(seconds)}`;
+  if (state === "dark" && trouble[0]?.issue.code === "away")
+    return seconds === undefined ? "No server is reachable" : `Since ${since(seconds)}`;
   const [worst] = ranked(trouble.map(({ issue }) => issue));
   return worst ? explain(worst).title : "";
 }
@@ -155,7 +161,7 @@ export function fleetView(page) {
   }
 
   return () =>
-    loaded(fleet, ({ sites }) => {
+    loaded(fleet, ({ sites, channels }) => {
       const all = join(sites, connectors.data ?? []);
       const { q = "", state, version } = page.query;
       const shown = all.filter(
@@ -171,6 +177,7 @@ export function fleetView(page) {
             ? { tone: "unknown", title: "The state of the fleet is unknown.", detail: "Below is the last known state." }
             : summarise(all),
         ),
+        problemCard(channels.flatMap(rolloutProblems)),
         h(
           "div.toolbar",
           null,
@@ -214,7 +221,7 @@ export function fleetView(page) {
 /** @param {Site} site */
 function problems({ state, state_seconds: seconds, trouble }) {
   const issues = ranked(trouble.map(({ issue }) => issue));
-  if (state !== "dark") return issues.map(issueProblem);
+  if (state !== "dark" || trouble[0]?.issue.code !== "away") return issues.map(issueProblem);
   const offline = problem({
     tone: "bad",
     title: seconds === undefined ? "The site is offline" : `The site has been offline since ${since(seconds)}`,

@@ -4,7 +4,7 @@
 import { accessView, signInPage } from "./access.js";
 import { get, partial } from "./api.js";
 import { conflictsView } from "./conflicts.js";
-import { channelView, contentView } from "./content.js";
+import { channelView, contentAlert, contentView } from "./content.js";
 import { namespacesView, recordsView } from "./data.js";
 import { diagnosisView } from "./diagnosis.js";
 import { byId, h, render } from "./dom.js";
@@ -101,7 +101,14 @@ function draw() {
           "nav",
           { "aria-label": "Main" },
           tabs().map((name) =>
-            h("a", { href: link([name.toLowerCase()]), "aria-current": name === tab && "page" }, name),
+            h(
+              "a",
+              { href: link([name.toLowerCase()]), "aria-current": name === tab && "page" },
+              name,
+              name === "Content" &&
+                contentAlert.isRaised &&
+                h("span.alert", { role: "img", "aria-label": "needs attention" }, icon("warn")),
+            ),
           ),
         ),
         h("a.who", { href: link(["access"]) }, token?.name ?? "Sign in"),

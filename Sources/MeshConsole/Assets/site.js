@@ -3,6 +3,7 @@
 import { get, post } from "./api.js";
 import { charts } from "./chart.js";
 import { connectorCard, needsAttention, pollConnectors } from "./connectors.js";
+import { rolloutProblems, troubledChannels } from "./content.js";
 import { h } from "./dom.js";
 import { eventList } from "./events.js";
 import { count, duration, number, time } from "./format.js";
@@ -64,7 +65,7 @@ export function siteView(page) {
       get(["peers"], { max_age, site: isCentral ? site : undefined }),
       get(["sites"], { max_age }),
     ]);
-    return { status, peers, sites };
+    return { status, peers, sites, channels: await troubledChannels(sites) };
   });
   /** @type {Polled<{samples: Sample[]}>} */
   const history = page.poll(10, () => get(["history"]));
@@ -73,19 +74,9 @@ export function siteView(page) {
   const connectors = pollConnectors(page, site);
 
   /** @param {NonNullable<typeof health.data>} data */
-  function overview({ status, peers, sites }) {
-    const reported = sites.find((one) => one.site === site)?.trouble.map(({ issue }) => issue) ?? [];
-    const issues = ranked([...reported, ...(status.issues ?? [])]);
-    const known = peers.map((peer) =>
-      peer.state === "self"
-        ? {
-            ...peer,
-            disk_free_bytes: status.disk_free_bytes,
-            trouble: status.issues?.filter(({ subject }) => subject === `${site}/${peer.node}`).map(({ code }) => code),
-          }
-        : peer,
-    );
-    const servers = known.filter((peer) => peer.site === site && isMember(peer));
+  function overview({ status, peers, sites, channels }) {
+    const issues = ranked(status.issues ?? []);
+    const servers = peers.filter((peer) => peer.site === site && isMember(peer));
     const others = sites.filter((one) => one.site !== site);
     const summary = summarise(status, servers, issues);
     const troubled = isCentral ? others.filter(({ state }) => state !== "well").length : 0;
@@ -113,7 +104,7 @@ export function siteView(page) {
             }
           : summary,
       ),
-      problemCard(issues.map(issueProblem)),
+      problemCard([...issues.map(issueProblem), ...channels.flatMap(rolloutProblems)]),
       h(
         "div.columns",
         null,
@@ -130,7 +121,7 @@ export function siteView(page) {
       ),
       card(
         "Servers",
-        peerTable([...servers, ...known.filter((peer) => !servers.includes(peer))]),
+        peerTable([...servers, ...peers.filter((peer) => !servers.includes(peer))]),
         me().operator === "act" && button("Sync now", syncNow),
       ),
     ];

@@ -2,21 +2,42 @@
 // A site's servers, as a drawing and as a table.
 import { h } from "./dom.js";
 import { bytes, count, duration, number } from "./format.js";
+import { explain } from "./issues.js";
 import { link } from "./page.js";
 import { me } from "./session.js";
 import { SHAPES, badge, known, muted, table, tag } from "./widgets.js";
 
 const [WIDTH, BOX_WIDTH, BOX_HEIGHT, PER_ROW, ROW_HEIGHT, FIRST_ROW] = [452, 140, 54, 3, 92, 122];
 
+/**
+ * The label for each failing check. Causes come before their consequences.
+ * @type {{[check: string]: string}}
+ */
+const FAULTS = {
+  disk: "Disk fault",
+  identity: "Identity fault",
+  certificate: "Certificate",
+  clock: "Wrong clock",
+  version: "Version",
+  link: "Link fault",
+  content: "Content fault",
+  records: "Behind",
+};
+
 /** @param {Peer} peer */
 export const isMember = ({ state }) => state !== "left" && state !== "revoked";
 
 /** @param {Peer} peer @returns {[Tone, string]} */
-function condition({ state, trouble = [] }) {
+function condition({ state, health }) {
+  const [issue] = health?.issues ?? [];
+  if (issue?.code === "locked") return ["bad", "Locked"];
   if (state === "away") return ["bad", "Unreachable"];
   if (state === "suspect") return ["warn", "No response"];
   if (state === "left" || state === "revoked") return ["idle", state === "left" ? "Left" : "Revoked"];
-  return trouble.includes("disk_full") ? ["bad", "Disk full"] : ["ok", "Running"];
+  if (health?.state === "ok") return ["ok", "Running"];
+  if (health?.state !== "issues") return ["unknown", "Unknown"];
+  const failing = Object.keys(FAULTS).find((check) => health.checks[check] === "issues");
+  return [explain(issue).tone, issue.code === "disk_full" ? "Disk full" : FAULTS[failing ?? "link"]];
 }
 
 /** @param {number} x the middle @param {number} y the top @param {string} name @param {[Tone, string]} state */

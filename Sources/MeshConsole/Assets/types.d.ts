@@ -71,7 +71,7 @@ interface Peer {
   disk_free_bytes?: number;
   report_seconds?: number;
   version?: string;
-  trouble?: string[];
+  health?: { state: string; checks: { [check: string]: string | undefined }; issues: Issue[] };
 }
 
 interface Site {
@@ -144,6 +144,10 @@ interface Progress {
   reason?: string;
   told_seconds?: number;
   stage?: number;
+  state: string;
+  intended?: string;
+  reachable?: boolean;
+  issue?: Issue;
 }
 
 interface Channel {
