@@ -28,6 +28,7 @@ HOLDFAST: dict[str, Callable[[Holdfast, float], cases.Figures]] = {
     "dns-slow": partial(cases.resolver, delays=[4]),
     "idle": cases.idle,
     "metered": partial(cases.idle, flags=["--mesh-metered=true"]),
+    "metered-27s": partial(cases.idle, flags=["--mesh-metered=true", "--mesh-keepalive=27"]),
     "metered-nat-60": partial(cases.idle_behind_nat, timeout=60),
     "metered-nat-30": partial(cases.idle_behind_nat, timeout=30),
     "heal": cases.heal,

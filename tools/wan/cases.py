@@ -120,10 +120,10 @@ def resolver(system: Holdfast, seconds: float, delays: Sequence[float | None]) -
     return commit(system, seconds, 20_000, seed="centre.test")
 
 
-def idle(system: Holdfast, seconds: float, flags: Sequence[str] = ()) -> Figures:
-    """IP bytes in both directions after a minute of settling, extrapolated to 30 days."""
+def idle(system: Holdfast, seconds: float, flags: Sequence[str] = (), settling: float = 60) -> Figures:
+    """IP bytes in both directions after some seconds of settling, extrapolated to 30 days."""
     system.connect(*flags)
-    time.sleep(60)
+    time.sleep(settling)
     before = system.line.ip_bytes
     time.sleep(seconds)
     megabytes = (system.line.ip_bytes - before) / seconds * 30 * 86400 / 1e6
@@ -132,9 +132,9 @@ def idle(system: Holdfast, seconds: float, flags: Sequence[str] = ()) -> Figures
 
 
 def idle_behind_nat(system: Holdfast, seconds: float, timeout: int) -> Figures:
-    """A metered site whose router silently drops idle connections. The figure includes the reconnections."""
+    """A metered site whose router silently drops idle connections. It learns the interval while settling."""
     forget_idle_connections(timeout, reset=False)
-    return idle(system, seconds, ["--mesh-metered=true"])
+    return idle(system, seconds, ["--mesh-metered=true"], settling=330)
 
 
 def heal(system: Holdfast, seconds: float) -> Figures:
