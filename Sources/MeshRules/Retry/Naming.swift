@@ -56,6 +56,23 @@ extension RecordTransaction {
         return isSame ? Array(told.receipts[part.start..<part.start + part.writes.count]) : nil
     }
 
+    /// The receipt for a log entry that this same request wrote. A rebuild can save the entry and
+    /// lose the stored receipt, and the retry must not be refused because its key exists.
+    func logged(at index: Int, of part: RequestPart) -> Receipt? {
+        guard let naming = part.naming else { return nil }
+        let write = part.writes[index]
+        let versions = live(write.key, in: part.scope)
+        for version in versions {
+            let record = version.record
+            guard let carried = RequestName(record.extensions), carried.name == naming.name,
+                carried.index == part.start + index, record.kind == write.kind,
+                record.contentType == write.contentType, record.body == write.body
+            else { continue }
+            return Receipt(dot: version.dot, live: versions.map(\.dot), isNew: carried.isNew)
+        }
+        return nil
+    }
+
     /// Whether a neighbour took a different request under the same idempotency key.
     func isKeyReused(_ part: RequestPart) -> Bool {
         guard let naming = part.naming,

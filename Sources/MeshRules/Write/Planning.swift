@@ -9,6 +9,8 @@ enum PlannedWrite {
     case nothing
     /// No record: the increment was taken before.
     case known(Increment)
+    /// No record: the log already has this request's entry.
+    case logged(Receipt)
     /// One record.
     case record(PartialWrite)
     /// A record for each field that changes, and of the key as a whole.
@@ -165,6 +167,7 @@ extension RecordTransaction {
             try add(increment, to: &key, write.key, in: scope)
             return .increment(increment)
         }
+        if merge == .log, let receipt = logged(at: index, of: request) { return .logged(receipt) }
         try check(write, key, in: scope, merge: merge)
         switch write.effect {
         // Where no value is, a deletion would be evidence against nothing, kept for ever.
@@ -184,7 +187,7 @@ extension RecordTransaction {
 
     private func count(_ step: PlannedWrite) -> Int {
         switch step {
-        case .nothing, .known: 0
+        case .nothing, .known, .logged: 0
         case .record, .increment: 1
         case .fields(let parts): parts.count
         }
@@ -201,7 +204,7 @@ extension RecordTransaction {
                     body: body, context: min(context, Context.entriesMax))
         }
         switch step {
-        case .nothing, .known: return 0
+        case .nothing, .known, .logged: return 0
         case .record(let part): return record(part.body.count, context: key.contextCount)
         case .increment: return record(key.cellBytes, context: 0)
         case .fields(let parts):

@@ -212,6 +212,7 @@ extension RecordTransaction {
         }
         switch step {
         case .nothing: break
+        case .logged(let receipt): return receipt
         case .known(let increment):
             return known(increment, of: write.key, in: scope)
                 ?? Receipt(dot: nil, live: before.map(\.dot), isNew: false)
