@@ -1,0 +1,294 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A new, restored or rebuilt server works while its peers hold more than it does."""
+
+import shutil
+import sqlite3
+import time
+import unittest
+from contextlib import closing
+
+from damage.trial import warnings
+from harness import Mesh, Sandbox, eventually, free_port
+
+RECORDS = "/v1/records/"
+GRACE_SECONDS = 10
+# A counter cell lists its last 64 increments.
+MANY = 66
+
+
+def names(prefix, count):
+    return [f"{prefix} {number}" for number in range(count)]
+
+
+def lose(server, *statements):
+    """Remove rows of a stopped server. The changed pages fail their checksums, so it rebuilds."""
+    with closing(sqlite3.connect(server.data / "mesh.sqlite")) as database, database:
+        for statement in statements:
+            assert database.execute(statement).rowcount > 0, statement
+
+
+class SiteTestCase(unittest.TestCase):
+    def setUp(self):
+        self.sandbox = self.enterContext(Sandbox())
+        self.mesh = Mesh(self.sandbox)
+        self.centre = self.mesh.join("centre")
+        self.site = [self.mesh.join(name, "s1") for name in ("one", "two")]
+        self.centre.start()
+        for name, merge in [("orders", "log"), ("stock", "counter")]:
+            self.mesh.namespace(self.centre, name, merge, audience="site", writers="site")
+        self.start(*self.site)
+        self.converge(self.centre, *self.site)
+        # Of two servers that took the same increment, the one with the higher ID cancels its copy.
+        self.low, self.high = sorted(self.site, key=self.node_id)
+        self.high_id = self.node_id(self.high)
+
+    def node_id(self, server):
+        return server.admin("GET", "/v1/status").json()["id"]
+
+    def start(self, *servers):
+        for server in servers:
+            peers = [other.address for other in (self.centre, *self.site) if other is not server]
+            server.start("--mesh-seeds", ",".join(peers))
+
+    def stop(self, *servers):
+        for server in servers:
+            server.stop()
+
+    def converge(self, *servers):
+        def digests(server):
+            scopes = server.admin("GET", "/v1/digest").json()["digests"]
+            return {s["scope"]: s["root"] for s in scopes if s["scope"].startswith(("_mesh", "_tokens", "st", "or"))}
+
+        def agree():
+            first, *others = map(digests, servers)
+            is_waiting = any("waits for peers" in warnings(s) or list(s.data.glob("*-catching-up")) for s in servers)
+            return first and all(other == first for other in others) and not is_waiting
+
+        eventually(agree, "the servers to converge")
+
+    def back_up(self, server):
+        path = self.sandbox.path / f"{server.name}.tar"
+        server.ctl("backup", path)
+        return path
+
+    def restore(self, server, backup):
+        shutil.rmtree(server.data)
+        server.ctl("restore", backup, "--data", server.data)
+
+
+class Counters(SiteTestCase):
+    def sell(self, server, keys, item="tea"):
+        for key in keys:
+            response = server.http("POST", f"{RECORDS}stock/{item}/increment", {"by": -1}, {"Idempotency-Key": key})
+            self.assertEqual(response.status, 200, response.body)
+
+    def sell_at_both(self, keys):
+        """Leave duplicates that both cells list, and that the higher server has yet to cancel."""
+        self.stop(self.centre, self.low)
+        self.sell(self.high, keys)
+        self.stop(self.high)
+        self.start(self.low)
+        self.sell(self.low, keys)
+        self.start(self.high)
+        self.expect(-len(keys))
+
+    def expect(self, value):
+        self.converge(*self.site)
+        values = [server.http("GET", RECORDS + "stock/tea").json() for server in self.site]
+        self.assertEqual(values, [{"value": value}] * 2)
+
+    def cells(self, operator):
+        authors = f"SELECT id FROM author WHERE lower(hex(node)) {operator} '{self.high_id}'"
+        return f"DELETE FROM record WHERE key = 'tea' AND author IN ({authors})"
+
+    def test_duplicates_count_once_after_their_receipts_and_the_other_cell_were_lost(self):
+        self.sell_at_both(names("retried", 7))
+        self.stop(*self.site)
+        lose(self.high, "DELETE FROM idempotency", self.cells("!="))
+        self.start(self.high)
+        self.sell(self.high, names("refilling", MANY))
+        self.start(self.low)
+        self.expect(-7 - MANY)
+        self.sell(self.high, ["refilled"])
+        self.expect(-8 - MANY)
+        self.assertRegex(self.high.admin("GET", "/metrics").body.decode(), r"retries_reconciled_total\S* 7\b")
+
+    def test_a_restored_server_does_not_cancel_a_duplicate_again(self):
+        self.sell_at_both(names("retried", 7))
+        backup = self.back_up(self.high)
+        self.sell(self.high, names("after the backup", MANY))
+        self.expect(-7 - MANY)
+        self.stop(*self.site)
+        self.restore(self.high, backup)
+        self.start(self.high)
+        self.sell(self.high, ["restored"])
+        self.start(self.low)
+        self.expect(-8 - MANY)
+        self.sell(self.high, ["caught up"])
+        self.expect(-9 - MANY)
+
+    def test_a_receipt_does_not_stand_for_a_lost_write(self):
+        def order():
+            return self.high.http("PUT", RECORDS + "orders/1", b"paid", {"Idempotency-Key": "order"}).status
+
+        self.sell(self.high, ["replicated"])
+        self.converge(self.centre, *self.site)
+        self.stop(self.centre, self.low)
+        self.sell(self.high, ["retried here", "retried there"])
+        self.assertEqual(order(), 201)
+        self.stop(self.high)
+        lose(self.high, self.cells("="), "DELETE FROM record WHERE key = '1'")
+        self.start(self.low)
+        self.sell(self.low, ["retried there"])
+        self.stop(self.low)
+        self.start(self.centre, self.high)
+        self.high.wait_for_log("writes_lost")
+        self.start(self.low)
+        self.expect(-2)
+        self.sell(self.high, ["retried here"])
+        self.expect(-3)
+        self.assertEqual(order(), 201)
+        self.assertEqual(self.high.http("GET", RECORDS + "orders/1").body, b"paid")
+
+    def test_replicated_and_overwritten_writes_are_not_reported_as_lost(self):
+        self.sell(self.high, names("before the restart", 5))
+        self.stop(self.high)
+        self.start(self.high)
+        self.converge(self.centre, *self.site)
+        self.sell(self.high, ["after the restart"])
+        self.converge(self.centre, *self.site)
+        self.stop(self.high)
+        lose(self.high, self.cells("="))
+        self.start(self.high)
+        self.high.wait_for_log("database_rebuilt")
+        self.expect(-6)
+        self.assertNotIn("lost", warnings(self.high))
+
+
+class Access(SiteTestCase):
+    def setUp(self):
+        super().setUp()
+        self.valid, self.revoked = (self.create_token(self.low, name) for name in ("valid", "revoked"))
+        self.converge(self.centre, *self.site)
+
+    def create_token(self, server, name):
+        return server.admin("POST", "/v1/tokens", {"name": name, "allow": ["*:w"]}).json()["secret"]
+
+    def revoke(self):
+        self.assertLess(self.low.admin("DELETE", "/v1/tokens/revoked").status, 300)
+        self.converge(self.centre, *self.site)
+
+    def status(self, server, token):
+        headers = {"Authorization": f"Bearer {token}", "Idempotency-Key": str(time.monotonic_ns())}
+        return server.http("POST", RECORDS + "stock/tea/increment", {"by": 1}, headers).status
+
+    def assert_undecided(self, server):
+        statuses = [self.status(server, token) for token in (self.valid, self.revoked, "unknown")]
+        statuses += [server.http("GET", RECORDS + name).status for name in ("stock", "unknown")]
+        self.assertEqual(statuses, [503] * 5)
+
+    def wait_for_decisions(self, server):
+        def is_decided():
+            valid, revoked = (self.status(server, token) for token in (self.valid, self.revoked))
+            self.assertIn(valid, (200, 503))
+            self.assertIn(revoked, (401, 503))
+            return (valid, revoked, server.http("GET", RECORDS + "unknown").status) == (200, 401, 404)
+
+        eventually(is_decided, f"{server.name} to decide requests")
+
+    def test_a_server_whose_database_was_removed_waits_for_a_peer(self):
+        self.revoke()
+        self.stop(self.centre, *self.site)
+        (self.high.data / "mesh.sqlite").unlink()
+        self.start(self.high)
+        self.assert_undecided(self.high)
+        self.start(self.low)
+        self.wait_for_decisions(self.high)
+
+    def test_new_servers_wait_for_a_peer_that_is_not_new(self):
+        self.revoke()
+        self.stop(self.centre, *self.site)
+        new = [self.mesh.join(name, "s1") for name in ("three", "four")]
+        self.site += new
+        self.start(*new)
+        # A token that was made here needs no confirmation, and shows when the two have met.
+        own = {"Authorization": f"Bearer {self.create_token(new[0], 'own')}"}
+        for server in new:
+            eventually(lambda s=server: s.http("GET", "/v1/namespaces", headers=own).status == 200, "the token")
+            self.assert_undecided(server)
+        self.start(self.centre)
+        for server in new:
+            self.wait_for_decisions(server)
+
+    def test_a_server_that_is_cut_off_serves_unless_it_has_lost_tokens(self):
+        backup = self.back_up(self.high)
+        self.revoke()
+        self.stop(self.centre, *self.site)
+        self.restore(self.high, backup)
+        lose(self.low, "DELETE FROM record WHERE key LIKE 'revoked/%'")
+        # On new addresses the two cannot find each other.
+        for server in self.site:
+            server.address = f"127.0.0.1:{free_port()}"
+        self.low.start()
+        self.high.start()
+        self.assertEqual(self.status(self.high, "unknown"), 503)
+        eventually(lambda: self.status(self.high, self.valid) == 200, "the restored server to stop waiting")
+        self.assertEqual(self.high.http("GET", "/readyz").status, 200)
+        self.assertEqual(self.status(self.low, self.revoked), 503)
+        self.assertEqual(self.low.http("GET", "/readyz").status, 503)
+        self.stop(self.high)
+        self.start(self.centre)
+        self.wait_for_decisions(self.low)
+
+    def test_a_restored_server_does_not_accept_a_token_that_was_revoked_since(self):
+        backup = self.back_up(self.high)
+        self.revoke()
+        self.stop(self.centre, *self.site)
+        self.restore(self.high, backup)
+        began = time.monotonic()
+        self.start(self.high)
+        status = self.status(self.high, self.revoked)
+        self.assertTrue(status == 503 or time.monotonic() - began >= GRACE_SECONDS, status)
+        self.stop(self.high)
+        self.start(self.low, self.high)
+        self.wait_for_decisions(self.high)
+
+
+class OnlyServer(unittest.TestCase):
+    def setUp(self):
+        sandbox = self.enterContext(Sandbox())
+        self.mesh, self.backup = Mesh(sandbox), sandbox.path / "backup.tar"
+        self.centre = self.mesh.join("centre")
+        self.centre.start()
+        self.mesh.namespace(self.centre, "menu", "register")
+        self.token = self.centre.admin("POST", "/v1/tokens", {"name": "app", "allow": ["*:w"]}).json()["secret"]
+        self.centre.http("PUT", RECORDS + "menu/tea", 1)
+        self.centre.ctl("backup", self.backup)
+
+    def test_a_restored_server_without_peers_waits_for_nobody(self):
+        self.centre.stop()
+        shutil.rmtree(self.centre.data)
+        self.centre.ctl("restore", self.backup, "--data", self.centre.data)
+        self.centre.start()
+        requests = [("menu", self.token), ("menu", "unknown"), ("unknown", self.token)]
+        responses = [self.centre.http("GET", RECORDS + n, None, {"Authorization": f"Bearer {t}"}) for n, t in requests]
+        self.assertEqual([response.status for response in responses], [200, 401, 404])
+
+    def test_a_retry_finds_its_log_entry_without_a_receipt(self):
+        def order(key):
+            return self.centre.http("PUT", RECORDS + "orders/1", b"paid", {"Idempotency-Key": key}).status
+
+        self.mesh.namespace(self.centre, "orders", "log")
+        self.assertEqual(order("first"), 201)
+        self.centre.stop()
+        lose(self.centre, "DELETE FROM idempotency")
+        self.centre.start()
+        self.assertEqual((order("first"), order("second")), (201, 409))
+
+    def test_a_restore_into_a_closed_namespace_names_the_cause(self):
+        self.centre.http("PUT", RECORDS + "menu/tea", 2)
+        for command, cause in [("retire", "is retired.*namespace create --change"), ("drop", "was dropped")]:
+            self.centre.ctl("namespace", command, "menu", f"--keys={self.mesh.keys}", "--confirm=menu")
+            result = self.centre.ctl("restore", self.backup, "--namespace=menu", "--yes", check=False)
+            self.assertEqual(result.returncode, 1)
+            self.assertRegex(result.stderr, cause)
