@@ -123,9 +123,13 @@ def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     print(line("row", "result", COLUMNS), flush=True)
     results = {}
-    for row, result in run_rows(rows, options):
-        results[row.name] = result
-        show(row, result)
+    try:
+        for row, result in run_rows(rows, options):
+            results[row.name] = result
+            show(row, result)
+    except KeyboardInterrupt:
+        print(f"interrupted after {len(results)} of {len(rows)} rows", file=sys.stderr)
+        return 130
     return 1 if summarize(results) else 0
 
 
