@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import MeshContent
+
+@Suite struct `The clock of schedules` {
+    private let now: Int64 = 1_800_000_000
+    private let day: Int64 = 86_400
+
+    private func clock(_ own: Int64, _ evidence: ScheduleClock.Evidence) -> ScheduleClock {
+        ScheduleClock(own: own, evidence, signed: (now - 100 * day)...(now - day))
+    }
+
+    @Test func `follows peers that overrule it, but not far into the future`() {
+        #expect(clock(now + 400 * day, .overruled(offset: -400 * day)).now == now)
+        #expect(clock(0, .overruled(offset: now)).now == now)
+        #expect(clock(now - 10_800, .overruled(offset: 10_800)).now == now)
+        #expect(clock(now, .overruled(offset: 400 * day)).now == now)
+    }
+
+    @Test func `takes the earlier clock in a dispute, and undoes only by the later`() {
+        let (fast, right) = (
+            clock(now + day, .dispute(offset: -day)), clock(now, .dispute(offset: day))
+        )
+        #expect(fast.now == now && right.now == now)
+        #expect(fast.latest == now + day && right.latest == now + day)
+    }
+
+    @Test func `undoes nothing by a time before the releases were signed`() {
+        #expect(clock(0, .absent).latest == nil)
+        #expect(clock(now - 50 * day, .absent).latest == nil)
+        #expect(clock(0, .agreement).latest == nil)
+        #expect(clock(now, .overruled(offset: -now)).latest == now)
+        #expect(clock(now, .absent).latest == now)
+    }
+
+    @Test func `neither activates nor undoes while peers may still answer`() {
+        #expect(!clock(now, .pending).mayActivate && clock(now, .pending).latest == nil)
+    }
+}
+
+@Suite struct `The upkeep of a channel` {
+    private let channel: Channel
+    private let time = RolloutTime(
+        monotonic: Instant(nanoseconds: 0), local: "2030-01-01T12:00", latest: "2030-01-01T12:05")
+
+    init() throws { channel = Channel(try TestMesh()) }
+
+    private func release(_ version: UInt64, at time: String = "", to audience: Audience = .all)
+        -> Release
+    {
+        var release = channel.release(
+            version, audience: audience, manifest: TestMesh.bytes(UInt8(version), 0))
+        release.activateAt = time
+        return release
+    }
+
+    /// Starts a server that has stored these releases. Each rolls back to the one before it.
+    private func start(
+        _ releases: [Release], active: Release, isCoordinator: Bool = false
+    ) -> (rollout: ContentRollout, effects: [RolloutEffect]) {
+        var disk = StoredChannel()
+        (disk.active, disk.activeManifest) = (active.number, active.manifest)
+        disk.manifests = Set(releases.map(\.manifest))
+        var rollout = ContentRollout(
+            server: RolloutMember(
+                node: TestMesh.bytes(1, 1), site: "s1", groups: [], isCoordinator: isCoordinator),
+            settings: RolloutSettings(keep: 9, peerTimeout: .seconds(60), hasProbe: false),
+            disk: ["menu": disk])
+        let records = releases.indices.map { index -> RolloutRecord in
+            .release(channel.sign(releases[index], back: index > 0 ? releases[index - 1] : nil))
+        }
+        let effects = rollout.step(.records(records), at: time)
+        return (rollout, effects)
+    }
+
+    @Test func `evicts past and replaced releases, but no rollback or scheduled one`() {
+        let past = [release(2), release(4), release(6)]
+        let scheduled = [8, 10, 12].map { release($0, at: "2030-12-24T06:00") }
+        let rollout = start(past + scheduled, active: past[2]).rollout
+        #expect(rollout.evictable(at: time).map(\.number.version) == [2, 8])
+    }
+
+    @Test func `keeps at the centre what another site still needs`() {
+        let releases =
+            [release(2), release(4), release(6, to: .site("a"))]
+            + [8, 10, 12].map { release($0, to: .site("b")) }
+        let rollout = start(releases, active: releases[5], isCoordinator: true).rollout
+        #expect(rollout.evictable(at: time).map(\.number.version) == [2, 8])
+    }
+
+    @Test func `undoes an early activation, and leaves one within the margin`() {
+        let (due, early) = (release(2), release(4, at: "2030-01-01T12:06"))
+        #expect(start([due, early], active: early).effects.contains(.activate(due)))
+        #expect(start([early], active: early).effects.contains(.deactivate(channel: "menu")))
+        let close = release(4, at: "2030-01-01T12:05")
+        #expect(!start([due, close], active: close).effects.contains(.activate(due)))
+    }
+
+    @Test(arguments: [
+        "main.3f9a1c7e.js", "assets/index-BxK3_a9Z.css", "index-BxK3_a9Z.js.map", "123456.js",
+        "img/logo-Dk2mQx7a.png", "3f9a1c7e/logo.png",
+    ])
+    func `recognises fingerprints`(path: String) { #expect(Fingerprint.isPresent(in: path)) }
+
+    @Test(arguments: [
+        "app.js", "menu-20261224.pdf", "menu-Summer24.pdf", "offer.3f9a1c7e.html", "3f9a1c7e", "",
+    ])
+    func `takes no other name for one`(path: String) { #expect(!Fingerprint.isPresent(in: path)) }
+}

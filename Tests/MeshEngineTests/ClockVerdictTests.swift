@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Testing
+
+@testable import MeshEngine
+
+@Suite struct `The verdict on a clock` {
+    private typealias Witness = ClockVerdict.Witness
+
+    private let hour = Duration.seconds(3600)
+
+    private func peer(_ offset: Duration, _ rank: Witness.Rank = .other, site: String = "s1")
+        -> Witness
+    {
+        Witness(offset: offset, site: site, rank: rank)
+    }
+
+    private func standing(_ witnesses: [Witness], isCentral: Bool = false) -> ClockStanding {
+        var verdict = ClockVerdict()
+        verdict.update(witnesses, isCentral: isCentral, isComplete: true)
+        return verdict.standing
+    }
+
+    @Test func `follows the centre, then whoever is linked to it`() {
+        #expect(standing([peer(hour, .central), peer(.zero), peer(.zero)]) == .wrong(hour))
+        #expect(standing([peer(.zero, .central), peer(hour, .relay)]) == .confirmed)
+        #expect(standing([peer(hour, .relay), peer(.zero)]) == .wrong(hour))
+    }
+
+    @Test func `needs two peers that agree where none outranks it`() {
+        #expect(standing([]) == .unconfirmed)
+        #expect(standing([peer(hour)]) == .disputed(hour))
+        #expect(standing([peer(hour), peer(.zero - hour)]) == .disputed(hour))
+        #expect(standing([peer(hour), peer(hour)]) == .wrong(hour))
+    }
+
+    @Test func `lets two sites overrule the centre, but not one`() {
+        #expect(standing([peer(hour), peer(hour)], isCentral: true) == .disputed(hour))
+        #expect(standing([peer(hour), peer(hour, site: "s2")], isCentral: true) == .wrong(hour))
+    }
+
+    @Test func `waits for the centre, and keeps its verdict through an outage`() {
+        var verdict = ClockVerdict()
+        verdict.update([peer(.zero)], isCentral: false, isComplete: false)
+        #expect(verdict.standing == .unchecked)
+        verdict.update([peer(hour, .central)], isCentral: false, isComplete: false)
+        verdict.update([peer(.zero)], isCentral: false, isComplete: true)
+        #expect(verdict.error == hour)
+    }
+}
