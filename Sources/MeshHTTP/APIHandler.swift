@@ -39,11 +39,10 @@ struct APIHandler: RequestHandler {
     func response(for error: any Error) -> Response { Response(error: error) }
 
     func decorate(_ response: inout Response, for request: Request) {
-        // Published files are pages; no other response may act as one.
-        if case .file = response.body { return }
         if let page = ConsoleResource.securityFields(for: request) {
             return response.headers.add(page)
         }
+        // Published files are pages; no other response may act as one.
         if !request.path.hasPrefix("/content/") { response.headers.add(Gatekeeper.answerFields) }
     }
 

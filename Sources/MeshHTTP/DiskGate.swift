@@ -51,7 +51,7 @@ struct DiskGate: Sendable {
             }
             do {
                 let response: Response = try await answer.response()
-                if waiters.leave(ticket) { reply { response } } else { response.body.close() }
+                if waiters.leave(ticket) { reply { response } }
             } catch {
                 let reported: any Error = explained(error)
                 if waiters.leave(ticket) { reply { throw reported } }

@@ -97,7 +97,6 @@ extension HTTPFailure {
         case .bodyTimeout: .tooSlow
         case .compressedBody: .encodingRefused
         case .tooManyBodies: .busy
-        case .fileTruncated: .damaged
         }
     }
 }

@@ -62,7 +62,6 @@ extension Response {
                 codedBodies?.store(whole, in: coding)
             }
         case .stream(let produce): response.body = Self.coded(by: codec, produce)
-        case .file: break
         }
         return response
     }

@@ -60,9 +60,4 @@ extension HTTPResponseStatus {
 
 extension Response.Body {
     fileprivate var isMadeAsItIsSent: Bool { if case .stream = self { true } else { false } }
-
-    /// Lets go of a file that is not sent.
-    package func close() {
-        if case .file(let handle, _) = self { try? handle.close() }
-    }
 }

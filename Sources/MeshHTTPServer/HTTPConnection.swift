@@ -309,7 +309,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         var response: Response
         do { response = try make() } catch { response = server.handler.response(for: error) }
         // The client may have gone meanwhile.
-        guard case .answering(let request) = phase else { return response.body.close() }
+        guard case .answering(let request) = phase else { return }
         response = server.complete(response, to: request, adding: extraHeaders)
         send(response, Framing(request), context: context)
     }
@@ -323,27 +323,13 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         let head = framing.head(of: response, keepsAlive: keepsAlive)
         server.handler.willSend(response.status, requestedAt: idleTimer.lastActive)
         context.write(wrapOutboundOut(.head(head)), promise: nil)
-        if framing.isForHead {
-            response.body.close()
-            return end(keepsAlive, context)
-        }
+        if framing.isForHead { return end(keepsAlive, context) }
         switch response.body {
         case .bytes(let buffer):
             if buffer.readableBytes > 0 {
                 context.write(wrapOutboundOut(.body(.byteBuffer(buffer))), promise: nil)
             }
             end(keepsAlive, context)
-        // What is encrypted has to come through this process.
-        case .file(let file, let range) where server.encryption != nil:
-            start({ try await file.send(range, to: $0) }, keepsAlive, context: context)
-        case .file(let handle, let range):
-            let region = FileRegion(
-                fileHandle: handle, readerIndex: range.lowerBound, endIndex: range.upperBound)
-            let sent = context.eventLoop.makePromise(of: Void.self)
-            sent.futureResult.whenComplete { _ in try? handle.close() }
-            context.writeAndFlush(wrapOutboundOut(.body(.fileRegion(region))), promise: sent)
-            let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-            sent.futureResult.whenComplete { _ in bound.value.0.end(keepsAlive, bound.value.1) }
         case .stream(let produce): start(produce, keepsAlive, context: context)
         }
     }

@@ -15,7 +15,6 @@ package enum HTTPFailure: Error, Equatable, CustomStringConvertible {
     case partialBody
     case transferCoding(String)
     case tooManyBodies
-    case fileTruncated
 
     package var description: String {
         switch self {
@@ -44,7 +43,6 @@ package enum HTTPFailure: Error, Equatable, CustomStringConvertible {
             "partial writes are not supported; send the whole value without Content-Range"
         case .transferCoding(let coding): "Transfer-Encoding must be 'chunked', not '\(coding)'"
         case .tooManyBodies: "the server is receiving too many request bodies; try again"
-        case .fileTruncated: "the file changed on disk while it was being sent; try again"
         }
     }
 }

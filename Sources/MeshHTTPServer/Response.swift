@@ -3,12 +3,10 @@
 package import NIOCore
 package import NIOHTTP1
 
-/// An answer: its head, and a body that is there, lies in a file, or is made as it is sent.
+/// A response, whose body is in memory or is produced as it is sent.
 package struct Response: Sendable {
     package enum Body: Sendable {
         case bytes(ByteBuffer)
-        /// A part of an open file, which the connection closes once it is sent.
-        case file(NIOFileHandle, Range<Int>)
         case stream(@Sendable (ResponseWriter) async throws -> Void)
 
         package static let none = Body.bytes(ByteBuffer())

@@ -19,7 +19,7 @@ package struct ClientTimeout: Sendable {
 /// Applies `ProgressRule` to both directions of a connection, and closes the connection without
 /// losing the end of a response.
 ///
-/// This handler sits next to the socket, so it counts the same way for buffers, `sendfile` and
+/// This handler sits next to the socket, so it counts the same way with and without
 /// TLS. A byte counts as delivered once the client has acknowledged it: completed writes say
 /// little, because the kernel buffers megabytes. The timer runs only while a transfer is under way.
 final class TransferMonitor: ChannelDuplexHandler {

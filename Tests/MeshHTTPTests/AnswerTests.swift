@@ -123,7 +123,6 @@ struct AnswerTests {
             case .stream(let produce):
                 try await produce(
                     ResponseWriter { part in _ = sent.withLock { $0.writeImmutableBuffer(part) } })
-            case .file: Issue.record("no file was given")
             }
             let first = sent.withLock { $0 }
             #expect(first.readableBytesView.first == magic)

@@ -86,9 +86,6 @@ struct Forwarding: Sendable {
         case .stream(let produce):
             try await sendHead(isStream: true)
             try await produce(ResponseWriter { try await relay.send(Array($0.readableBytesView)) })
-        case .file(let handle, _):
-            try handle.close()
-            throw RelayFailure("files are not forwarded")
         }
     }
 
