@@ -244,7 +244,9 @@ class OldReleases(Content):
             self.centre.stop()
             self.centre.start("--content-keep=2")
         self.publish({"video.mp4": b"third"}, "--cancel-scheduled", at=[self.centre])
-        self.assertEqual([self.get(self.centre, path).status for path in (video, "main.3f9a1c7e.js")], [404] * 2)
+        self.assertEqual(self.get(self.centre, "main.3f9a1c7e.js").status, 404)
+        unknown = self.get(self.centre, video)
+        self.assertEqual((unknown.body, unknown.headers["Cache-Control"]), (b"third", "no-cache"))
 
     def test_keep_and_prune(self):
         self.centre.start("--content-keep=5")

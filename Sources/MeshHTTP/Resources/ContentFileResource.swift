@@ -74,8 +74,8 @@ struct ContentFileResource {
         _ name: String, isFolder: Bool, hash: String?, in channel: ServedChannel
     ) throws -> (ServedRelease, ServedRelease.File) {
         let path = isFolder ? name + "index.html" : name
-        // Other values of the parameter are an application's own cache busters.
-        if let hash, hash.utf8.count == 32, hash.allSatisfy(\.isHexDigit) {
+        // A value that no stored release knows may be an application's own cache buster.
+        if let hash {
             for release in [channel.active] + channel.previous {
                 guard let file = release.file(path) ?? fallback(for: name, in: release),
                     file.etag == hash
@@ -83,7 +83,6 @@ struct ContentFileResource {
                 else { continue }
                 return (release, file)
             }
-            throw Problem.notFound("no stored release has a file '\(name)' with the hash \(hash)")
         }
         if let file = channel.active.file(path) { return (channel.active, file) }
         for release in channel.previous {
