@@ -47,6 +47,7 @@ extension PeerView {
         content = result.channels.summary
         behind = standing.lack?.count
         (unsent, unsentSeconds) = (standing.unsent?.count, standing.unsent?.seconds)
+        diskFreeBytes = standing.report?.disk?.free
         guard !isOwn else {
             (state, version) = (.own, meshVersion)
             return
@@ -65,7 +66,6 @@ extension PeerView {
         version = standing.report?.program ?? snapshot.exchanges[facts.id]?.version
         reportSeconds = standing.reportAge?.seconds
         trouble = standing.troubles.map(\.name)
-        diskFreeBytes = standing.report?.disk?.free
     }
 }
 
