@@ -57,8 +57,12 @@ struct CatchUpMonitor: Sendable {
     private func hasCaughtUp(_ snapshot: NodeSnapshot) throws -> Bool {
         if try isOnlyHolder(of: NamespacePolicy.scope) { return true }
         guard snapshot.hasCaughtUp(at: store.site) else { return false }
-        let hasCentre = isCentral || snapshot.peers.contains { $0.certificate.ticket.isCentral }
-        return try hasCentre || scopes.hasPolicies()
+        if isCentral || scopes.unconfirmed.isEmpty { return true }
+        // The neighbour that was in sync may have been new as well.
+        return snapshot.peers.contains { peer in
+            peer.certificate.ticket.isCentral
+                && snapshot.exchanges[peer.certificate.node]?.inStep != nil
+        }
     }
 
     private func confirmUnsharedScopes() throws {
