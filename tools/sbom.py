@@ -83,7 +83,7 @@ def bill():
             components.append({
                 "type": "application", "bom-ref": program, "name": program,
                 "hashes": [{"alg": "SHA-256", "content": digest}]})
-    version = re.search(r"## (\S+)", (TOP / "CHANGELOG.md").read_text()).group(1)
+    version = re.search(r"## (\d\S+)", (TOP / "CHANGELOG.md").read_text()).group(1)
     compiler = re.search(r"Swift version (\S+)", said("swift", "--version"))
     return {
         "bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
