@@ -154,10 +154,14 @@ extension Engine {
 
     /// Servers of this site that are alive and should be linked, but cannot be dialled.
     private var unlinkedNeighbours: [NodeID] {
-        dials.known.filter { $0.lastFailure?.cause == .unreachable }.compactMap(\.node).filter {
-            guard let member = membership.member($0) else { return false }
-            return member.site == own.ticket.site && member.state == .alive && !member.isLinked
-                && membership.isNeighbour($0)
+        let failed: [DialPlan.Target] = dials.known.filter { $0.lastFailure?.cause == .unreachable }
+        guard !failed.isEmpty else { return [] }
+        return membership.roll.neighbours.filter { node in
+            guard let member = membership.member(node), member.state == .alive, !member.isLinked,
+                membership.isNeighbour(node)
+            else { return false }
+            // A seed has no known server if that server always dialled first.
+            return failed.contains { $0.node == node || $0.address == member.address }
         }
     }
 
