@@ -23,6 +23,13 @@ package struct ChannelHealth: Sendable {
     /// What the server last reported; nil if it never has.
     package let status: ChannelProgress?
 
+    /// The same, for a server whose list of releases may be outdated.
+    var unconfirmed: ChannelHealth {
+        ChannelHealth(
+            channel: channel, state: state.isSettled ? .unknown : state, intended: intended,
+            pending: pending, status: status)
+    }
+
     /// The issue of the named server, if this state is one.
     package func issue(of server: String) -> HealthIssue? {
         guard state == .behind || state == .failed else { return nil }

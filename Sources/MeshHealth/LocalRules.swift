@@ -14,9 +14,11 @@ struct LocalRules: Sendable {
 
     var health: ServerHealth {
         let faults = faults
-        let channels = facts.content.channels(
-            of: facts.own.id, isAble: !faults.contains { $0.code.stopsWrites }, upFor: nil,
-            now: facts.now)
+        let isAble: Bool = !faults.contains { $0.code.stopsWrites }
+        // A server that stores no records does not learn of a newer release.
+        let channels: [ChannelHealth] = facts.content.channels(
+            of: facts.own.id, isAble: isAble, upFor: nil, now: facts.now
+        ).map { isAble ? $0 : $0.unconfirmed }
         let rebuilds = facts.rebuilds.map {
             HealthIssue(.databaseRebuilt, name, with: [.reason: .text($0)])
         }
@@ -27,7 +29,7 @@ struct LocalRules: Sendable {
         // Without the centre, the newest release is not known.
         return ServerHealth(
             standing: facts.own.standing, issues: issues.flatMap { $0 }, channels: channels,
-            unproven: partition(isStrict: false) == nil ? [] : [.content])
+            unproven: isAble && partition(isStrict: false) == nil ? [] : [.content])
     }
 
     /// Faults that keep this server from replicating with anyone.
