@@ -18,6 +18,7 @@ final class DiskMonitor: Sendable {
         var refusal: StoreError?
         var space: ServerReport.Disk?
         var announced = Verdict()
+        var descriptors = DescriptorWatch()
 
         var verdict: Verdict {
             Verdict(
@@ -29,6 +30,7 @@ final class DiskMonitor: Sendable {
         var host: HostState {
             var host = HostState()
             (host.program, host.disk, host.diskCondition) = (meshVersion, space, watch.condition)
+            host.lacksDescriptors = descriptors.isExhausted
             return host
         }
     }
@@ -68,6 +70,8 @@ final class DiskMonitor: Sendable {
 
     var watch: DiskWatch { state.withLock { $0.watch } }
 
+    var lacksDescriptors: Bool { state.withLock { $0.descriptors.isExhausted } }
+
     /// Tells the engine the latest measurement of free space.
     func report(space: ServerReport.Disk?) {
         state.withLock { state in
@@ -87,7 +91,10 @@ final class DiskMonitor: Sendable {
             if verdict.condition != state.announced.condition { post(state.host) }
             return (due, exchange(&state.announced, with: verdict), verdict)
         }
-        if let due { start(due) }
+        if let due {
+            start(due)
+            checkDescriptors()
+        }
         let isStalled: Bool = new.condition == .stalled
         // Requests are cancelled first, so that none of them blocks a spare thread.
         waiters.update(stall: isStalled ? MeshError(StoreError.diskStalled) : nil)
@@ -108,6 +115,13 @@ final class DiskMonitor: Sendable {
             state.watch.noteRefusal(DiskWatch.Outcome(result))
             state.refusal = state.refusal ?? StoreError(refusal: result)
             return state.refusal != nil
+        }
+    }
+
+    private func checkDescriptors() {
+        let isAvailable: Bool = DescriptorWatch.probe()
+        state.withLock { state in
+            if state.descriptors.note(isAvailable: isAvailable) { post(state.host) }
         }
     }
 

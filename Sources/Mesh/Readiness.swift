@@ -17,6 +17,7 @@ extension MeshNode {
     package func obstacle() async -> String? {
         if store.isRevoked(certificate) { return "this server was revoked and accepts no writes" }
         if let suspension = store.suspension { return "\(suspension)" }
+        if diskMonitor.lacksDescriptors { return "the server has no file descriptors left" }
         if let corruption = storage.corruption {
             return "the database is corrupt: \(corruption.cause)"
         }

@@ -25,6 +25,7 @@ package struct HealthIssue: Hashable, Sendable {
         case diskLow = "disk_low"
         case diskStalled = "disk_stalled"
         case diskReadOnly = "disk_read_only"
+        case noDescriptors = "no_descriptors"
         case damaged
         case databaseRebuilt = "database_rebuilt"
         case clockWrong = "clock_wrong"
@@ -124,6 +125,7 @@ extension ServerReport.Trouble {
         case .certificateExpiring: .certificateExpiring
         case .certificateExpired: .certificateExpired
         case .linkBlocked: .linkBlocked
+        case .noDescriptors: .noDescriptors
         default: nil
         }
     }

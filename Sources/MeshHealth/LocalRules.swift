@@ -38,7 +38,7 @@ struct LocalRules: Sendable {
         if facts.own.standing.state == .revoked {
             issues.append(HealthIssue(revocationOf: facts.own))
         }
-        issues += reported(.diskStalled, .diskReadOnly)
+        issues += reported(.diskStalled, .diskReadOnly, .noDescriptors)
         if facts.isDiskFull {
             issues.append(HealthIssue(.diskFull, name, with: [.path: .text(facts.directory)]))
         }

@@ -80,7 +80,9 @@ extension HealthIssue.Code {
         case .revoked, .locked, .replaced, .copied, .forked, .approvalPending, .keyNotEscrowed,
             .ticketReused:
             .identity
-        case .diskFull, .diskLow, .diskStalled, .diskReadOnly, .damaged, .databaseRebuilt: .disk
+        case .diskFull, .diskLow, .diskStalled, .diskReadOnly, .noDescriptors, .damaged,
+            .databaseRebuilt:
+            .disk
         case .versionIncompatible, .unknownTrouble: .version
         case .multicastDisabled, .multicastBlocked, .noInterface, .interfaceMissing,
             .beaconSendFailed, .beaconUnreachable, .hostRejected, .inSync, .relayed, .left,

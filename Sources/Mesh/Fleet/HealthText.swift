@@ -48,6 +48,7 @@ struct HealthText {
         case .contentFailed: "\(subject) cannot serve\(release)\(reason)"
         case .diskStalled: "the disk of \(subject) does not respond, so it takes no writes"
         case .diskReadOnly: "the disk of \(subject) is read-only, so it takes no writes"
+        case .noDescriptors: "\(subject) has no file descriptors left, so it accepts no connections"
         case .certificateExpiring:
             "the TLS certificate of \(subject) expires\(issue.number(.seconds) == nil ? " soon" : age(" in "))"
         case .certificateExpired:
@@ -122,6 +123,7 @@ struct HealthText {
         case .diskStalled, .diskReadOnly: "run 'dmesg' on it; the disk may need replacing"
         case .certificateExpiring, .certificateExpired:
             "issue a new one with 'meshctl site certificate', and replace its files there"
+        case .noDescriptors: "restart it, and check LimitNOFILE and fs.file-max on its host"
         case .versionIncompatible: "upgrade the older server"
         case .notObserved: "at the centre, run: meshctl why \(subject)"
         case .diskFull, .diskLow: "free some space\(text(.path, " in "))"

@@ -20,6 +20,9 @@ package struct HostState: Sendable {
     /// The shell posts a new state as soon as this changes, without waiting for the disk.
     package var diskCondition: DiskCondition = .working
 
+    /// Whether the process can open no file and accept no connection.
+    package var lacksDescriptors: Bool = false
+
     /// Creates the state of a host that has not been measured.
     package init() {}
 }

@@ -118,6 +118,7 @@ extension Engine {
         } else if let disk = reporting.host.disk, disk.free < disk.total / Self.lowDiskPart {
             troubles.append(.diskLow)
         }
+        if reporting.host.lacksDescriptors { troubles.append(.noDescriptors) }
         if reporting.store?.isDamaged == true { troubles.append(.damaged) }
         if clockError != nil { troubles.append(.clockWrong) }
         if let expiry = reporting.certificateExpiry, let wall = clock.wall(now: now) {

@@ -42,10 +42,13 @@ package struct ServerReport: Hashable, Sendable {
         package static let certificateExpired = Trouble(rawValue: 12)
         /// It cannot connect to `Content.blockedNeighbour`.
         package static let linkBlocked = Trouble(rawValue: 13)
+        /// It can open no file and accept no connection.
+        package static let noDescriptors = Trouble(rawValue: 14)
         /// All that this program knows.
         package static let all: [Trouble] = [
             diskFull, diskLow, clockWrong, damaged, copied, seedSilent, unsent, behind,
             diskStalled, diskReadOnly, certificateExpiring, certificateExpired, linkBlocked,
+            noDescriptors,
         ]
 
         /// In the order of their numbers.

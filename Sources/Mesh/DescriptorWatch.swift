@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+
+/// Notices that the process has run out of file descriptors. Its open links keep working then, so
+/// nothing else shows that it turns every new client away.
+struct DescriptorWatch {
+    /// A single failure may be a burst of connections.
+    private static let failuresMax: Int = 3
+
+    private var failures: Int = 0
+
+    var isExhausted: Bool { failures == Self.failuresMax }
+
+    /// Whether a descriptor can be allocated now. The test does not touch a disk.
+    static func probe() -> Bool {
+        let type: CInt = CInt(SOCK_DGRAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
+        let descriptor: CInt = socket(AF_UNIX, type, 0)
+        guard descriptor >= 0 else { return errno != EMFILE && errno != ENFILE }
+        close(descriptor)
+        return true
+    }
+
+    /// - Returns: whether `isExhausted` has changed.
+    mutating func note(isAvailable: Bool) -> Bool {
+        let before: Bool = isExhausted
+        failures = isAvailable ? 0 : min(failures + 1, Self.failuresMax)
+        return isExhausted != before
+    }
+}
