@@ -122,7 +122,7 @@ def mint_with_a_stolen_key(bed):
     bed.keys = honest
     fresh = bed.server("fresh", "s1", seed=centre.ports[0])
     expect(until(lambda: fresh.http("GET", "/v1/records/notes/price")[2] == b"4"), "a box by the new key does not join")
-    expect("alive" not in centre.state("late") and late.http("GET", "/v1/records/notes/price")[0] == 404, "a box by the old key joined")
+    expect("alive" not in centre.state("late") and late.http("GET", "/v1/records/notes/price")[0] == 503, "a box by the old key joined")
 
 
 def forge_a_ticket_of_a_known_serial(bed):
