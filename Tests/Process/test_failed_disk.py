@@ -94,6 +94,8 @@ class FailedDiskTests(unittest.TestCase):
         self.start_shop()
         eventually(lambda: self.page() == b"one", "the first release")
         eventually(lambda: self.put("first").status < 300, "the first write")
+        # A server that restarts before it has caught up refuses tokens for a while.
+        eventually(lambda: not (self.shop.data / "mesh.sqlite-catching-up").exists(), "the end of the catch-up")
 
     def publish(self, text):
         (self.sandbox.path / "web").mkdir(exist_ok=True)
