@@ -21,7 +21,7 @@ import Testing
         return verdict.standing
     }
 
-    @Test func `follows the centre, then whoever is linked to it`() {
+    @Test func `follows the centre, then a server linked to it`() {
         #expect(standing([peer(hour, .central), peer(.zero), peer(.zero)]) == .wrong(hour))
         #expect(standing([peer(.zero, .central), peer(hour, .relay)]) == .confirmed)
         #expect(standing([peer(hour, .relay), peer(.zero)]) == .wrong(hour))

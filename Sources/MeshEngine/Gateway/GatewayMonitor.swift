@@ -56,7 +56,7 @@ struct GatewayMonitor {
     /// The neighbours that are bypassed, and since when.
     private(set) var bypassed: [NodeID: Instant] = [:]
 
-    /// Whether this server needs its own link, whoever is the gateway.
+    /// Whether this server needs its own link, regardless of the election.
     var isInTrial: Bool { trial != nil }
 
     /// Whether a trial or a bypass is under way.
