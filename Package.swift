@@ -79,6 +79,8 @@ let package = Package(
         // Judges what servers show from what apps did alone; shares nothing with what it judges.
         target("MeshOracle"),
         // Above the line: async, sockets, disks, clocks.
+        // It replaces a function of libc, so only programs may depend on it.
+        .target(name: "CDispatchGuard"),
         target("MeshProcess"),
         target("MeshTableIO", ["CExpat", "CZip", "CZlib", "MeshTable"]),
         target("MeshIdentity", ["MeshCore", "MeshCrypto", "MeshTrust"]),
@@ -196,7 +198,7 @@ let package = Package(
         .executableTarget(
             name: "meshd",
             dependencies: [
-                "MeshIdentity", "MeshProcess", "MeshSQLite",
+                "CDispatchGuard", "MeshIdentity", "MeshProcess", "MeshSQLite",
                 "Mesh", "MeshHTTP", "MeshStore", "MeshCore", "MeshCrypto", "MeshTrust",
                 "MeshReplication", "MeshRules", "MeshSetup", "MeshTLS", "MeshClient",
                 .target(name: "MeshPostgres", condition: .when(traits: ["Postgres"])),
@@ -231,7 +233,8 @@ let package = Package(
             name: "meshbridge",
             dependencies: [
                 "CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka", "MeshBridgeCore", "MeshClient",
-                "MeshCore", "MeshCrypto", "MeshHTTPServer", "MeshProcess", "MeshTLS",
+                "CDispatchGuard", "MeshCore", "MeshCrypto", "MeshHTTPServer", "MeshProcess",
+                "MeshTLS",
                 .product(name: "NIOTLS", package: "swift-nio"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),

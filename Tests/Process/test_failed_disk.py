@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A server whose disk hangs, turns read-only or fills up.
+"""A server whose disk hangs, turns read-only or fills up, or that runs out of descriptors.
 
 Each test has its own ext4 image on a loop device, in a mount namespace private to this process.
 """
@@ -7,8 +7,10 @@ Each test has its own ext4 image on a loop device, in a mount namespace private 
 import contextlib
 import ctypes
 import errno
+import http.client
 import itertools
 import os
+import resource
 import shutil
 import signal
 import socket
@@ -284,3 +286,32 @@ class FailedDiskTests(unittest.TestCase):
         self.assert_serves()
         shutil.rmtree(litter)
         self.assert_recovers()
+
+    def test_a_server_without_descriptors_keeps_its_clients_and_recovers(self):
+        self.start_with_data()
+        self.create_token()
+        pid = self.shop.process.pid
+
+        def exchange(client, rounds=3):
+            statuses = set()
+            for request in ["PUT /v1/records/menu/key", "GET /v1/records/menu", "GET /v1/status"] * rounds:
+                client.request(*request.split())
+                response = client.getresponse()
+                response.read()
+                statuses.add(response.status // 100)
+            return statuses
+
+        clients = [http.client.HTTPConnection("127.0.0.1", self.shop.http_port, timeout=60) for _ in range(12)]
+        for client in clients:
+            self.addCleanup(client.close)
+            self.assertEqual(exchange(client, rounds=1), {2})
+        limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+        host, port = self.shop.address.split(":")
+        for unaccepted in (self.shop.http_port, int(port)):
+            self.enterContext(socket.create_connection((host, unaccepted)))
+        with ThreadPoolExecutor(len(clients)) as pool:
+            self.assertEqual(set().union(*pool.map(exchange, clients)), {2})
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+        self.assert_recovers()
+        self.assert_serves()
