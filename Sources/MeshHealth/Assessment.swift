@@ -52,8 +52,10 @@ package struct Assessment: Sendable {
         var issues = own.issues
         let hasUnsent = issues.contains { $0.code == .unsent }
         for peer in facts.peers where facts.isNeighbour(peer) {
+            let health: ServerHealth = remote.health(of: peer)
+            if health.awaitsFirstEvidence { continue }
             // Neighbours count the same unsent records.
-            issues += remote.health(of: peer).issues.filter { !(hasUnsent && $0.code == .unsent) }
+            issues += health.issues.filter { !(hasUnsent && $0.code == .unsent) }
         }
         for peer in facts.peers where !peer.keyRequests.isEmpty && !facts.isNeighbour(peer) {
             issues += remote.health(of: peer).issues.filter { $0.code == .locked }

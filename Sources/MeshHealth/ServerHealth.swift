@@ -33,6 +33,14 @@ package struct ServerHealth: Sendable {
     /// The worst state of its checks.
     package var state: HealthState { HealthState(issues) }
 
+    /// Whether it is `unknown` only because it has just appeared, which is no cause for an alarm.
+    var awaitsFirstEvidence: Bool {
+        guard standing.state == .alive, let uptime: Duration = standing.inStateFor else {
+            return false
+        }
+        return state == .unknown && uptime < PendingRecords.stallThreshold
+    }
+
     /// The state of one check; nil if it does not apply to this server.
     package subscript(check: HealthCheck) -> HealthState? {
         let found = HealthState(issues.filter { $0.code.check == check })

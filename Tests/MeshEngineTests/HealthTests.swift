@@ -107,6 +107,12 @@ private let replicationCases: [Case] = [
     Case("no evidence", issues: [.syncPending], why: .syncPending) {
         $0.peers[0] = server("b", lacks: nil)
     },
+    Case("new neighbour", issues: [], why: .syncPending) {
+        $0.peers[0] = server("b", lacks: nil, since: 1)
+    },
+    Case("new neighbour with a fault", issues: [.diskFull, .syncPending], why: .diskFull) {
+        $0.peers[0] = server("b", lacks: nil, reports: [.diskFull], since: 1)
+    },
     Case("no first sync", issues: [], why: .syncPending) { $0.peers[0].syncAge = nil },
     Case("lone site server", issues: [.noPeers], why: .noReplica) { $0.peers = [] },
     Case("lone central server", issues: [], why: .noReplica) {
