@@ -3,24 +3,11 @@
 internal import Mesh
 internal import MeshAPI
 internal import MeshHTTPServer
-internal import NIOHTTP1
 
 /// Answers a request with 503 instead of letting it wait for a disk that has failed.
 ///
 /// It covers the answers that use a reader thread. The store answers the writes in its queue.
 struct DiskGate: Sendable {
-    /// The routes by which operators and monitors learn what is wrong.
-    private static let diagnostics: Set<String> = [
-        "/metrics", "/v1/status", "/v1/peers", "/v1/sites", "/v1/partitions", "/v1/discovery",
-        "/v1/why/{subject*}", "/v1/ask/{server*}", "/v1/history", "/v1/events", "/v1/content",
-        "/v1/namespaces", "/v1/enrolments",
-    ]
-    /// These store nothing, although their method is not `GET`.
-    private static let storesNothing: Set<String> = [
-        "/v1/query/{namespace}", "/v1/sql", "/v1/ask/{server*}", "/v1/changes",
-        "/v1/changes/backlog", "/v1/unlock/{server*}", "/v1/erasure-previews",
-    ]
-
     let node: MeshNode
 
     func guarding(_ answer: Answer, to route: Route) throws -> Answer {
@@ -30,13 +17,8 @@ struct DiskGate: Sendable {
         }
         // The probes run outside the reader threads, and report a failed disk themselves.
         if route.need == .anybody { return answer }
-        if route.method != .GET, let refusal: MeshError = node.diskRefusal,
-            !Self.storesNothing.contains(route.template)
-        {
-            throw refusal
-        }
-        let kind: DiskWaiters.Kind =
-            Self.diagnostics.contains(route.template) ? .diagnostics : .data
+        if route.diskUse == .writes, let refusal: MeshError = node.diskRefusal { throw refusal }
+        let kind: DiskWaiters.Kind = route.diskUse == .diagnostics ? .diagnostics : .data
         return .callback { reply in run(answer, as: kind, reply: reply) }
     }
 

@@ -88,8 +88,8 @@ extension Route {
         _ template: String, query parameters: [String] = [], for need: Need,
         build: @escaping @Sendable (Resources, Call) async throws -> Response
     ) -> Route {
-        .later(.GET, template, query: parameters + [ResponseCache.parameter], for: need) {
-            api, call in
+        let query: [String] = parameters + [ResponseCache.parameter]
+        return .later(.GET, template, query: query, for: need, disk: .diagnostics) { api, call in
             try await api.reports.response(to: call, of: api.node) { fleet in
                 var api = api
                 api.sharedFleet = fleet

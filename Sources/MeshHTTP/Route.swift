@@ -28,6 +28,13 @@ struct Route: Sendable {
         case operators
     }
 
+    /// What it needs of the disk, which decides its response while the disk has failed.
+    enum DiskUse {
+        case writes, reads
+        /// It tells operators what is wrong, so it must respond even then.
+        case diagnostics
+    }
+
     private enum Segment {
         case word(String)
         case name
@@ -54,12 +61,14 @@ struct Route: Sendable {
     let body: BodyLimit
     /// Whether fields of records are parameters too, each with a filter, and as often as wanted.
     let takesFilters: Bool
+    /// By default, `GET` reads and every other method writes.
+    let diskUse: DiskUse
     let act: Act
 
     init(
         _ method: HTTPMethod, _ template: String, query parameters: [String] = [],
         for need: Need = .access, body: BodyLimit = .document, takesFilters: Bool = false,
-        act: @escaping Act
+        disk: DiskUse? = nil, act: @escaping Act
     ) {
         self.method = method
         self.template = template
@@ -71,16 +80,17 @@ struct Route: Sendable {
         self.need = need
         self.body = body
         self.takesFilters = takesFilters
+        diskUse = disk ?? (method == .GET ? .reads : .writes)
         self.act = act
     }
 
     /// A route whose answer waits for others.
     static func later(
         _ method: HTTPMethod, _ template: String, query parameters: [String] = [],
-        for need: Need = .access, body: BodyLimit = .document,
+        for need: Need = .access, body: BodyLimit = .document, disk: DiskUse? = nil,
         answer: @escaping @Sendable (Resources, Call) async throws -> Response
     ) -> Route {
-        Route(method, template, query: parameters, for: need, body: body) { api, call in
+        Route(method, template, query: parameters, for: need, body: body, disk: disk) { api, call in
             .later { try await answer(api, call) }
         }
     }

@@ -68,8 +68,8 @@ enum RouteTable {
             .GET, "/v1/records/{namespace}",
             query: QueryResource.listParameters + QueryResource.parameters, takesFilters: true
         ) { api, call in try api.queries.find(call) { try api.records.list(call) } },
-        .later(.POST, "/v1/query/{namespace}") { try $0.queries.post($1) },
-        .later(.POST, "/v1/sql") { try await $0.sql.post($1) },
+        .later(.POST, "/v1/query/{namespace}", disk: .reads) { try $0.queries.post($1) },
+        .later(.POST, "/v1/sql", disk: .reads) { try await $0.sql.post($1) },
         .later(.GET, "/v1/statements") { try $0.sql.list($1) },
         Route(.GET, "/v1/statements/{name}", takesFilters: true) { api, call in
             .later { try await api.sql.run(call) }
@@ -110,8 +110,10 @@ enum RouteTable {
             .GET, "/v1/changes",
             query: ["namespace", "site", "prefix", "since", "follow", "values"]
         ) { try $0.changes.get($1) },
-        .later(.POST, "/v1/changes", body: .progress) { try $0.feedPages.post($1) },
-        .later(.POST, "/v1/changes/backlog", body: .progress) { try $0.feedPages.backlog($1) },
+        .later(.POST, "/v1/changes", body: .progress, disk: .reads) { try $0.feedPages.post($1) },
+        .later(.POST, "/v1/changes/backlog", body: .progress, disk: .reads) {
+            try $0.feedPages.backlog($1)
+        },
         .later(.GET, "/v1/conflicts", query: ["namespace", "site", "after", "limit"]) {
             try $0.records.conflicts($1)
         },
@@ -119,7 +121,7 @@ enum RouteTable {
         Route(.GET, "/v1/digest/{scope}") { api, call in
             .read { try api.fleet.digests(call) }
         },
-        Route(.GET, "/v1/namespaces") { api, call in
+        Route(.GET, "/v1/namespaces", disk: .diagnostics) { api, call in
             .read { try api.namespaces.list(call) }
         },
         .later(
@@ -138,9 +140,14 @@ enum RouteTable {
     private static let acting = Route.Need.operatorGrant(.write)
 
     private static let ofServers: [Route] = [
-        .later(.GET, "/metrics", for: mesh) { api, _ in try await api.metrics.scrape() },
+        .later(.GET, "/metrics", for: mesh, disk: .diagnostics) { api, _ in
+            try await api.metrics.scrape()
+        },
         .polled("/v1/peers", query: ["site"], for: mesh) { try await $0.fleet.peers($1) },
-        .later(.POST, "/v1/ask/{server*}", query: ["question", "subject"], for: viewing) {
+        .later(
+            .POST, "/v1/ask/{server*}", query: ["question", "subject"], for: viewing,
+            disk: .diagnostics
+        ) {
             try await $0.fleet.ask($1)
         },
         .polled("/v1/sites", for: mesh) { api, _ in try await api.fleet.sites() },
@@ -148,10 +155,12 @@ enum RouteTable {
             try .json(try await api.node.partitions.directory.list())
         },
         .polled("/v1/status", for: mesh) { api, _ in try await api.fleet.status() },
-        .later(.GET, "/v1/discovery", for: viewing) { api, _ in
+        .later(.GET, "/v1/discovery", for: viewing, disk: .diagnostics) { api, _ in
             try await api.fleet.discovery()
         },
-        .later(.GET, "/v1/why/{subject*}", for: viewing) { try await $0.fleet.why($1) },
+        .later(.GET, "/v1/why/{subject*}", for: viewing, disk: .diagnostics) {
+            try await $0.fleet.why($1)
+        },
         .later(.POST, "/v1/leave", query: ["force"], for: .operators) {
             try await $0.fleet.leave($1)
         },
@@ -159,15 +168,20 @@ enum RouteTable {
             try await $0.backups.get($1)
         },
         Route(.POST, "/v1/sync", for: acting) { api, _ in .now(api.fleet.sync()) },
-        .later(.POST, "/v1/unlock/{server*}", query: ["from"], for: .operators) { api, call in
+        .later(.POST, "/v1/unlock/{server*}", query: ["from"], for: .operators, disk: .reads) {
+            api, call in
             try await api.enrolments.unlock(try await api.fleet.server(call), call)
         },
     ]
 
     private static let ofConsole: [Route] = [
         Route(.GET, "/v1/whoami") { .now(try $0.caller.get($1)) },
-        .later(.GET, "/v1/history", for: mesh) { api, _ in try .json(api.node.activity.history()) },
-        .later(.GET, "/v1/events", for: mesh) { try .json($0.node.activity.events(as: $1.access)) },
+        .later(.GET, "/v1/history", for: mesh, disk: .diagnostics) { api, _ in
+            try .json(api.node.activity.history())
+        },
+        .later(.GET, "/v1/events", for: mesh, disk: .diagnostics) {
+            try .json($0.node.activity.events(as: $1.access))
+        },
     ]
 
     // MARK: Apps
@@ -200,10 +214,11 @@ enum RouteTable {
         .later(.GET, "/v1/certificates/{server*}", for: revocation) {
             try $0.enrolments.certificates(try await $0.fleet.server($1))
         },
-        .later(.GET, "/v1/enrolments", for: enrolment) { api, _ in try await api.enrolments.list()
+        .later(.GET, "/v1/enrolments", for: enrolment, disk: .diagnostics) { api, _ in
+            try await api.enrolments.list()
         },
         .later(.POST, "/v1/enrolments", for: enrolment) { try $0.enrolments.post($1) },
-        .later(.POST, "/v1/erasure-previews", for: .operators, body: .batch) {
+        .later(.POST, "/v1/erasure-previews", for: .operators, body: .batch, disk: .reads) {
             try await $0.erasures.preview($1)
         },
         .later(.POST, "/v1/erasures", for: .operators) { try await $0.erasures.post($1) },
