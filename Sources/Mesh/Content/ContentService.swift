@@ -43,12 +43,7 @@ package struct ContentService: Sendable {
         try VerifiedFile(file, lane: lane)
     }
 
-    /// The state of every channel, by name.
-    package func report() async throws -> [ChannelReport] {
-        try await lane.run { Self.reports($0) }
-    }
-
-    /// The same, with the names of the servers and this server's clock.
+    /// The state of every channel, with the names of the servers and this server's clock.
     package func overview() async throws -> ContentOverview {
         let store = lane.store
         return try await lane.run { worker in
