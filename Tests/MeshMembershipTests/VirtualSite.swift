@@ -153,6 +153,15 @@ struct VirtualSite {
         cut(one, other) || broken.contains([min(one, other), max(one, other)])
     }
 
+    /// The host still sends, but receives nothing.
+    mutating func deafen(_ host: Int) {
+        cut = { _, receiver in receiver == host }
+        for pair in links.sorted(by: { $0.lexicographicallyPrecedes($1) }) where pair.contains(host)
+        {
+            unlink(pair)
+        }
+    }
+
     mutating func heal() { cut = { _, _ in false } }
 
     mutating func run(_ duration: Duration) {

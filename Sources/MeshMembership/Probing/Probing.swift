@@ -197,8 +197,13 @@ extension Membership {
             effects.append(.ask(sender))
         }
         table[sender]?.host = host
-        heard(sender, now: now)
-        for rumour in message.rumours { hear(rumour, from: sender, now) }
+        // A member that receives nothing still sends requests, so only a response brings it back.
+        if table[sender]?.state == .away, message.kind == .ping || message.kind == .pingRequest {
+            begin(.awaiting, sender, now: now)
+        } else {
+            heard(sender, now: now)
+            for rumour in message.rumours { hear(rumour, from: sender, now) }
+        }
         switch message.kind {
         case .ping:
             guard message.target == own.short else { return count(.pingAstray) }
