@@ -9,8 +9,8 @@ struct DescriptorWatch {
     private static let failuresMax: Int = 3
 
     private var failures: Int = 0
-
-    var isExhausted: Bool { failures == Self.failuresMax }
+    /// At the limit a descriptor is free now and then, so one success does not end the shortage.
+    private(set) var isExhausted: Bool = false
 
     /// Whether a descriptor can be allocated now. The test does not touch a disk.
     static func probe() -> Bool {
@@ -24,7 +24,8 @@ struct DescriptorWatch {
     /// - Returns: whether `isExhausted` has changed.
     mutating func note(isAvailable: Bool) -> Bool {
         let before: Bool = isExhausted
-        failures = isAvailable ? 0 : min(failures + 1, Self.failuresMax)
+        failures = isAvailable ? max(failures - 1, 0) : min(failures + 1, Self.failuresMax)
+        isExhausted = failures == Self.failuresMax || (before && failures > 0)
         return isExhausted != before
     }
 }
