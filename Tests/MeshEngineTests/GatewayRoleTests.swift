@@ -18,13 +18,15 @@ import Testing
     private let neighbour: Certificate
     private let neighbourKey: SigningKey
     private let centre: Certificate
+    private let centreKey: SigningKey
 
     init() throws {
         mesh = try TestMesh()
         own = mesh.identity("b", key: Bench.key).certificate
         let identity = mesh.identity("a")
         (neighbour, neighbourKey) = (identity.certificate, identity.nodeKey)
-        centre = mesh.identity("centre", site: "hq", central: true).certificate
+        let central = mesh.identity("centre", site: "hq", central: true)
+        (centre, centreKey) = (central.certificate, central.nodeKey)
     }
 
     /// Links the neighbour, which claims the role, and makes the centre's address known.
@@ -54,6 +56,75 @@ import Testing
             _ = bench.give(.message(id, (message ?? .graft).encoded))
         }
         return all
+    }
+
+    private func centreReport(_ change: (inout ServerReport.Content) -> Void = { _ in }) -> [UInt8]
+    {
+        var content = ServerReport.Content()
+        change(&content)
+        let version = Presence.Version(incarnation: 1, counter: 1)
+        return ServerReport(key: centreKey, mesh: Bench.mesh, version: version, content).encoded
+    }
+
+    @Test func `is taken from a neighbour that passes on only its own records`() throws {
+        var bench = Bench(own)
+        let near = linkGateway(&bench)
+        let theirs = try mesh.message(neighbour)
+        _ = bench.give(.committed([try mesh.message(own)]))
+        var dialled: [Address] = []
+        for frontier in 1...17 as ClosedRange<UInt64> {
+            bench.engine.track(theirs.log, to: frontier, from: near, bench.now)
+            dialled +=
+                wait(&bench, 1, on: near, hearing: .delivered([theirs.log: frontier])).dialled
+        }
+        #expect(dialled == ["centre:7374"])
+    }
+
+    @Test func `is taken from a neighbour that withholds the record of a release`() {
+        var bench = Bench(own)
+        let near = linkGateway(&bench)
+        let (far, _) = bench.link(centre, dialled: false, wireVersion: 3)
+        let report = centreReport { $0.known = [Scope(namespace: "_content", audience: .all): 1] }
+        _ = bench.give(.message(near, LinkMessage.report(age: 0, report).encoded))
+        _ = bench.give(.looked(Holdings()))
+        _ = bench.give(.linkDown(far, reason: .otherGateway))
+        #expect(bench.engine.missing.isEmpty)
+        #expect(wait(&bench, 16, on: near).dialled.contains("centre:7374"))
+    }
+
+    @Test func `stays with a neighbour while the centre says that it stores nothing`() throws {
+        var bench = Bench(own)
+        let near = linkGateway(&bench)
+        let report = centreReport { $0.troubles = [.diskStalled] }
+        _ = bench.give(.committed([try mesh.message(own)]))
+        #expect(wait(&bench, 60, on: near, hearing: .report(age: 0, report)).dialled.isEmpty)
+    }
+
+    @Test func `stays with a metered neighbour that repeats a known report`() {
+        var bench = Bench(own)
+        let near = linkGateway(&bench)
+        _ = bench.give(.message(near, LinkMessage.report(age: 0, centreReport()).encoded))
+        let repeated = LinkMessage.meteredReport(age: 0, centreReport())
+        #expect(wait(&bench, 120, on: near, hearing: repeated).dialled.isEmpty)
+    }
+
+    @Test func `stays with a neighbour that passes on one release after another`() {
+        var bench = Bench(own)
+        let near = linkGateway(&bench)
+        for bytes in 0..<6 as Range<UInt64> {
+            _ = bench.give(.downloading([TestMesh.bytes(3, 3): bytes, TestMesh.bytes(4, 4): 0]))
+            #expect(wait(&bench, 10, on: near).dialled.isEmpty)
+        }
+    }
+
+    @Test func `dials a second central server when the first confirms nothing`() throws {
+        var bench = Bench(own)
+        let (far, _) = bench.link(centre, dialled: false, wireVersion: 3)
+        let second = mesh.identity("second", site: "hq", central: true).certificate
+        _ = bench.give(.known([KnownNode(second, address: Address("second:7374"))]))
+        #expect(wait(&bench, 30, on: far).dialled.isEmpty)
+        _ = bench.give(.committed([try mesh.message(own)]))
+        #expect(wait(&bench, 17, on: far).dialled == ["second:7374"])
     }
 
     @Test func `is left to a neighbour until the centre stops confirming records`() throws {

@@ -72,7 +72,8 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
 
 @Suite struct `A server behind a gateway` {
     private static let gateway: NodeID = TestMesh.bytes(1, 1)
-    private static let orders = Demand.upload(Scope("orders@site/s1")!)
+    private static let orders = Demand.upload(
+        LogName(scope: Scope("orders@site/s1")!, author: Author(node: gateway, life: Life(1))))
     private static let prices = Demand.download(Scope("prices@all")!)
     private static let release = Demand.release(TestMesh.bytes(2, 2))
 
@@ -184,8 +185,21 @@ private func at(_ seconds: Int) -> Instant { Instant(nanoseconds: Int64(seconds)
     @Test mutating func `finishes a download before it steps back`() {
         stallAndBypass(Self.release)
         (seen.gateway, seen.demands) = (nil, [Self.release])
-        #expect(run(1000) == 1000)
+        #expect(run(1000) { $0.progressed(Self.release, now: $1) } == 1000)
         seen.demands = []
         #expect(run(1) == 0)
+    }
+
+    @Test mutating func `steps back from a download that nobody can complete`() {
+        stallAndBypass(Self.release)
+        (seen.gateway, seen.demands) = (nil, [Self.release])
+        #expect(run(1000) == 29)
+    }
+
+    @Test mutating func `seldom searches among central servers that all fail`() {
+        seen = .init(demands: [Self.orders], hasUplink: true, hasOtherCentre: true)
+        var seconds = 0
+        run(86_400) { monitor, _ in seconds += monitor.isSearching ? 1 : 0 }
+        #expect((90...1000).contains(seconds))
     }
 }

@@ -50,12 +50,17 @@ extension Engine {
 
     /// This site's unconfirmed user records by scope; nil if this server cannot know them.
     package func unsent(now: Instant) -> [Scope: PendingRecords]? {
-        guard !own.ticket.isCentral, reporting.ledger.isComplete else { return nil }
-        // A version 1 gateway passes on no confirmations.
-        let relay = link(to: membership.gateway).flatMap { links[$0] }
-        let isDirect = links.values.contains { $0.peer.certificate.ticket.isCentral }
-        guard isDirect || relay?.peer.wireVersion != 1 else { return nil }
+        guard reporting.ledger.isComplete, receivesConfirmations else { return nil }
         return reporting.ledger.backlog(now: now)
+    }
+
+    /// False at the centre, and behind a gateway of wire version 1, which passes on none.
+    var receivesConfirmations: Bool {
+        guard !own.ticket.isCentral else { return false }
+        if links.keys.contains(where: { isCentral($0) }) { return true }
+        let relay: NodeID = membership.gateway
+        if let link = link(to: relay).flatMap({ links[$0] }) { return link.peer.wireVersion != 1 }
+        return reporting.book.all[relay].map { $0.report.content.wireVersion != nil } ?? true
     }
 
     /// A log of this site grew here, by a local write or over the link `source`.
@@ -99,7 +104,11 @@ extension Engine {
     /// Adopts the positions that are ahead of ours, and answers those that are behind.
     mutating func receive(_ id: LinkID, delivered positions: [LogName: UInt64], _ now: Instant) {
         guard let peer = links[id]?.peer else { return }
-        if positions.isEmpty, isNeighbour(id) { return gateway.monitor.saturated(now: now) }
+        if positions.isEmpty, isNeighbour(id) {
+            let isBypassed: Bool = gateway.monitor.bypassed[peer.certificate.node] != nil
+            if !isBypassed { gateway.monitor.saturated(now: now) }
+            return
+        }
         let wasShared = everShared(with: peer)
         let positions = positions.filter {
             peer.certificate.allows(.read, $0.key.scope) || wasShared($0.key.scope)
@@ -139,7 +148,7 @@ extension Engine {
         var news: [LogName] = []
         for (log, end) in positions where reporting.ledger.confirm(log, through: end) {
             news.append(log)
-            gateway.monitor.progressed(.upload(log.scope), now: now)
+            gateway.monitor.progressed(.upload(log), now: now)
         }
         // In a small site the gateway reaches every server itself.
         guard !news.isEmpty, isCentral(source) || membership.isWide else { return }

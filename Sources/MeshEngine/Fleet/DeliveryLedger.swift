@@ -45,6 +45,13 @@ struct DeliveryLedger {
     /// When the oldest unconfirmed record arrived.
     var oldest: Instant? { unsent.values.compactMap { $0.first?.since }.min() }
 
+    /// The logs with a record that has waited at least this long.
+    func logs(waiting age: Duration, now: Instant) -> [LogName] {
+        unsent.compactMap { log, runs in
+            runs.first.flatMap { now.since($0.since) >= age ? log : nil }
+        }
+    }
+
     func backlog(now: Instant) -> [Scope: PendingRecords] {
         var backlog: [Scope: PendingRecords] = [:]
         for (log, runs) in unsent {

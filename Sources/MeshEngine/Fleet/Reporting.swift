@@ -39,6 +39,8 @@ struct Reporting {
     var ledger = DeliveryLedger()
     var polling = DeliveryPolling()
     var lag = LagWatch()
+    /// Whether a central server reported more records than this one held at the last count.
+    var isBehindCentre: Bool = false
 }
 
 /// What servers say of themselves: spoken, heard and passed on. The article `ServerReports`.
@@ -65,7 +67,10 @@ extension Engine {
         if holdings.isDiskFull { gateway.uplink.storeFailed(now: now) }
         reporting.book.look(holdings.known, now: now)
         if let effect = takeUnsaved(now: now) { emit(effect) }
-        let reported = reportedCounts(now)
+        let home: String = own.ticket.site
+        let central: [Scope: UInt64] = reportedCounts(now, by: \.isCentral)
+        let reported = central.merging(reportedCounts(now) { $0.site == home }) { max($0, $1) }
+        reporting.isBehindCentre = central.contains { $0.value > holdings.known[$0.key] ?? 0 }
         reporting.lag.observe(own: holdings.known, reported: reported, now: now)
         let isDamaged = mendDamage(holdings, now)
         reporting.store = (holdings, isDamaged)
@@ -177,19 +182,25 @@ extension Engine {
     }
 
     /// User records that neighbours or the centre report and this server lacks, by scope.
-    package var missing: [Scope: PendingRecords] { reporting.lag.missing }
+    package var missing: [Scope: PendingRecords] {
+        reporting.lag.missing.filter { !$0.key.isOfMesh }
+    }
 
     /// The highest counts in current reports that no later anti-entropy round has settled.
-    private func reportedCounts(_ now: Instant) -> [Scope: UInt64] {
+    ///
+    /// Of the mesh's own scopes, those for all servers count: they carry releases and revocations.
+    private func reportedCounts(_ now: Instant, by isSource: (Member) -> Bool) -> [Scope: UInt64] {
         var counts: [Scope: UInt64] = [:]
         for (node, entry) in reporting.book.all where entry.isFresh(now: now) {
             guard let member = membership.member(node), member.state == .alive,
-                member.isCentral || member.site == own.ticket.site,
+                isSource(member),
                 exchanges[node]?.inStep.map({ $0 < entry.said }) ?? true
             else { continue }
             counts.merge(entry.report.content.known) { max($0, $1) }
         }
-        return counts.filter { !$0.key.isOfMesh && own.allows(.read, $0.key) }
+        return counts.filter { scope, _ in
+            (!scope.isOfMesh || scope.audience == .all) && own.allows(.read, scope)
+        }
     }
 
     /// Whether another process runs with this node's key.
@@ -224,8 +235,12 @@ extension Engine {
             return counters.add(.reportUnknown)
         }
         let age = Duration.milliseconds(Int64(age))
+        // The other end sends its first reports before it learns that the link is metered.
+        let isMetered: Bool = isMetered || links[id]?.isMetered == true
         switch reporting.book.news(report, age: age, now: now) {
-        case .known: return
+        case .known:
+            if isMetered { reporting.book.markMetered(report.node) }
+            return
         case .hasty: return counters.add(.reportOverLimit)
         case .old(let newer):
             counters.add(.reportOld)

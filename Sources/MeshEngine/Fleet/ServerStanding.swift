@@ -67,9 +67,7 @@ package struct ServerStanding: Sendable {
         let wasHeard = member?.presence != nil || peer != nil
         inStateFor =
             state == .away && !wasHeard ? reportAge : since.map { max(.zero, now.since($0)) }
-        let isStuck = troubles.contains {
-            [.behind, .diskFull, .diskStalled, .diskReadOnly].contains($0)
-        }
+        let isStuck = troubles.contains { $0 == .behind || $0.stopsWrites }
         if peer != nil, isStuck, let reported = entry.flatMap({ Self.lack($0, now) }) {
             // It may have refused what the link counts as sent.
             lack = reported
@@ -130,4 +128,8 @@ package struct ServerStanding: Sendable {
     private static func lack(_ entry: ReportBook.Entry, _ now: Instant) -> Lack? {
         entry.lacked.map { Lack(count: $0, age: max(.zero, now.since(entry.said))) }
     }
+}
+
+extension ServerReport.Trouble {
+    var stopsWrites: Bool { self == .diskFull || self == .diskStalled || self == .diskReadOnly }
 }

@@ -6,8 +6,8 @@ internal import MeshCore
 enum Demand: Hashable, Comparable, CustomStringConvertible {
     /// The gateway answers promptly on a replication link, and the centre answers the gateway.
     case route
-    /// The centre confirms the site's records.
-    case upload(Scope)
+    /// The centre confirms a log of the site. One author's progress says nothing about another's.
+    case upload(LogName)
     /// Records arrive that other servers report.
     case download(Scope)
     /// The files of a release arrive.
@@ -24,7 +24,7 @@ enum Demand: Hashable, Comparable, CustomStringConvertible {
     var description: String {
         switch self {
         case .route: "there is no working route through it"
-        case .upload(let scope): "the centre does not confirm the records of \(scope)"
+        case .upload(let log): "the centre does not confirm the records of \(log.scope)"
         case .download(let scope): "the records of \(scope) do not arrive"
         case .release: "the files of a release do not arrive"
         case .centreReport: "the centre's reports do not arrive"

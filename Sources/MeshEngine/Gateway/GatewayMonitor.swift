@@ -6,7 +6,8 @@ internal import MeshCore
 ///
 /// A stall starts a trial, in which the server dials the centre itself. If that gets the data
 /// moving, the gateway is at fault and is bypassed until it has proven itself. If not, the fault
-/// is elsewhere, and the second link goes again. `MembershipProtocol` has the rules.
+/// is elsewhere, and the second link goes again. A stall on the server's own link starts a search
+/// among the other central servers. `MembershipProtocol` has the rules.
 struct GatewayMonitor {
     struct Observation {
         /// The neighbour that this server relies on; nil if it relies on none.
@@ -16,6 +17,8 @@ struct GatewayMonitor {
         var hasUplink: Bool = false
         /// Whether the gateway's traffic is relayed by other neighbours, as in a large site.
         var isIndirect: Bool = false
+        /// Whether this server is the gateway, and its uplink could go to another central server.
+        var hasOtherCentre: Bool = false
     }
 
     /// What is known of a neighbour that is bypassed.
@@ -47,10 +50,13 @@ struct GatewayMonitor {
     private static let gapMax: Duration = .seconds(5)
     /// The gateway's progress notices do not reach a server without a link to it.
     private static let indirectFactor: Int = 6
+    /// The other central servers accept a site once they have noticed their neighbour's fault.
+    private static let searchPeriod: Duration = .seconds(90)
 
     private var detector: StallDetector = StallDetector()
     private var gateway: NodeID?
     private var trial: Trial?
+    private var searchEnd: Instant?
     private var lastStep: Instant?
     private var holdDowns: [NodeID: HoldDown] = [:]
     /// The neighbours that are bypassed, and since when.
@@ -58,6 +64,9 @@ struct GatewayMonitor {
 
     /// Whether this server needs its own link, regardless of the election.
     var isInTrial: Bool { trial != nil }
+
+    /// Whether this server also dials the central servers that it has no link to.
+    var isSearching: Bool { searchEnd != nil }
 
     /// Whether a trial or a bypass is under way.
     var isActive: Bool { trial != nil || !bypassed.isEmpty }
@@ -81,6 +90,7 @@ struct GatewayMonitor {
             detector.restart(now: now)
         }
         gateway = observation.gateway
+        search(isPossible: observation.hasOtherCentre, now: now)
         let restored: [Event] = review(evidence, now: now)
         if let trial {
             return restored + advance(trial, hasUplink: observation.hasUplink, now: now)
@@ -94,6 +104,17 @@ struct GatewayMonitor {
     /// Ends a trial without a verdict, when the election has taken the matter over.
     mutating func cancelTrial(of isCancelled: (NodeID) -> Bool) {
         if let trial, isCancelled(trial.gateway) { self.trial = nil }
+    }
+
+    /// A sick central server may receive the same records again and again, so a busy link is no
+    /// excuse here. A demand that no central server meets is muted, which bounds the dials.
+    private mutating func search(isPossible: Bool, now: Instant) {
+        let stalled: Set<Demand> =
+            isPossible ? detector.stalled(excusingSaturation: false, now: now) : []
+        searchEnd = stalled.isEmpty ? nil : searchEnd ?? now.advanced(by: Self.searchPeriod)
+        guard let end = searchEnd, end <= now else { return }
+        for demand in stalled { detector.mute(demand, now: now) }
+        searchEnd = nil
     }
 
     private mutating func advance(_ current: Trial, hasUplink: Bool, now: Instant) -> [Event] {
@@ -133,7 +154,7 @@ struct GatewayMonitor {
             case .responsive: break
             case .inSync(let reported):
                 guard reported > since, holdDowns[node]?.isOver(now: now) == true,
-                    !detector.awaitsRelease
+                    !detector.isReceivingRelease(now: now)
                 else { break }
                 bypassed[node] = nil
                 events.append(.restored(node))

@@ -16,9 +16,10 @@ struct GatewayRole {
     private(set) var releases: [Digest: UInt64] = [:]
     private var lastNotice: Instant?
 
+    /// The gateway fetches one release after another, so the progress of any counts for all.
     mutating func downloading(_ current: [Digest: UInt64], now: Instant) {
-        for (manifest, bytes) in current where bytes > releases[manifest] ?? bytes {
-            monitor.progressed(.release(manifest), now: now)
+        if current.contains(where: { $0.value > releases[$0.key] ?? $0.value }) {
+            for manifest in current.keys { monitor.progressed(.release(manifest), now: now) }
         }
         releases = current
     }
@@ -70,7 +71,7 @@ extension Engine {
     /// the neighbours are told with an empty confirmation.
     mutating func noteTransfer(on id: LinkID, _ now: Instant) {
         guard !own.ticket.isCentral, let link = links[id], link.peer.certificate.ticket.isCentral,
-            link.credit.recordsInFlight > 0 || link.isSyncing || !missing.isEmpty
+            link.credit.recordsInFlight > 0 || link.isSyncing || reporting.isBehindCentre
         else { return }
         gateway.monitor.saturated(now: now)
         guard gateway.isNoticeDue(now: now) else { return }
@@ -122,7 +123,9 @@ extension Engine {
         var observation = GatewayMonitor.Observation(hasUplink: hasUplink)
         // A server whose own store fails receives nothing, whatever the gateway does.
         if isWorking, membership.isRelieved { observation.gateway = membership.gateway }
-        if observation.gateway != nil || gateway.monitor.isActive {
+        observation.hasOtherCentre =
+            isWorking && hasUplink && !membership.isRelieved && servingCentres.count > 1
+        if observation.gateway != nil || observation.hasOtherCentre || gateway.monitor.isActive {
             observation.demands = demands(through: observation.gateway, now)
             observation.isIndirect = membership.isWide && link(to: membership.gateway) == nil
         }
@@ -137,16 +140,31 @@ extension Engine {
     private func demands(through neighbour: NodeID?, _ now: Instant) -> Set<Demand> {
         var demands: Set<Demand> = Set(gateway.releases.keys.map(Demand.release))
         if let neighbour, !isResponsive(neighbour, now) { demands.insert(.route) }
-        for (scope, records) in unsent(now: now) ?? [:] where records.age >= Self.transitTime {
-            demands.insert(.upload(scope))
+        if receivesConfirmations, !isCentreUnwritable(now) {
+            let logs: [LogName] = reporting.ledger.logs(waiting: Self.transitTime, now: now)
+            demands.formUnion(logs.map(Demand.upload))
         }
-        demands.formUnion(missing.keys.map(Demand.download))
-        let central: [Certificate] = own.ticket.isCentral ? [] : centres.serving(own.ticket.site)
-        let reports = central.compactMap { reporting.book.all[$0.node] }
+        demands.formUnion(reporting.lag.missing.keys.map(Demand.download))
+        let reports = servingCentres.compactMap { reporting.book.all[$0.node] }
         if !reports.isEmpty, !reports.contains(where: { $0.isFresh(now: now) }) {
             demands.insert(.centreReport)
         }
         return demands
+    }
+
+    private var servingCentres: [Certificate] {
+        own.ticket.isCentral ? [] : centres.serving(own.ticket.site)
+    }
+
+    /// Whether every central server says that it stores nothing. No other route would help then,
+    /// and a trial would give the centre a link from every server of the fleet.
+    private func isCentreUnwritable(_ now: Instant) -> Bool {
+        let entries: [ReportBook.Entry?] = servingCentres.map { reporting.book.all[$0.node] }
+        return !entries.isEmpty
+            && entries.allSatisfy { entry in
+                guard let entry, entry.isFresh(now: now) else { return false }
+                return entry.report.content.troubles.contains(where: \.stopsWrites)
+            }
     }
 
     private func isResponsive(_ node: NodeID, _ now: Instant) -> Bool {

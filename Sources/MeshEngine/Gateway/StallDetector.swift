@@ -26,9 +26,12 @@ struct StallDetector {
 
     func isOpen(_ demand: Demand) -> Bool { waits[demand] != nil }
 
-    /// Whether a release is wanted that some route may still deliver.
-    var awaitsRelease: Bool {
-        waits.contains { if case .release = $0.key { $0.value.mute == nil } else { false } }
+    /// Whether a release is being downloaded, and has not stalled.
+    func isReceivingRelease(now: Instant) -> Bool {
+        waits.contains { demand, wait in
+            guard case .release = demand else { return false }
+            return now.since(wait.lastProgress) <= demand.timeout
+        }
     }
 
     mutating func progressed(_ demand: Demand, now: Instant) { waits[demand]?.lastProgress = now }
@@ -48,12 +51,14 @@ struct StallDetector {
         waits[demand]?.mute = (now.advanced(by: period), period)
     }
 
-    /// - Parameter factor: multiplies every timeout.
-    func stalled(factor: Int = 1, now: Instant) -> Set<Demand> {
+    /// - Parameters:
+    ///   - factor: multiplies every timeout.
+    ///   - excusingSaturation: whether a busy WAN link extends the timeouts.
+    func stalled(factor: Int = 1, excusingSaturation: Bool = true, now: Instant) -> Set<Demand> {
         let stalled = waits.filter { demand, wait in
             guard wait.mute.map({ $0.until <= now }) ?? true else { return false }
             var since: Instant = wait.lastProgress
-            if let lastSaturated, demand != .route {
+            if let lastSaturated, excusingSaturation, demand != .route {
                 since = min(max(since, lastSaturated), since.advanced(by: Self.saturationMax))
             }
             return now.since(since) > demand.timeout * factor

@@ -11,6 +11,7 @@ extension Engine {
     mutating func dial(_ now: Instant) {
         guard dials.mayBeDue(now: now) else { return }
         let isRelieved = isRelieved(now)
+        let isSearching: Bool = gateway.monitor.isSearching
         let home = own.ticket.site
         let (members, gone) = (membership, revoked)
         let linkedSites = Set(links.values.map(\.site).filter { $0 != home })
@@ -22,6 +23,7 @@ extension Engine {
             let site = members.site(of: node)
             if let site, site != home {
                 if members.member(node).map(isAllowed) == false { return .later }
+                if isSearching, members.member(node)?.isCentral == true { return .wanted }
                 return isRelieved || linkedSites.contains(site) ? .notNow : .wanted
             }
             // Who has few links takes any; the others only their neighbours on the rings.

@@ -165,7 +165,11 @@ extension Engine {
                 return !isDraining && map.share(of: member.site).owner == home
             }
         }
-        guard linkedCentres.subtracting([home]).isEmpty else { return { !$0.isCentral } }
+        let linked: Set<String> = linkedCentres.subtracting([home])
+        guard linked.isEmpty else {
+            let isSearching: Bool = gateway.monitor.isSearching
+            return { !$0.isCentral || (isSearching && linked.contains($0.site)) }
+        }
         var wanted = Set(centres.serving(home).map(\.node))
         wanted.formUnion(dials.known.filter { $0.rung == .seed }.compactMap(\.node))
         // Its partition may have been split while this site was offline.

@@ -188,6 +188,9 @@ package struct ReportBook: Sendable {
         unkept.insert(report.node)
     }
 
+    /// Restores the long freshness of a recalled report, which is not stored with it.
+    package mutating func markMetered(_ node: NodeID) { entries[node]?.isMetered = true }
+
     /// What a server said before this process began.
     package mutating func recall(_ report: ServerReport, age: Duration, now: Instant) {
         guard entries[report.node] == nil else { return }
