@@ -19,6 +19,7 @@ import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
+from faults.disk import frozen
 from harness import Mesh, Sandbox, eventually
 
 CLONE_NEWNS = 0x20000
@@ -52,15 +53,6 @@ class Disk:
 
     def remount(self, options):
         run("mount", "-o", f"remount,{options}", self.path)
-
-    @contextlib.contextmanager
-    def frozen(self):
-        # A child thaws when its input closes, which also happens if this process is killed.
-        script = 'fsfreeze --freeze "$0" && echo frozen; read -r _; fsfreeze --unfreeze "$0"'
-        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-        with subprocess.Popen(["sh", "-c", script, self.path], start_new_session=True, **pipes) as child:
-            assert child.stdout.readline() == b"frozen\n"
-            yield
 
     def use_up_inodes(self):
         folder = self.path / "litter"
@@ -158,7 +150,7 @@ class FailedDiskTests(unittest.TestCase):
             stack.callback(ended.set)
             tills = [pool.submit(sell_until_refused, till) for till in range(4)]
             eventually(lambda: len(sales) > 20 and self.put("unindexed").status < 300, "sales")
-            with self.disk.frozen():
+            with frozen(self.disk.path):
                 # Each of these takes a reader thread to update the index, and the release blocks the content queue.
                 paths = [QUERY, "/v1/digest"] * 20
                 queries = [pool.submit(self.shop.http, "GET", path) for path in paths]
@@ -167,6 +159,8 @@ class FailedDiskTests(unittest.TestCase):
                     self.assert_refused(till.result(), "may still take effect")
                 for query in queries[::2]:
                     self.assert_refused(query.result(), "does not respond")
+                # A digest that got a thread before they were all taken needs no write.
+                self.assertLessEqual({query.result().status for query in queries[1::2]}, {200, 503})
                 self.wait_until_unready("does not respond")
                 self.assertEqual(self.shop.http("POST", "/v1/sync", headers=self.operator).status, 202)
                 self.assert_serves()
@@ -207,7 +201,7 @@ class FailedDiskTests(unittest.TestCase):
         self.assertEqual(self.shop.http("GET", "/readyz").status, 200)
         self.assertNotIn("disk_stalled", self.shop.log.read_text())
 
-        with self.disk.frozen():
+        with frozen(self.disk.path):
             self.wait_until_unready("does not respond")
             eventually(lambda: not is_fed(1.5), "the watchdog to go unfed")
         self.assertTrue(is_fed(30))
@@ -315,3 +309,33 @@ class FailedDiskTests(unittest.TestCase):
         resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
         self.assert_recovers()
         self.assert_serves()
+
+
+class FailedCentreTests(unittest.TestCase):
+    def test_a_shop_that_cannot_be_dialled_moves_to_the_other_central_server(self):
+        sandbox = self.enterContext(Sandbox())
+        mesh = Mesh(sandbox)
+        first, second, shop = mesh.join("first"), mesh.join("second"), mesh.join("shop", "s1")
+        disk = Disk(sandbox)
+        self.addCleanup(lambda: run("umount", "--lazy", disk.path))
+        first.data = shutil.copytree(first.data, disk.path / "data")
+        # Its connections come from 127.0.0.1, where it does not listen, as if it were behind a NAT.
+        shop.address = shop.address.replace("127.0.0.1", "127.0.0.2")
+        first.start("--gateway-priority=9")
+        mesh.namespace(first, "orders", "log", audience="site", writers="site")
+        second.start("--mesh-seeds", first.address)
+        shop.start("--mesh-seeds", f"{first.address},{second.address}")
+
+        def deliver(order, seconds):
+            eventually(lambda: shop.http("PUT", f"/v1/records/orders/{order}", 1).status < 300, "the write")
+            eventually(lambda: second.http("GET", f"/v1/records/orders/{order}?site=s1").status == 200, order, seconds)
+
+        def linked():
+            rows = shop.admin("GET", "/v1/peers").json()["peers"]
+            return [row["node"] for row in rows if "127.0.0.1" in row["path"]]
+
+        deliver("before", 60)
+        eventually(lambda: linked() == ["first"], "one link to the centre")
+        with frozen(disk.path):
+            deliver("during", 30)
+            eventually(lambda: linked() == ["second"], "the link to move")

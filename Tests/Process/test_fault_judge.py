@@ -6,7 +6,8 @@ import unittest
 from dataclasses import replace
 
 from faults.claims import Answer
-from faults.judge import CENTRE, Harm, Truth, false_accusations, judge
+from faults.coverage import contradictions, omissions
+from faults.judge import CENTRE, Harm, Truth, false_accusations, judge, relapses
 
 A, B, OTHER = "s1/a", "s1/b", "s2/c"
 HEALTHY = Truth(frozenset({CENTRE, A, B, OTHER}))
@@ -160,7 +161,7 @@ class FalseRedTests(unittest.TestCase):
                 self.assertEqual([kind for kind, _ in verdict(HEALTHY, answer)], [RED])
 
     def test_blaming_the_neighbour_of_the_faulty_server(self):
-        hung = fault(Harm.BROKEN, A)
+        hung = fault(Harm.BROKEN, A, codes={"disk_stalled"})
         self.assertEqual(verdict(hung, status(A, issue("behind", B))), [(RED, B)])
         self.assertEqual(verdict(hung, why(A, B, "disk_stalled", subject=A)), [])
 
@@ -183,16 +184,59 @@ class FalseRedTests(unittest.TestCase):
         self.assertEqual(verdict(truth, peers(CENTRE, B, state="away")), [(RED, B)])
 
     def test_no_delay_excuses_an_accusation(self):
-        truth = fault(Harm.AILING, A)
+        truth = fault(Harm.AILING, A, codes={"clock_wrong"})
         answer = status(A, issue("clock_wrong", A), issue("clock_wrong", CENTRE), issue("link_blocked", B))
         self.assertEqual([finding.subject for finding in false_accusations([answer], truth)], [CENTRE])
         replaced = status(A, issue("replaced", CENTRE))
         self.assertEqual(len(false_accusations([replaced], fault(Harm.NONE, CENTRE))), 1)
 
+    def test_a_target_may_not_be_accused_of_another_fault(self):
+        truth = fault(Harm.BROKEN, A, codes={"disk_stalled"})
+        self.assertEqual(verdict(truth, status(B, issue("disk_read_only", A))), [(RED, A)])
+        self.assertEqual(verdict(fault(Harm.ISOLATED, A), status(B, issue("no_descriptors", A))), [(RED, A)])
+
+
+class SurveyTests(unittest.TestCase):
+    def missing(self, *answers, silenced=frozenset({CENTRE, B, OTHER})):
+        return [finding.detail for finding in omissions(answers, fault(Harm.BROKEN, A), silenced)]
+
+    def test_a_server_must_respond_unless_its_fault_silences_it(self):
+        self.assertEqual(self.missing(), ["did not respond"])
+        self.assertEqual(self.missing(silenced=HEALTHY.members), [])
+
+    def test_a_view_must_give_a_result(self):
+        self.assertEqual(self.missing(status(A), Answer("/readyz", A, 503, ""), Answer("check", A, 2, "CRITICAL")), [])
+        for view, code, text in [
+            ("/v1/status", 500, "{}"),
+            ("sites", -4, ""),
+            ("peers", 1, "error"),
+            ("check", 69, ""),
+        ]:
+            with self.subTest(view):
+                self.assertEqual(self.missing(Answer(view, A, code, text)), [f"failed with {code}: {text}"])
+
+    def test_a_list_must_cover_its_scope(self):
+        self.assertEqual(self.missing(peers(A, A), sites(A, "hq", "well")), [f"omits {s}" for s in (CENTRE, B, "s1")])
+
+    def test_views_of_one_observer_must_agree(self):
+        def disputed(*answers):
+            return [finding.subject for finding in contradictions(answers, fault(Harm.MASKED, A))]
+
+        alarm = status(CENTRE, issue("behind", A))
+        self.assertEqual(disputed(alarm, sites(CENTRE, "s1", "well")), [A])
+        self.assertEqual(disputed(alarm, sites(B, "s1", "well")), [])
+        well, critical = Answer("sites", CENTRE, 0, '{"sites": []}'), Answer("check --fleet", CENTRE, 2, "CRITICAL")
+        self.assertEqual(disputed(well, critical), ["the fleet"])
+
+    def test_a_view_may_not_fall_back(self):
+        green, red = sites(CENTRE, "s1", "well"), status(A, issue("behind", B))
+        self.assertEqual([finding.kind for finding in relapses([green, red], fault(Harm.BROKEN, A))], [GREEN])
+        self.assertEqual([finding.kind for finding in relapses([green, red], HEALTHY)], [RED])
+
 
 class CauseTests(unittest.TestCase):
     def test_every_server_names_a_hosts_fault(self):
-        truth = fault(Harm.BROKEN, A, cause="disk")
+        truth = fault(Harm.BROKEN, A, cause="disk", codes={"disk_stalled"})
         self.assertEqual(verdict(truth, why(A, A, "disk_stalled"), why(CENTRE, A, "disk_stalled")), [])
         self.assertEqual(verdict(truth, why(A, A, "disk_stalled"), why(CENTRE, A, "behind")), [(UNEXPLAINED, A)])
 

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
@@ -21,6 +22,7 @@ from .table import ROWS, SAMPLE
 
 COLUMNS = ("order", "price", "release", "reported", "healed", "green", "one link")
 FAILURES_SHOWN = 6
+ROW_SECONDS_MAX = 1800
 
 
 def parse() -> tuple[argparse.Namespace, list[Row]]:
@@ -63,13 +65,14 @@ def run_rows(rows: Sequence[Row], options: argparse.Namespace) -> Iterator[tuple
     def run(row: Row) -> tuple[Row, Result]:
         keep = [options.keep.resolve() / row.name.replace(":", "-")] if options.keep else []
         command = [sys.executable, "-m", "faults.trial", row.name, options.programs, *keep]
+        deadline = time.monotonic() + ROW_SECONDS_MAX
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
             while True:
                 try:
                     output, errors = process.communicate(timeout=1)
                     break
                 except subprocess.TimeoutExpired:
-                    if stopping.is_set():
+                    if stopping.is_set() or time.monotonic() > deadline:
                         process.terminate()
         if process.returncode != 0:
             return row, Result(failures=[f"the trial exited {process.returncode}: {errors.strip()}"])

@@ -39,6 +39,8 @@ class Bed:
         self.gateways: list[Host] = []
         """The servers of the shop that have a connection to the centre. `wait` keeps this up to date."""
         self.gateways_since = time.monotonic()
+        self.sole_gateways: list[Host] = []
+        """The servers that in turn had the shop's only connection, for at least five seconds."""
 
     @property
     def shop(self) -> list[Host]:
@@ -72,6 +74,8 @@ class Bed:
             host.supervise()
         if (linked := [host for host in self.shop if host.is_connected_to(CENTRE)]) != self.gateways:
             self.gateways, self.gateways_since = linked, time.monotonic()
+        elif len(linked) == 1 and linked != self.sole_gateways[-1:] and time.monotonic() > self.gateways_since + 5:
+            self.sole_gateways += linked
 
     def wait(self, condition: Callable[[], object], seconds: float) -> bool:
         """Poll a condition, and supervise the servers meanwhile. Returns whether it came true."""

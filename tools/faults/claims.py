@@ -32,6 +32,20 @@ class Answer:
     about: str = ""
     """The argument of `why`."""
 
+    @property
+    def body(self) -> Any:
+        """The text as JSON; None if it is not JSON."""
+        try:
+            return json.loads(self.text)
+        except ValueError:
+            return None
+
+    @property
+    def is_valid(self) -> bool:
+        """Whether the view gave a result, good or bad, rather than an error."""
+        statuses = {200, 503} if self.view == "/readyz" else {200} if self.view.startswith("/") else {0, 1, 2, 3}
+        return self.status in statuses and (self.view in _TEXT_VIEWS or self.body is not None)
+
 
 @dataclass(frozen=True)
 class Claim:
@@ -54,11 +68,7 @@ def claims_of(answer: Answer) -> list[Claim]:
         return [Claim(answer, EVERYONE, False, "no response")]
     if answer.view in _TEXT_VIEWS:
         return list(_TEXT_VIEWS[answer.view](answer))
-    try:
-        body = json.loads(answer.text)
-    except ValueError:
-        body = None
-    if body is None or answer.status >= 300:
+    if (body := answer.body) is None or answer.status >= 300:
         return [Claim(answer, EVERYONE, False, f"failed with {answer.status}: {answer.text.strip()}")]
     return list(_JSON_VIEWS[answer.view](answer, body))
 

@@ -14,6 +14,17 @@ BYTES = 1 << 30
 INODES = 2048
 
 
+@contextmanager
+def frozen(mount: Path) -> Iterator[None]:
+    """Every write blocks, and cannot be interrupted, until the block ends or this process is killed."""
+    script = 'fsfreeze --freeze "$0" || exit; echo frozen; read -r _; fsfreeze --unfreeze "$0"'
+    pipe = subprocess.PIPE
+    with subprocess.Popen(["sh", "-c", script, mount], stdin=pipe, stdout=pipe, start_new_session=True) as child:
+        if child.stdout is None or child.stdout.readline() != b"frozen\n":
+            raise RuntimeError(f"cannot freeze {mount}")
+        yield
+
+
 class Disk:
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -70,15 +81,6 @@ class Disk:
     def remove_fillers(self) -> None:
         for filler in self.path.glob("filler*"):
             filler.unlink()
-
-    @contextmanager
-    def frozen(self) -> Iterator[None]:
-        """Every write blocks, and cannot be interrupted, until the block ends."""
-        subprocess.run(["fsfreeze", "--freeze", self.path], check=True)
-        try:
-            yield
-        finally:
-            subprocess.run(["fsfreeze", "--unfreeze", self.path], check=True)
 
     def fail(self) -> None:
         """Report an error to ext4, which turns read-only as it does on a failing device."""

@@ -48,7 +48,7 @@ class Host(Server):
         settings = [f"{name}={value}" for name, value in (self.settings | {"MESH_DATA": str(self.data)}).items()]
         command = [*settings, self.programs / "meshd", *flags]
         with self.network.at(self.address):
-            self.process = self.sandbox.spawn("/usr/bin/env", *command, log=self.log)
+            self.process = self.sandbox.spawn("/usr/bin/setpriv", "--pdeathsig=KILL", "env", *command, log=self.log)
         self._supervised, self._restart_at = True, None
         if wait:
             self.wait_for_log("meshd: ready")

@@ -16,6 +16,7 @@ from email.utils import parsedate_to_datetime
 from pathlib import Path
 
 from .bed import Bed
+from .disk import frozen
 from .host import HTTP_PORT, Host
 from .row import Proof, Scene
 
@@ -122,7 +123,7 @@ def inodes(it: Scene) -> Iterator[Proof]:
 @contextmanager
 def disk_hung(it: Scene) -> Iterator[Proof]:
     """The data disk is frozen, so writes never return."""
-    with it.host.disk.frozen():
+    with frozen(it.host.disk.path):
         writer = threading.Thread(target=it.host.disk.write_error, daemon=True)
         writer.start()
         writer.join(0.5)

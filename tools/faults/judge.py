@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The rules that compare the servers' claims with the truth. They do no I/O."""
 
-import json
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -12,6 +11,7 @@ from .claims import EVERYONE, Answer, Aspect, Claim, claims_of, site_of
 CENTRE = "hq/centre"
 ACCUSATION = re.compile(
     r"disk_|clock_|certificate_|content_failed|locked|damaged|database_|replaced|revoked|copied|forked"
+    r"|no_descriptors|version_incompatible"
 )
 """Issue codes that place a fault in the server itself. The others can be the effect of a fault elsewhere."""
 
@@ -39,6 +39,8 @@ class Kind(StrEnum):
     FALSE_GREEN = "false green"
     FALSE_RED = "false red"
     UNEXPLAINED = "cause not named"
+    MISSING = "missing"
+    CONTRADICTION = "contradiction"
 
 
 @dataclass(frozen=True)
@@ -62,6 +64,8 @@ class Truth:
     targets: frozenset[str] = frozenset()
     cause: str = ""
     """A pattern for the part at fault, which `why` must name."""
+    codes: frozenset[str] = frozenset()
+    """The accusations that are true of the targets."""
     stuck: Mapping[str, str] = field(default_factory=dict)
     """The servers whose order, price or release has not arrived, and which it is."""
     refusing: Mapping[str, str] = field(default_factory=dict)
@@ -118,19 +122,25 @@ def false_accusations(answers: Iterable[Answer], truth: Truth) -> list[Finding]:
     return [_finding(Kind.FALSE_RED, c, c.subject, "it has no such fault") for c in claims if _accuses(c, truth)]
 
 
+def relapses(answers: Iterable[Answer], truth: Truth) -> list[Finding]:
+    """What is wrong at any moment after the views have noticed the fault, whatever data is in transit."""
+    kind = Kind.FALSE_RED if truth.harm is Harm.NONE else Kind.FALSE_GREEN
+    return [finding for finding in judge(answers, truth) if finding.kind is kind]
+
+
 def _finding(kind: Kind, claim: Claim, subject: str, reason: str) -> Finding:
     view = f"{claim.answer.view} {claim.answer.about}".strip()
     about = "" if subject == EVERYONE else f" of {subject}"
     return Finding(kind, view, claim.answer.observer, subject, f'said "{claim.said}"{about}, but {reason}')
 
 
-def _subjects(claim: Claim, truth: Truth) -> list[str]:
+def subjects_of(claim: Claim, truth: Truth) -> list[str]:
     return sorted(server for server in truth.members if claim.subject in (server, site_of(server), EVERYONE))
 
 
 def _false_greens(claim: Claim, truth: Truth) -> Iterator[Finding]:
     observer = claim.answer.observer
-    for server in _subjects(claim, truth):
+    for server in subjects_of(claim, truth):
         if is_in_scope(server, observer) and (reason := _why_unwell(server, claim.aspect, observer, truth)):
             yield _finding(Kind.FALSE_GREEN, claim, server, reason)
 
@@ -153,14 +163,14 @@ def _why_unwell(server: str, aspect: Aspect, observer: str, truth: Truth) -> str
 
 
 def _accuses(claim: Claim, truth: Truth) -> bool:
-    is_suspect = claim.subject in truth.targets and truth.harm is not Harm.NONE
-    return not claim.is_well and not is_suspect and ACCUSATION.match(claim.code) is not None
+    is_true = claim.subject in truth.targets and claim.code in truth.codes
+    return not claim.is_well and not is_true and ACCUSATION.match(claim.code) is not None
 
 
 def _why_false_red(claim: Claim, truth: Truth) -> str | None:
     observer = claim.answer.observer
     # An alarm about an address, a scope or a former member stands for the whole mesh.
-    subjects = _subjects(claim, truth) or sorted(truth.members)
+    subjects = subjects_of(claim, truth) or sorted(truth.members)
     if claim.subject in truth.members and not is_in_scope(claim.subject, observer):
         return "a shop reports only on its own servers and the centre"
     if claim.is_well:
@@ -213,8 +223,6 @@ def _unexplained(answers: list[Answer], truth: Truth) -> Iterator[Finding]:
 
 
 def _explanation(answer: Answer) -> str:
-    try:
-        body = json.loads(answer.text)
-    except ValueError:
+    if (body := answer.body) is None:
         return answer.text.strip() or "nothing"
     return "; ".join(body[key] for key in ("code", "detail", "next") if body.get(key))

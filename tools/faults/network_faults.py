@@ -106,13 +106,17 @@ def no_tcp(it: Scene) -> Iterator[Proof]:
 
 @contextmanager
 def flapping(it: Scene) -> Iterator[Proof]:
-    """The WAN link has dropped out four times, for five seconds each."""
-    outages = []
+    """The WAN link has dropped out four times, for five seconds each, while the shop and the centre were writing."""
+    outages, deliveries = [], []
     for _ in range(4):
         with wan_cut(it) as is_cut:
+            deliveries += it.checker.send(release=False).deliveries
             it.bed.idle(3)
             outages.append(is_cut())
         it.bed.idle(5)
+    it.bed.wait(lambda: all(delivery.arrived for delivery in deliveries), 30)
+    for late in (delivery for delivery in deliveries if delivery.seconds > 30):
+        it.bed.failures.append(f"the {late.cargo} of {late.server.full_name} took over 30 s on the flapping link")
     yield lambda: all(outages)
 
 

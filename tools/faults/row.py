@@ -53,11 +53,18 @@ class Row:
     """The time for views to follow a change: the manual's 45 s for stuck records, and 15 s for polling."""
     bars_clients: bool = False
     """Real clients cannot use the target, although the checker can."""
+    silences: bool = False
+    """The target need not respond to the survey."""
+    codes: frozenset[str] = frozenset()
+    """The issue codes that may place a fault in the target."""
     target: Target = Target.SITE
 
     @property
     def name(self) -> str:
         return f"{self.fault}:{self.target}"
+
+    def shown_as(self, *codes: str) -> "Row":
+        return replace(self, codes=frozenset(codes))
 
     def at(self, *targets: Target) -> list["Row"]:
         return [replace(self, target=target) for target in targets]

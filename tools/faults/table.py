@@ -3,6 +3,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 
 from . import content_faults as content
 from . import host_faults as host
@@ -10,12 +11,13 @@ from . import member_faults as member
 from . import network_faults as network
 from .bed import Bed
 from .judge import Harm
-from .row import Proof, Row, Scene, Target
+from .row import Injector, Proof, Row, Scene, Target
 
 GATEWAY, NEIGHBOUR, CENTRE, SITE = Target.GATEWAY, Target.NEIGHBOUR, Target.CENTRE, Target.SITE
 EACH = GATEWAY, NEIGHBOUR, CENTRE
 SLOW = 105
 """The manual allows 90 s where the only evidence is a missing report, and less for a stalled release or a copy."""
+NO_SPACE = "disk_full", "disk_low", "content_failed"
 
 
 @contextmanager
@@ -28,6 +30,11 @@ def fake_clocks_with_majority(bed: Bed) -> None:
     """One site alone cannot outvote the centre's clock."""
     network.add_second_site(bed)
     host.fake_clocks(bed)
+
+
+def clock_rows(fault: str, inject: Injector) -> list[Row]:
+    row = Row(fault, Harm.AILING, inject, "clock", host.fake_clocks).shown_as("clock_wrong")
+    return [*row.at(GATEWAY, NEIGHBOUR), *replace(row, prepare=fake_clocks_with_majority).at(CENTRE)]
 
 
 ROWS: list[Row] = [
@@ -45,29 +52,33 @@ ROWS: list[Row] = [
     *Row("no-dns", Harm.MASKED, network.no_dns, prepare=network.use_seed_name).at(SITE),
     *Row("flapping", Harm.NONE, network.flapping).at(SITE),
     *Row("slow-link", Harm.NONE, network.slow_link).at(SITE),
-    *Row("kill", Harm.ISOLATED, host.kill).at(*EACH),
-    *Row("stop", Harm.ISOLATED, host.stop).at(GATEWAY),
-    *Row("pause", Harm.ISOLATED, host.pause).at(*EACH),
-    *Row("slow-cpu", Harm.SLOWED, host.slow_cpu, report_seconds=SLOW).at(*EACH),
-    *Row("descriptors", Harm.BROKEN, host.descriptors, report_seconds=SLOW).at(*EACH),
-    *Row("disk-full", Harm.BROKEN, host.disk_full, "disk").at(*EACH),
-    *Row("disk-hung", Harm.BROKEN, host.disk_hung, "disk").at(*EACH),
-    *Row("disk-read-only", Harm.BROKEN, host.disk_read_only, "disk").at(*EACH),
-    *Row("inodes", Harm.BROKEN, host.inodes, "disk|inode|space", report_seconds=SLOW).at(*EACH),
-    *Row("clock-ahead", Harm.AILING, host.clock_ahead, "clock", host.fake_clocks).at(GATEWAY, NEIGHBOUR),
-    *Row("clock-ahead", Harm.AILING, host.clock_ahead, "clock", fake_clocks_with_majority).at(CENTRE),
-    *Row("clock-behind", Harm.AILING, host.clock_behind, "clock", host.fake_clocks).at(GATEWAY, NEIGHBOUR),
-    *Row("clock-behind", Harm.AILING, host.clock_behind, "clock", fake_clocks_with_majority).at(CENTRE),
-    *Row("certificate", Harm.AILING, host.certificate, "certificate", host.use_tls, bars_clients=True).at(*EACH),
-    *Row("no-room", Harm.OUTDATED, content.no_room, "kiosk").at(GATEWAY, NEIGHBOUR),
-    *Row("probe", Harm.OUTDATED, content.probe, "kiosk", content.use_probes).at(*EACH),
+    *Row("kill", Harm.ISOLATED, host.kill, silences=True).at(*EACH),
+    *Row("stop", Harm.ISOLATED, host.stop, silences=True).at(GATEWAY),
+    *Row("pause", Harm.ISOLATED, host.pause, silences=True).at(*EACH),
+    *Row("slow-cpu", Harm.SLOWED, host.slow_cpu, report_seconds=SLOW, silences=True).at(*EACH),
+    *Row("descriptors", Harm.BROKEN, host.descriptors, report_seconds=SLOW, silences=True)
+    .shown_as("no_descriptors", "content_failed")
+    .at(*EACH),
+    *Row("disk-full", Harm.BROKEN, host.disk_full, "disk").shown_as(*NO_SPACE).at(*EACH),
+    *Row("disk-hung", Harm.BROKEN, host.disk_hung, "disk").shown_as("disk_stalled").at(*EACH),
+    *Row("disk-read-only", Harm.BROKEN, host.disk_read_only, "disk")
+    .shown_as("disk_read_only", "content_failed")
+    .at(*EACH),
+    *Row("inodes", Harm.BROKEN, host.inodes, "disk|inode|space", report_seconds=SLOW).shown_as(*NO_SPACE).at(*EACH),
+    *clock_rows("clock-ahead", host.clock_ahead),
+    *clock_rows("clock-behind", host.clock_behind),
+    *Row("certificate", Harm.AILING, host.certificate, "certificate", host.use_tls, bars_clients=True)
+    .shown_as("certificate_expiring", "certificate_expired")
+    .at(*EACH),
+    *Row("no-room", Harm.OUTDATED, content.no_room, "kiosk").shown_as("content_failed").at(GATEWAY, NEIGHBOUR),
+    *Row("probe", Harm.OUTDATED, content.probe, "kiosk", content.use_probes).shown_as("content_failed").at(*EACH),
     *Row("damaged-files", Harm.MASKED, content.damaged_files).at(*EACH),
     *Row("slow-reader", Harm.NONE, content.slow_reader).at(GATEWAY),
-    *Row("locked", Harm.BROKEN, member.locked, "unlock", member.seal_shop).at(SITE),
+    *Row("locked", Harm.BROKEN, member.locked, "unlock", member.seal_shop, silences=True).shown_as("locked").at(SITE),
     *Row("replaced", Harm.NONE, member.replaced).at(*EACH),
     *Row("revoked", Harm.NONE, member.revoked).at(GATEWAY, NEIGHBOUR),
     *Row("restored", Harm.NONE, member.restored).at(NEIGHBOUR),
-    *Row("copied", Harm.BROKEN, member.copied, report_seconds=SLOW).at(NEIGHBOUR),
+    *Row("copied", Harm.BROKEN, member.copied, report_seconds=SLOW).shown_as("copied").at(NEIGHBOUR),
 ]
 
 SAMPLE = ("wan-cut:site", "disk-hung:gateway", "disk-full:neighbour", "probe:neighbour")

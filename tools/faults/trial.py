@@ -17,8 +17,9 @@ from wan.line import libc
 from .bed import Bed
 from .checker import Cargo, Checker, Delivery
 from .claims import Answer
+from .coverage import contradictions, omissions
 from .host import Host
-from .judge import Finding, Harm, Kind, Truth, false_accusations, judge
+from .judge import Finding, Harm, Kind, Truth, false_accusations, judge, relapses
 from .row import Result, Row, Scene, Target
 from .survey import survey
 from .table import ROWS
@@ -28,8 +29,11 @@ HEALING_SECONDS = 90
 STEP_BACK_SECONDS = 120
 HOLD_SECONDS = 35
 """Each fault outlasts the 30 s after which a wrong alarm about stuck data would have reached the centre."""
+HANDOVERS_MAX = 2
+"""The gateway's role may move away from a sick server, and back."""
 POLL_SECONDS = 3
 PR_SET_PDEATHSIG = 1
+UNDER_THE_FAULT = "under the fault"
 
 
 class Trial:
@@ -44,18 +48,23 @@ class Trial:
         self.evidence: dict[str, list[Answer]] = {}
         self._next_watch = 0.0
         self._unreported_since: float | None = None
+        self._is_settled = False
+        """The views have agreed with the fault once, and must not fall back."""
 
     def run(self) -> None:
         self._start()
         if self.bed.failures:
             return
-        self.phase = "under the fault"
+        self.phase = UNDER_THE_FAULT
         with self.row.inject(Scene(self.bed, self.checker, self.targets)) as is_in_effect:
             assert self.bed.wait(is_in_effect, 30), "the fault did not take effect"
             self._endure()
             assert is_in_effect(), "the fault did not last"
-            self.phase = "after healing"
+            self.phase, self._is_settled = "after healing", False
         self._recover()
+        is_one_server = self.row.target in (Target.GATEWAY, Target.NEIGHBOUR)
+        if is_one_server and (handovers := len(self.bed.sole_gateways) - 1) > HANDOVERS_MAX:
+            self._fail(f"the shop's WAN link moved {handovers} times")
 
     def _start(self) -> None:
         if self.row.prepare:
@@ -66,6 +75,7 @@ class Trial:
         self._await_agreement(self._healthy_truth, commands=False)
         self._await_one_gateway(lambda: None, time.monotonic())
         gateways = self.bed.gateways
+        self.bed.sole_gateways = gateways.copy()
         neighbours = [host for host in self.bed.shop if host not in gateways]
         self.targets = {
             Target.GATEWAY: gateways,
@@ -83,7 +93,6 @@ class Trial:
         # The second round shows that the flow lasts, and which servers still take writes.
         self._record(self._deliver(self._faulty_truth(), release=False))
         self._await_agreement(self._faulty_truth)
-        self._unreported_since = None
         if self.result.seconds.get("reported", 0) > self.row.report_seconds:
             self._fail(f"the views took {self.result.seconds['reported']:.0f} s to report the fault")
         if self.row.harm is Harm.NONE:
@@ -111,7 +120,8 @@ class Trial:
     def _suspicions(self) -> Truth:
         """The truth without observations."""
         targets = frozenset(host.full_name for host in self.targets)
-        return replace(self._healthy_truth(), harm=self.row.harm, targets=targets, cause=self.row.cause)
+        row = self.row
+        return replace(self._healthy_truth(), harm=row.harm, targets=targets, cause=row.cause, codes=row.codes)
 
     def _faulty_truth(self) -> Truth:
         truth = self._suspicions()
@@ -172,9 +182,12 @@ class Trial:
     def _survey(self, commands: bool = False) -> list[Answer]:
         answers = survey(self.bed.hosts, commands)
         self._note(false_accusations(answers, self._suspicions()), answers)
-        if self._unreported_since and not judge(answers, self._faulty_truth()):
-            self.result.seconds["reported"] = time.monotonic() - self._unreported_since
-            self._unreported_since = None
+        if self._is_settled:
+            self._note(relapses(answers, self._suspicions()), answers)
+        elif self.phase == UNDER_THE_FAULT and not judge(answers, self._faulty_truth()):
+            self._is_settled = True
+            if self._unreported_since:
+                self.result.seconds["reported"] = time.monotonic() - self._unreported_since
         self._next_watch = time.monotonic() + POLL_SECONDS
         return answers
 
@@ -203,12 +216,16 @@ class Trial:
             changed = max(delivery.arrived or delivery.sent for delivery in self.checker.deliveries)
             is_last = now > changed + self.row.report_seconds
             answers = self._survey(commands and (right_since is not None or is_last))
-            findings = judge(answers, truth())
+            findings = self._examine(answers, truth())
             if is_last or (right_since is not None and not findings):
                 self._note(findings, answers)
                 return math.inf if findings else right_since or now
             right_since = None if findings else now
             self.bed.idle(POLL_SECONDS if findings else 1)
+
+    def _examine(self, answers: list[Answer], truth: Truth) -> list[Finding]:
+        silenced = truth.targets if self.row.silences else frozenset()
+        return judge(answers, truth) + omissions(answers, truth, silenced) + contradictions(answers, truth)
 
     def _await_one_gateway(self, meanwhile: Callable[[], None], since: float) -> float:
         """Returns the seconds until the shop was left with one WAN link that then stayed for five seconds."""
