@@ -51,7 +51,7 @@ class Server:
             self.process.wait(20)
 
     def stop(self):
-        if self.process.poll() is None:
+        if self.process and self.process.poll() is None:
             self.process.send_signal(signal.SIGTERM)
             self.process.wait(20)
 
@@ -116,6 +116,7 @@ class Bed:
                 scratch / f"{name}.ticket", *more)
             run("join", scratch / f"{name}.ticket", "--data", scratch / name)
         self.centre = Server("centre", scratch / "centre", (self.base, self.base + 1))
+        self.victim = Server("b", scratch / "b", (self.base + 2, self.base + 3), self.base)
         self.folders = [scratch / f"release-{number}" for number in range(4)]
 
     def publish(self, number):
@@ -129,7 +130,7 @@ class Bed:
         """A server that serves the third of four releases and is off, while the centre has the fourth."""
         self.centre.start()
         until(lambda: self.centre.ctl("peers").returncode != 69)
-        server = self.victim = Server("b", self.scratch / "b", (self.base + 2, self.base + 3), self.base)
+        server = self.victim
         server.start()
         for number in range(3):
             last = self.publish(number)
@@ -176,10 +177,11 @@ def main():
     parser.add_argument("--sample", type=int, default=1)
     every = parser.parse_args().sample
     steps, deaths = 0, 0
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="mesh-killsteps-") as scratch:
         bed = Bed(pathlib.Path(scratch))
-        template = bed.prepare()
         try:
+            template = bed.prepare()
             for call in CALLS:
                 number, died, before = 1 + CALLS.index(call) % every, True, deaths
                 while died and number <= MOST.get(call, 1000):

@@ -86,8 +86,11 @@ class Content(Case):
         self.publish("bad")
         self.assert_fleet_names("s1/a", "s1/a cannot serve web")
         self.wait_for(shop, "check", 1, "the probe failed")
-        health = peers(self.centre)["s1/a"]["health"]
-        self.assertEqual([check for check, state in health["checks"].items() if state != "ok"], ["content"])
+
+        def failing_checks():
+            return [check for check, state in peers(self.centre)["s1/a"]["health"]["checks"].items() if state != "ok"]
+
+        eventually(lambda: failing_checks() == ["content"], "content to be the only check that fails")
         self.assertEqual(shop.http("GET", "/readyz").status, 200)
         self.publish("good")
         self.wait_for(self.centre, "check --fleet", 0)
