@@ -61,7 +61,7 @@ package struct Engine: ~Copyable {
     /// Where an address that a peer tells may be; nil for anywhere.
     var networks: [IPNetwork]?
     var gateway = GatewayRole()
-    private var beacons: BeaconTimer
+    var beacons: BeaconTimer
     /// When links are looked at next, where there are very many.
     private var nextLook = Instant(nanoseconds: 0)
     /// When a revoked node dials again.
@@ -156,7 +156,7 @@ package struct Engine: ~Copyable {
             perform(acknowledgements.tick(now: now))
             tickRights(now)
         case .measured(let id, let log, let end): measured(id, log, end: end)
-        case .heardTwin: reporting.twinHeard = now
+        case .heardTwin: heardTwin(now)
         case .host(let state): reporting.host = state
         case .certificateExpiry(let time): reporting.certificateExpiry = time
         case .looked(let holdings): looked(holdings, now)

@@ -149,6 +149,19 @@ import Testing
         #expect(reports(bench.give(holdings([:]))).first?.1.content.troubles == [])
     }
 
+    @Test func `reach the copy at once, by a beacon`() {
+        var bench = Bench(own)
+        func sendsBeacon() -> Bool {
+            bench.wait(0.2).contains { if case .beacon = $0 { true } else { false } }
+        }
+        _ = bench.wait(60)
+        while !sendsBeacon() {}
+        _ = bench.give(.heardTwin)
+        #expect(sendsBeacon())
+        _ = bench.give(.heardTwin)
+        #expect(!sendsBeacon())
+    }
+
     @Test func `go on where a server was put back and does not know how far it had counted`() throws
     {
         let identity = mesh.identity("a", site: "s1")

@@ -203,6 +203,12 @@ extension Engine {
         }
     }
 
+    /// Until the other process has heard a beacon too, its reports overwrite this one's trouble.
+    mutating func heardTwin(_ now: Instant) {
+        if !hasTwin(now) { beacons.hurry(now: now) }
+        reporting.twinHeard = now
+    }
+
     /// Whether another process runs with this node's key.
     package func hasTwin(_ now: Instant) -> Bool {
         reporting.twinHeard.map { now.since($0) < Self.twinMemory } ?? false
