@@ -66,6 +66,7 @@ package struct Diagnosis {
         let linked = others.filter(\.isLinked)
         guard !linked.isEmpty else {
             return issues.first { $0.code == .locked || $0.code == .linkBlocked }
+                ?? issues.first { $0.code == .away }
                 ?? HealthIssue(.noReplica, name)
         }
         let cause = issues.first {

@@ -114,6 +114,9 @@ private let replicationCases: [Case] = [
         $0.peers[0] = server("b", lacks: nil, reports: [.diskFull], since: 1)
     },
     Case("no first sync", issues: [], why: .syncPending) { $0.peers[0].syncAge = nil },
+    Case("only replica away", issues: [.noPeers], why: .away) {
+        ($0.own, $0.peers) = (server("centre"), [server("b", .away)])
+    },
     Case("lone site server", issues: [.noPeers], why: .noReplica) { $0.peers = [] },
     Case("lone central server", issues: [], why: .noReplica) {
         ($0.own, $0.peers) = (server("centre"), [])

@@ -241,6 +241,9 @@ class OneFleet(unittest.TestCase):
             members = [f"{one['site']}/{one['node']}" for one in peers if one["state"] in ("self", "alive")]
             self.assertCountEqual(members, ["p1/server1", "p2/server1", f"{LOW[0]}/a", f"{HIGH[0]}/a"])
             self.assertIn(f"{HIGH[1]} dark", centre.ctl("check", "--fleet", check=False).stdout)
+            eventually(
+                lambda centre=centre: f"{HIGH[1]}/" in centre.ctl("why", "orders", check=False).stdout, "the dark site"
+            )
         eventually(lambda: self.low.ctl("check", check=False).returncode == 0, "a healthy shop")
 
     def test_changes_of_groups_and_seeds_show_the_sites_of_every_partition(self):

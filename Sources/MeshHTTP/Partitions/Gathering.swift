@@ -86,6 +86,14 @@ struct Gathering: Sendable {
         return parts.marking(.json { view.write(to: &$0) })
     }
 
+    /// The first partition that finds a cause speaks for the fleet.
+    func diagnosis() async throws -> Response {
+        let parts: Parts<WhyView> = try await parts(WhyView.self)
+        let views: [WhyView] =
+            [parts.local] + parts.byPartition.sorted { $0.key < $1.key }.map(\.value)
+        return parts.marking(try .json(views.first { !$0.isFine } ?? parts.local))
+    }
+
     func fleetChanges() async throws -> Response {
         let parts = try await parts(FleetChangesView.self)
         var view = parts.local

@@ -117,8 +117,11 @@ struct PartitionRouter: Sendable {
                 as Problem where problem.status == 503 && route.template == "/v1/why/{subject*}"
             {
                 // A namespace or an address can be diagnosed without the other partitions.
-                guard let response = try? await forwarding.local(call) else { throw problem }
+                guard let response = try? await diagnose(subject, call) else { throw problem }
                 return response
+            }
+            if site == nil, route.template == "/v1/why/{subject*}" {
+                return try await diagnose(subject, call)
             }
         }
         // Every partition knows the central servers, so one can be revoked while it is down. An
@@ -126,6 +129,14 @@ struct PartitionRouter: Sendable {
         let isCentral = partitions.map.partitions.contains { $0.site == site }
         let staysHere = isCentral && route.template != "/v1/ask/{server*}"
         return try await response(to: call, fromOwnerOf: staysHere ? nil : site)
+    }
+
+    /// Diagnoses an address or a namespace. One with a scope for each site spans the partitions.
+    private func diagnose(_ subject: String, _ call: Call) async throws -> Response {
+        guard Name.isValidNamespace(subject), try partitions.directory.isPerSite(subject) else {
+            return try await forwarding.local(call)
+        }
+        return try await Gathering(call: call, forwarding: forwarding).diagnosis()
     }
 
     /// The partition that planned a revocation has the lists of commits that it names. If that one
