@@ -22,9 +22,7 @@ final class AddressFile: Sendable {
     func load() -> AddressCache {
         guard FileManager.default.fileExists(atPath: path) else { return AddressCache() }
         do {
-            let handle = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
-            let data = try handle.read(upToCount: AddressCache.byteCountMax + 1) ?? Data()
-            let cache = try AddressCache(decoding: Array(data))
+            let cache = try AddressCache(decoding: try read())
             saved.withLock { $0 = cache }
             return cache
         } catch {
@@ -32,6 +30,17 @@ final class AddressFile: Sendable {
                 .addressCacheFailed, "Ignoring the last working addresses in \(path): \(error)")
             return AddressCache()
         }
+    }
+
+    /// Reads one byte more than a valid file has, so that the decoder can refuse a longer one.
+    private func read() throws(DirectoryError) -> [UInt8] {
+        let descriptor: CInt = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw .unusable(String(cString: strerror(errno))) }
+        defer { close(descriptor) }
+        var bytes: [UInt8] = Array(repeating: 0, count: AddressCache.byteCountMax + 1)
+        let count: Int = pread(descriptor, &bytes, bytes.count, 0)
+        guard count >= 0 else { throw .unusable(String(cString: strerror(errno))) }
+        return Array(bytes.prefix(count))
     }
 
     /// Blocks on the disk if the cache differs from the file. The next call repeats a failed write.
