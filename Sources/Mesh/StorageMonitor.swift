@@ -45,6 +45,7 @@ struct StorageMonitor {
             transactions = node.store.writtenCount
             if restartIfCorrupt() { return }
             node.queryEngine.index.maintain()
+            node.store.reconcileDeferredRetries()
             logUnverifiedRetries(since: &unverified)
             storage.journal.dismissIfRemoved()
             let isDue = storage.journal.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now

@@ -178,6 +178,8 @@ package struct Conclusion: Sendable {
     package var epoch: [UInt8]?
     /// The last stamp that was given.
     package var stamp: HybridTime
+    /// The input of the next transaction.
+    package var deferredClaims: DeferredClaims = DeferredClaims()
     /// What was counted.
     package var counts = RuleCounts()
 }

@@ -65,6 +65,8 @@ package struct RuleInput: Sendable {
     package let succession: RightsSuccession
     /// What the database may lack.
     package var missing = MissingRecords()
+    /// What the last transaction concluded.
+    package var deferredClaims: DeferredClaims = DeferredClaims()
 
     /// Names what is so.
     package init(
@@ -152,6 +154,8 @@ package struct RecordTransaction: Sendable {
         life = input.life
         stamp = input.stamp
         conclusion = Conclusion(life: input.life, stamp: input.stamp)
+        conclusion.deferredClaims = input.deferredClaims
+        retries = conclusion.deferredClaims.takeDue(despite: input.missing)
         self.jobs = jobs.map { job in
             switch job {
             case .write(let request): return .write(request)

@@ -286,6 +286,7 @@ package final class Store: Sendable {
             $0.count(conclusion.committed)
             $0.epoch = conclusion.epoch ?? $0.epoch
             $0.stamp = conclusion.stamp
+            $0.deferredClaims = conclusion.deferredClaims
             $0.revoke(conclusion.revoked)
         }
         let news = advance(to: committed.feed, touching: conclusion.touched)

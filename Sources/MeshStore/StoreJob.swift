@@ -14,6 +14,7 @@ extension Store {
         case damaged(Set<Damage>)
         case judgeAnew(retired: Set<NodeID>, revocations: [Revocation])
         case trim
+        case reconcileRetries
         case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
         case rewriteUnproven(exceptOf: Set<String>)
 
@@ -26,6 +27,7 @@ extension Store {
             case .damaged(let damage): [.damaged(damage)]
             case .judgeAnew(let nodes, let list): [.judgeAnew(retired: nodes, revocations: list)]
             case .trim: [.trim]
+            case .reconcileRetries: []
             case .purge(let job, _): [.purge(job)]
             case .rewriteUnproven(let sites): [.rewriteUnproven(exceptOf: sites)]
             }
@@ -54,6 +56,7 @@ extension Store {
                 _ = answers.popFirst()
                 done(.success(()))
             case .damaged, .judgeAnew, .trim, .rewriteUnproven: _ = answers.popFirst()
+            case .reconcileRetries: break
             }
         }
 
@@ -63,7 +66,7 @@ extension Store {
             case .ingest(_, let done): done(.failure(error))
             case .purge(_, let done): done(.failure(error))
             case .transfer(_, let done): done()
-            case .damaged, .judgeAnew, .trim, .rewriteUnproven: break
+            case .damaged, .judgeAnew, .trim, .rewriteUnproven, .reconcileRetries: break
             }
         }
     }

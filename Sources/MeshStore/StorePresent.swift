@@ -23,6 +23,7 @@ extension Store {
         var revokedTickets: Set<[UInt8]>
         var clockCorrection: Int64 = 0
         var succession = RightsSuccession()
+        var deferredClaims: DeferredClaims = DeferredClaims()
 
         init(_ start: StartDecision, revoked: Set<NodeID>, tickets: Set<[UInt8]>) {
             (life, written, epoch) = (start.life, start.written, start.epoch)
@@ -82,7 +83,15 @@ extension Store {
                 succession: present.succession)
         }
         input.missing = accessScopes.missing
+        input.deferredClaims = present.withLock { $0.deferredClaims }
         return input
+    }
+
+    /// Cancels the duplicate increments that were waiting for the database to be complete. Any
+    /// transaction does that, so this only matters on an idle server.
+    package func reconcileDeferredRetries() {
+        let deferred: DeferredClaims = present.withLock { $0.deferredClaims }
+        if deferred.areDue(despite: accessScopes.missing) { submit(.reconcileRetries) }
     }
 
     /// This node as it writes now.

@@ -192,6 +192,23 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.expect(["{\"value\":\(-143 - lower - higher)}"], in: stock)
     }
 
+    @Test func `counts once when the neighbour stops listing it during a catch-up`() async throws {
+        var shop = try await Shop()
+        for server in 0..<2 { try await shop.sell(["both"], at: server) }
+        let identity = shop.servers[1].identity
+        shop.servers[1].close()
+        shop.servers[1] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
+        shop.servers[1].accessScopes.start(isNewOrRestored: true, isEmpty: false)
+        try await shop.sell(keys("own", 70), at: 0)
+        try await shop.sync(0, 1)
+        #expect(try shop.servers[1].text(stock, "t") == #"{"value":-72}"#)
+        shop.servers[1].accessScopes.finish()
+        shop.servers[1].reconcileDeferredRetries()
+        shop.servers[1].settle()
+        #expect(try shop.servers[1].text(stock, "t") == #"{"value":-71}"#)
+        try await shop.expect([#"{"value":-71}"#], in: stock)
+    }
+
     @Test func `counts once when three servers took more than a cell lists`() async throws {
         let shop = try await Shop()
         for server in 0..<3 { try await shop.sell(keys("all", 150), at: server) }

@@ -30,6 +30,8 @@ package struct DuplicateIncrements: Sendable {
     package private(set) var corrections: [CounterCell] = []
     /// The increments that those cells cancel.
     package private(set) var cancelled: [Increment] = []
+    /// The increments that count twice until the database is complete and they can be cancelled.
+    package private(set) var deferred: Set<Increment> = []
     /// How many duplicates no valid cell can correct.
     package private(set) var failures = 0
 
@@ -71,7 +73,11 @@ package struct DuplicateIncrements: Sendable {
     /// it leaves this node's recent list, which keeps that list whole for detecting forks.
     private func isDeduplicatedByName(_ increment: Increment) -> Bool {
         own.contains { $0.entries.contains { $0.recent.contains(increment) } }
-            && cells.contains { $0.author.node < author.node && $0.cell.names(increment) }
+            && isListedByLowerNode(increment)
+    }
+
+    private func isListedByLowerNode(_ increment: Increment) -> Bool {
+        cells.contains { $0.author.node < author.node && $0.cell.names(increment) }
     }
 
     /// The name is the same if a restored disk makes this node repeat the correction.
@@ -87,9 +93,14 @@ package struct DuplicateIncrements: Sendable {
     }
 
     private mutating func cancel(_ all: [Duplicate]) {
-        // A cell that is not rewritten goes on listing its increments, and they count once.
+        // A cell that is not rewritten goes on listing its increments. They count once as long as
+        // the rival lists them too.
         let next = grown(by: mark(all, amount: 0))
         let frozen = own.filter { !next.counts($0) }
+        for increment in isComplete ? [] : all.map(\.increment)
+        where frozen.contains(where: { $0.names(increment) }) && !isListedByLowerNode(increment) {
+            deferred.insert(increment)
+        }
         let entries = own.flatMap(\.entries)
         // The same holds for an increment that two lives of this node took: one cancellation would
         // unlist both copies.

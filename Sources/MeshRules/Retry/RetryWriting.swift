@@ -54,7 +54,11 @@ extension RecordTransaction {
             // A node that may no longer write leaves the duplicates to the other side.
             guard let policy = try? admit(part) else { continue }
             if policy.policy.merge == .counter {
-                correct(name, repair.duplicates(of: name, work, context), under: policy.id)
+                let duplicates = repair.duplicates(of: name, work, context)
+                let deferred: Set<Increment> = correct(name, duplicates, under: policy.id)
+                let claims = (repair.claims[name] ?? []).filter { deferred.contains($0.increment) }
+                let dropped: Int = conclusion.deferredClaims.add(claims, to: name)
+                conclusion.counts.retriesUnverified += dropped
                 continue
             }
             let plan = VersionRepair(
@@ -92,10 +96,11 @@ extension RecordTransaction {
         conclusion.counts.retriesReconciled += correction.overruledCount
     }
 
+    /// - Returns: The increments that cannot be cancelled yet.
     private mutating func correct(
         _ name: KeyName, _ duplicates: [DuplicateIncrements.Duplicate], under policy: PolicyID
-    ) {
-        if duplicates.isEmpty { return }
+    ) -> Set<Increment> {
+        if duplicates.isEmpty { return [] }
         if hasLostOwn(in: name.scope) { beginLife() }
         let plan = DuplicateIncrements(
             duplicates, of: author, among: writtenCells(live(name.key, in: name.scope)),
@@ -113,5 +118,6 @@ extension RecordTransaction {
         }
         conclusion.counts.retriesReconciled += plan.cancelled.count
         conclusion.counts.retriesUnverified += plan.failures
+        return plan.deferred
     }
 }
