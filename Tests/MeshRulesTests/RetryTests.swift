@@ -199,14 +199,19 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         shop.servers[1].close()
         shop.servers[1] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
         shop.servers[1].accessScopes.start(isNewOrRestored: true, isEmpty: false)
-        try await shop.sell(keys("own", 70), at: 0)
+        try await shop.sell(keys("own", 64), at: 0)
         try await shop.sync(0, 1)
-        #expect(try shop.servers[1].text(stock, "t") == #"{"value":-72}"#)
+        #expect(try shop.servers[1].text(stock, "t") == #"{"value":-65}"#)
+        // These duplicates take the place of the first in the neighbour's cell.
+        try await shop.sell(keys("more", 64), at: 1)
+        try await shop.sell(keys("more", 64) + keys("last", 64), at: 0)
+        for _ in 0..<2 { try await shop.sync(0, 1) }
+        #expect(try shop.servers[1].text(stock, "t") == #"{"value":-194}"#)
         shop.servers[1].accessScopes.finish()
         shop.servers[1].reconcileDeferredRetries()
         shop.servers[1].settle()
-        #expect(try shop.servers[1].text(stock, "t") == #"{"value":-71}"#)
-        try await shop.expect([#"{"value":-71}"#], in: stock)
+        #expect(try shop.servers[1].text(stock, "t") == #"{"value":-193}"#)
+        try await shop.expect([#"{"value":-193}"#], in: stock)
     }
 
     @Test func `counts once when three servers took more than a cell lists`() async throws {
