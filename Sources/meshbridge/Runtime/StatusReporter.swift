@@ -36,8 +36,9 @@ struct StatusReporter {
         }
         var status = monitor.reading.status
         (status.state, status.error) = (.stopped, nil)
-        // A new task, because this one is cancelled.
-        _ = await Task { [status] in try await write(status) }.result
+        do { try await write(status) } catch {
+            Log.warning(monitor.name, "cannot store the last status: \(describe(error))")
+        }
     }
 
     /// A sink cannot measure its lag while the target that holds its progress is down. The last
@@ -50,10 +51,13 @@ struct StatusReporter {
         monitor.setLag(events: old.lagEvents, age: .seconds(old.lagSeconds))
     }
 
+    /// Ignores cancellation. An abandoned request could still overwrite the last status.
     private func write(_ status: ConnectorStatus) async throws {
         var status = status
         status.updatedMs = WallClock.milliseconds
-        try await mesh.write([.put(monitor.keys.status, json: status)])
+        try await Task { [status] in
+            _ = try await mesh.write([.put(monitor.keys.status, json: status)])
+        }.value
     }
 }
 
