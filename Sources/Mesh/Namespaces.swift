@@ -30,7 +30,8 @@ package struct Namespaces: Sendable {
                 view.retain = $0.document.retention.period?.description
                 view.dropped = $0.document.retention == .dropped ? true : nil
                 if $0.isCurrent {
-                    view.obstacle = try RetentionStatus(store: store).obstacle(in: $0.namespace)
+                    view.obstacle = try RetentionStatus(store: store)
+                        .obstacle(in: $0.namespace, isDropped: view.dropped == true)
                 }
                 return view
             })

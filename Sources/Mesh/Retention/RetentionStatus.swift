@@ -8,8 +8,12 @@ internal import MeshTrust
 struct RetentionStatus {
     let store: Store
 
-    func obstacle(in namespace: String) throws -> String? {
-        guard let (scope, obstacle) = store.purging.obstacle(in: namespace) else { return nil }
+    func obstacle(in namespace: String, isDropped: Bool) throws -> String? {
+        guard let (scope, obstacle) = store.purging.obstacle(in: namespace) else {
+            return try (isDropped ? LateWrites(store).firstScope(in: namespace) : nil).map {
+                "\($0) has received writes since the drop; they are removed after 30 days"
+            }
+        }
         switch obstacle {
         case .clock:
             return "nothing expires until another linked server confirms this server's clock"
@@ -19,8 +23,6 @@ struct RetentionStatus {
             return "nothing is removed from \(scope) until \(name) is upgraded or revoked"
         case .overflow:
             return "the live records of \(scope) are too scattered to list its tombstones"
-        case .lateWrites:
-            return "\(scope) has received writes since the drop; they are removed after 30 days"
         }
     }
 }

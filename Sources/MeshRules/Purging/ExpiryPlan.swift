@@ -47,8 +47,6 @@ package struct DropPlan: PurgePlan {
     private let droppedAt: FeedPosition
     private let isClockConfirmed: Bool
     package private(set) var additions: [Author: SequenceSet] = [:]
-    /// Whether a late write was left.
-    package private(set) var hasLateWrites = false
 
     /// - Parameter droppedAt: When the policy arrived here.
     package init(_ rule: PurgeRule, droppedAt: FeedPosition, _ evidence: PurgeEvidence) {
@@ -60,10 +58,7 @@ package struct DropPlan: PurgePlan {
         let isDue =
             !row.isLive || row.position <= droppedAt
             || (isClockConfirmed && rule.age(of: row) >= PurgeRule.lateWriteGrace)
-        if !isDue {
-            hasLateWrites = true
-            finish(row.held.dot.author, frontier: row.sequence - 1)
-        }
+        if !isDue { finish(row.held.dot.author, frontier: row.sequence - 1) }
         return isDue
     }
 

@@ -35,11 +35,9 @@ struct PurgeListing {
         return try run(&plan) && plan.isFull
     }
 
-    /// - Returns: Whether late writes were left.
-    func listEverything(droppedAt position: FeedPosition) throws -> Bool {
+    func listEverything(droppedAt position: FeedPosition) throws {
         var plan = DropPlan(rule, droppedAt: position, evidence)
         try run(&plan)
-        return plan.hasLateWrites
     }
 
     /// - Returns: Whether a list has grown.

@@ -16,8 +16,6 @@ package final class PurgeState: Sendable {
         case outdated(NodeID)
         /// A list would not fit in a record.
         case overflow
-        /// Writes have arrived since the namespace was dropped.
-        case lateWrites
     }
 
     /// The documents that have changed since the purger last looked.

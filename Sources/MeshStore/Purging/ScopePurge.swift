@@ -103,9 +103,7 @@ struct ScopePurge {
     /// - Returns: False if the round has to be repeated soon.
     private func run(_ listing: PurgeListing, mayWait: Bool) throws -> Bool {
         guard let period = listing.rule.retention.period?.duration else {
-            let drop = policies.versions.filter { $0.record.body == documents.first?.encoded }
-            let droppedAt = drop.map(\.position).min() ?? .beginning
-            if try listing.listEverything(droppedAt: droppedAt) { report(.lateWrites) }
+            try listing.listEverything(droppedAt: policies.arrival(of: documents.first))
             return true
         }
         switch documents.first?.policy.merge {
