@@ -259,6 +259,7 @@ class OneFleet(unittest.TestCase):
         try:
             self.assertIn("did not respond within 5 s", frozen.json()["missing"][0]["reason"])
             self.assertEqual(self.p1.admin("GET", "/v1/why/prices").status, 200)
+            self.assertNotEqual(self.p1.ctl("why", "orders", check=False).returncode, 0)
             sites = self.p1.http("GET", "/v1/sites")
             self.assertEqual(
                 [(gap["range"], gap["partition"]) for gap in sites.json()["missing"]], [("8000-ffff", "p2")]

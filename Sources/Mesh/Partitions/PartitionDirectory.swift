@@ -128,4 +128,9 @@ package struct PartitionDirectory: Sendable {
     package func isPerSite(_ namespace: String) throws -> Bool {
         try node.store.policy(of: namespace).map { $0.audience == .site } ?? true
     }
+
+    /// Whether a name is that of a namespace with records per site, and not merely unknown.
+    package func isKnownPerSite(_ name: String) throws -> Bool {
+        try node.store.policy(of: name)?.audience == .site
+    }
 }

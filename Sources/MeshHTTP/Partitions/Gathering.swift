@@ -86,12 +86,20 @@ struct Gathering: Sendable {
         return parts.marking(.json { view.write(to: &$0) })
     }
 
-    /// The first partition that finds a cause speaks for the fleet.
+    /// The gravest cause speaks for the fleet. A partition that does not respond is a cause too.
     func diagnosis() async throws -> Response {
         let parts: Parts<WhyView> = try await parts(WhyView.self)
         let views: [WhyView] =
             [parts.local] + parts.byPartition.sorted { $0.key < $1.key }.map(\.value)
-        return parts.marking(try .json(views.first { !$0.isFine } ?? parts.local))
+        let causes: [WhyView] = views.filter { !$0.isFine }
+        var view: WhyView = causes.first { $0.code != .behind } ?? causes.first ?? parts.local
+        if view.isFine, !parts.missing.isEmpty {
+            view = WhyView(
+                view.subject, .behind,
+                detail: "a partition did not respond, so its sites were not checked",
+                next: "run: meshctl sites")
+        }
+        return parts.marking(try .json(view))
     }
 
     func fleetChanges() async throws -> Response {

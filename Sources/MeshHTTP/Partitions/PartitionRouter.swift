@@ -133,7 +133,8 @@ struct PartitionRouter: Sendable {
 
     /// Diagnoses an address or a namespace. One with a scope for each site spans the partitions.
     private func diagnose(_ subject: String, _ call: Call) async throws -> Response {
-        guard Name.isValidNamespace(subject), try partitions.directory.isPerSite(subject) else {
+        guard Name.isValidNamespace(subject), try partitions.directory.isKnownPerSite(subject)
+        else {
             return try await forwarding.local(call)
         }
         return try await Gathering(call: call, forwarding: forwarding).diagnosis()
