@@ -72,7 +72,9 @@ def run_rows(rows: Sequence[Row], options: argparse.Namespace) -> Iterator[tuple
                     output, errors = process.communicate(timeout=1)
                     break
                 except subprocess.TimeoutExpired:
-                    if stopping.is_set() or time.monotonic() > deadline:
+                    if time.monotonic() > deadline + 60:
+                        process.kill()
+                    elif stopping.is_set() or time.monotonic() > deadline:
                         process.terminate()
         if process.returncode != 0:
             return row, Result(failures=[f"the trial exited {process.returncode}: {errors.strip()}"])

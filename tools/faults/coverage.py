@@ -28,7 +28,8 @@ def _gaps(answer: Answer, truth: Truth) -> Iterator[tuple[str, str]]:
         return
     observed = {server for server in truth.members if is_in_scope(server, answer.observer)}
     if answer.view.endswith("peers"):
-        listed = {f"{row['site']}/{row['node']}" for row in answer.body["peers"]}
+        rows = [row for row in answer.body["peers"] if row["state"] not in ("left", "revoked")]
+        listed = {f"{row['site']}/{row['node']}" for row in rows}
         yield from ((server, f"omits {server}") for server in sorted(observed - listed))
     elif answer.view.endswith("sites"):
         listed = {row["site"] for row in answer.body["sites"]}

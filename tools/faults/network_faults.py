@@ -110,7 +110,10 @@ def flapping(it: Scene) -> Iterator[Proof]:
     outages, deliveries = [], []
     for _ in range(4):
         with wan_cut(it) as is_cut:
-            deliveries += it.checker.send(release=False).deliveries
+            sent = it.checker.send(release=False)
+            deliveries += sent.deliveries
+            for cargo, host, response in sent.refusals:
+                it.bed.failures.append(f"{host.full_name} did not take the {cargo}: {response}")
             it.bed.idle(3)
             outages.append(is_cut())
         it.bed.idle(5)

@@ -184,7 +184,7 @@ class Trial:
         self._note(false_accusations(answers, self._suspicions()), answers)
         if self._is_settled:
             self._note(relapses(answers, self._suspicions()), answers)
-        elif self.phase == UNDER_THE_FAULT and not judge(answers, self._faulty_truth()):
+        elif self.phase == UNDER_THE_FAULT and not self._examine(answers, self._faulty_truth()):
             self._is_settled = True
             if self._unreported_since:
                 self.result.seconds["reported"] = time.monotonic() - self._unreported_since
