@@ -11,6 +11,8 @@ internal import MeshTrust
 /// Follows a new, restored or rebuilt database until it has caught up with the server's peers.
 struct CatchUpMonitor: Sendable {
     private static let interval = Duration.milliseconds(250)
+    /// The marker's content if the database began empty. A restore leaves the marker empty.
+    private static let beganEmpty: [UInt8] = Array("new\n".utf8)
 
     let store: Store
     let configuration: MeshConfiguration
@@ -30,7 +32,9 @@ struct CatchUpMonitor: Sendable {
         do {
             let isEmpty = try !scopes.hasPolicies()
             let isBehind = try (isEmpty || isMarked) && !isOnlyHolder(of: NamespacePolicy.scope)
-            scopes.start(isNewOrRestored: isBehind, isEmpty: isEmpty)
+            let isNew: Bool =
+                isEmpty || FileManager.default.contents(atPath: marker) == Data(Self.beganEmpty)
+            scopes.start(isNewOrRestored: isBehind, isEmpty: isNew)
             try confirmUnsharedScopes()
             try setMarker(isBehind)
         } catch { report(error) }
@@ -85,7 +89,7 @@ struct CatchUpMonitor: Sendable {
 
     private func setMarker(_ isBehind: Bool) throws {
         guard isBehind != isMarked else { return }
-        if isBehind { return try DataDirectory.write([], to: marker, mode: 0o600) }
+        if isBehind { return try DataDirectory.write(Self.beganEmpty, to: marker, mode: 0o600) }
         try FileManager.default.removeItem(atPath: marker)
     }
 
