@@ -262,7 +262,7 @@ final class StoreLane: Sendable {
     }
 
     private func ingest(_ tickets: [(LinkID, IngestTicket)], then rest: ArraySlice<StoreWork>) {
-        store.ingest(tickets.map(\.1.message)) { result in
+        store.ingest(tickets.map(\.1.received)) { result in
             let outcomes: [IngestOutcome] =
                 switch result {
                 case .success(let all): all

@@ -385,6 +385,7 @@ extension Engine {
         case .metered: links[id]?.meter()
         case .delivered(let positions): receive(id, delivered: positions, now)
         case .referral(let certificates): receive(id, referral: certificates, now)
+        case .backfill(let log, let range): receive(id, backfill: log, in: range)
         // The root document is settled before a link is one.
         case .root, .key, .noKey, .relay, .unknown: counters.add(.messageUnknown)
         }

@@ -179,6 +179,10 @@ package struct IngestTicket: Sendable {
     package let message: CommitsMessage
     /// Its bytes as they came, to give back as credit.
     package let byteCount: Int
+    let sender: ReceivedCommits.Sender
+
+    /// What the store is given.
+    package var received: ReceivedCommits { ReceivedCommits(message, from: sender) }
 }
 
 /// How a turn of a comparison ended.

@@ -180,6 +180,8 @@ package struct Conclusion: Sendable {
     package var stamp: HybridTime
     /// The input of the next transaction.
     package var deferredClaims: DeferredClaims = DeferredClaims()
+    /// The input of the next transaction.
+    package var historyGaps: HistoryGaps = HistoryGaps()
     /// What was counted.
     package var counts = RuleCounts()
 }

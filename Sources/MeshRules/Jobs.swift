@@ -344,7 +344,7 @@ package enum RecordJob: Sendable {
     /// An app writes.
     case write(WriteRequest)
     /// A peer sent commits.
-    case ingest(CommitsMessage)
+    case ingest(ReceivedCommits)
     /// A neighbour is to be given rights.
     case transfer(RightsWish)
     /// Something was found rotten as it was read.

@@ -1,90 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
-package import MeshCrypto
-package import MeshReplication
-package import MeshTrust
-
-/// Whose rules these are: the node that writes.
-package struct RuleContext: Sendable {
-    /// What the mesh trusts.
-    package let root: RootDocument
-    /// The node's key.
-    package let key: SigningKey
-    /// The node's certificates, the newest first, with every group that it has belonged to.
-    package let certificates: [Certificate]
-    /// The signed changes of groups.
-    package let fleet: FleetState
-    /// How many of its lives make one lineage, 2 to 64. Peers need not agree on it.
-    package let lineageLives: Int
-    /// The erasures that are in force.
-    package var erasures: [Scope: ErasureSet] = [:]
-
-    /// Names a node.
-    package init(
-        root: RootDocument, key: SigningKey, certificates: [Certificate], lineageLives: Int,
-        fleet: FleetState = FleetState()
-    ) {
-        precondition(2...CommitHeader.inheritsMax ~= lineageLives, "\(lineageLives) lives")
-        self.lineageLives = lineageLives
-        self.root = root
-        self.key = key
-        self.certificates = certificates.map(fleet.cumulative)
-        self.fleet = fleet
-    }
-
-    var mesh: MeshID { root.meshID }
-    var node: NodeID { key.publicKey.node }
-
-    /// Whether the node's site was removed from a scope's group.
-    func isWithdrawn(_ scope: Scope) -> Bool {
-        certificates.first.map { fleet.withdraws(scope, from: $0.ticket) } ?? false
-    }
-}
-
-/// What chance and the clock say at the beginning of a transaction.
-package struct RuleInput: Sendable {
-    /// The life in which this node has written until now.
-    package let life: Life
-    /// Lives in which this process wrote before it, and another machine may have too.
-    package let earlier: [Life]
-    /// Whether the clock has skipped, so that the machine may have been put back (`Pulse`).
-    package let hasSkipped: Bool
-    /// Whether positions of the feed are ahead of the clock, which was set back.
-    package let isFeedAhead: Bool
-    /// A number that no life has had, and a name that no epoch has had, for the case that new ones
-    /// begin.
-    package let spareLife: Life
-    /// See `spareLife`.
-    package let spareEpoch: [UInt8]
-    /// The last stamp that was given.
-    package let stamp: HybridTime
-    /// Milliseconds since 1970.
-    package let wall: UInt64
-    /// Who holds the counter rights of the site's former servers.
-    package let succession: RightsSuccession
-    /// What the database may lack.
-    package var missing = MissingRecords()
-    /// What the last transaction concluded.
-    package var deferredClaims: DeferredClaims = DeferredClaims()
-
-    /// Names what is so.
-    package init(
-        life: Life, earlier: [Life], hasSkipped: Bool, isFeedAhead: Bool, spareLife: Life,
-        spareEpoch: [UInt8],
-        stamp: HybridTime, wall: UInt64, succession: RightsSuccession
-    ) {
-        self.succession = succession
-        self.life = life
-        self.earlier = earlier
-        self.hasSkipped = hasSkipped
-        self.isFeedAhead = isFeedAhead
-        self.spareLife = spareLife
-        self.spareEpoch = spareEpoch
-        self.stamp = stamp
-        self.wall = wall
-    }
-}
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
 
 /// The rules of records, as a value: jobs and facts come in, changes and answers go out.
 ///
@@ -108,7 +27,7 @@ package struct RecordTransaction: Sendable {
     /// A job with what could be read of it before anything was known.
     enum Prepared {
         case write(WriteRequest)
-        case ingest(CommitsMessage, [[Record]])
+        case ingest(ReceivedCommits, [[Record]])
         case refused(Refusal)
         case transfer(RightsWish)
         case damaged(Set<Damage>)
@@ -155,6 +74,7 @@ package struct RecordTransaction: Sendable {
         stamp = input.stamp
         conclusion = Conclusion(life: input.life, stamp: input.stamp)
         conclusion.deferredClaims = input.deferredClaims
+        conclusion.historyGaps = input.historyGaps
         retries = conclusion.deferredClaims.takeDue(despite: input.missing)
         self.jobs = jobs.map { job in
             switch job {
@@ -166,9 +86,9 @@ package struct RecordTransaction: Sendable {
             case .trim: return .trim
             case .purge(let job): return .purge(job)
             case .rewriteUnproven(let sites): return .rewriteUnproven(exceptOf: sites)
-            case .ingest(let message):
-                guard let records = Self.decoded(message) else { return .refused(.malformed) }
-                return .ingest(message, records)
+            case .ingest(let received):
+                let records: [[Record]]? = Self.decoded(received.message)
+                return records.map { .ingest(received, $0) } ?? .refused(.malformed)
             }
         }
     }
@@ -192,7 +112,7 @@ package struct RecordTransaction: Sendable {
         for job in jobs {
             switch job {
             case .write(let request): add(request, to: &needs)
-            case .ingest(let message, let records): add(message, records, to: &needs)
+            case .ingest(let received, let records): add(received.message, records, to: &needs)
             case .transfer(let wish): add(wish, to: &needs)
             case .damaged(let damage): Quarantine(damage).add(to: &needs)
             case .trim: needs.undoShares = true
@@ -256,10 +176,10 @@ package struct RecordTransaction: Sendable {
                     answer = .failure(error)
                 }
                 conclusion.answers.append(.written(answer))
-            case .ingest(let message, let records):
+            case .ingest(let received, let records):
                 // What a peer sends may end this life: our own commits are closed before it.
                 signDrafts()
-                conclusion.answers.append(.ingested(ingest(message, records)))
+                conclusion.answers.append(.ingested(ingest(received, records)))
             case .refused(let refusal):
                 var outcome = IngestOutcome()
                 outcome.refusal = refusal

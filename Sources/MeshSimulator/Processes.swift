@@ -217,7 +217,7 @@ extension Simulation {
     private func perform(_ node: SimulatedNode, _ store: Store, work: StoreWork) {
         var answer: Input?
         if case .ingest(let id, let ticket) = work {
-            let result = Self.wait { store.ingest([ticket.message], done: $0) }
+            let result = Self.wait { store.ingest([ticket.received], done: $0) }
             let outcome = (try? result?.get())?.first ?? StoreWork.unavailable
             answer = .ingested(id, ticket, outcome)
             say(describe(ticket.message, outcome, at: node))

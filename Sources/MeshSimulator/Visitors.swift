@@ -33,7 +33,7 @@ extension Simulation {
                 let message = CommitsMessage(
                     scope: Apps.notes, author: author, after: 0, through: 1, commits: [commit])
                 try store.keep(visitor.certificate)
-                store.ingest([message]) { _ in }
+                store.ingest([ReceivedCommits(message)]) { _ in }
                 apps.oracle.acknowledge(id)
             }
             collect(node, store)

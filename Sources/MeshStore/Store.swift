@@ -103,7 +103,10 @@ package final class Store: Sendable {
         } catch {
             throw StoreError(error)
         }
-        do { try fleet.load() } catch { throw StoreError(error) }
+        do {
+            try fleet.load()
+            try loadHistoryGaps()
+        } catch { throw StoreError(error) }
         leaveMark()
         records.news.listen { [weak self, own = lease.number] notice in
             if notice.lease != own { self?.hear(notice) }
@@ -197,14 +200,16 @@ package final class Store: Sendable {
     /// Verifies and stores what a peer sent.
     package func ingest(_ messages: [CommitsMessage]) async throws(StoreError) -> [IngestOutcome] {
         let result = await withCheckedContinuation { continuation in
-            submit(.ingest(messages) { continuation.resume(returning: $0) })
+            submit(
+                .ingest(messages.map { ReceivedCommits($0) }) { continuation.resume(returning: $0) }
+            )
         }
         return try result.get()
     }
 
     /// Verifies and stores what a peer sent; answers on the store's queue.
     package func ingest(
-        _ messages: [CommitsMessage],
+        _ messages: [ReceivedCommits],
         done: @escaping @Sendable (Result<[IngestOutcome], StoreError>) -> Void
     ) {
         submit(.ingest(messages, done))
@@ -287,6 +292,7 @@ package final class Store: Sendable {
             $0.epoch = conclusion.epoch ?? $0.epoch
             $0.stamp = conclusion.stamp
             $0.deferredClaims = conclusion.deferredClaims
+            $0.historyGaps = conclusion.historyGaps
             $0.revoke(conclusion.revoked)
         }
         let news = advance(to: committed.feed, touching: conclusion.touched)

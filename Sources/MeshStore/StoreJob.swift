@@ -9,7 +9,7 @@ extension Store {
     /// What waits for the next transaction, with whoever waits for its answer.
     enum Job {
         case write(WriteRequest, @Sendable (Result<[Receipt], StoreError>) -> Void)
-        case ingest([CommitsMessage], @Sendable (Result<[IngestOutcome], StoreError>) -> Void)
+        case ingest([ReceivedCommits], @Sendable (Result<[IngestOutcome], StoreError>) -> Void)
         case transfer(RightsWish, @Sendable () -> Void)
         case damaged(Set<Damage>)
         case judgeAnew(retired: Set<NodeID>, revocations: [Revocation])

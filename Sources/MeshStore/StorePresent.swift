@@ -24,6 +24,7 @@ extension Store {
         var clockCorrection: Int64 = 0
         var succession = RightsSuccession()
         var deferredClaims: DeferredClaims = DeferredClaims()
+        var historyGaps: HistoryGaps = HistoryGaps()
 
         init(_ start: StartDecision, revoked: Set<NodeID>, tickets: Set<[UInt8]>) {
             (life, written, epoch) = (start.life, start.written, start.epoch)
@@ -83,8 +84,29 @@ extension Store {
                 succession: present.succession)
         }
         input.missing = accessScopes.missing
-        input.deferredClaims = present.withLock { $0.deferredClaims }
+        input.isNewOrRestored = accessScopes.isNewOrRestored
+        present.withLock {
+            (input.deferredClaims, input.historyGaps) = ($0.deferredClaims, $0.historyGaps)
+        }
         return input
+    }
+
+    /// For each log with a gap, the sequence numbers that its author has to send again.
+    package var historyGaps: [LogName: ClosedRange<UInt64>] {
+        present.withLock { $0.historyGaps.ranges }
+    }
+
+    /// Reads the stored gaps. Corrupt ones are reported as retries that cannot be verified.
+    func loadHistoryGaps() throws {
+        guard let bytes = try records.read({ try $0.mark(HistoryGaps.mark) }) else { return }
+        do {
+            let gaps = try HistoryGaps(decoding: bytes)
+            present.withLock { $0.historyGaps = gaps }
+        } catch {
+            var counts = RuleCounts()
+            counts.retriesUnverified = 1
+            statistics.note(counts)
+        }
     }
 
     /// Cancels the duplicate increments that were waiting for the database to be complete. Any

@@ -28,7 +28,7 @@ extension Store {
             guard author.node == identity.certificate.node else { break }
             let log = LogName(scope: scope, author: author)
             try recovery.withLock { $0 }?.noteUnreplicated(log, after: after)
-        case .dots, .commits, .evidence, .losers: break
+        case .backfill, .dots, .commits, .evidence, .losers: break
         }
         var missing: Set<Damage> = []
         let chunk = try read { snapshot in
@@ -45,6 +45,15 @@ extension Store {
                     certificates[author.node]?.first?.ticket.site
                     == identity.certificate.ticket.site
                 return try reader.withEvidence(try reader.tail(log, after), of: log)
+            case .backfill(let scope, let author, let after, let through):
+                reader.includesHistory = true
+                var chunk = try reader.tail(LogName(scope: scope, author: author), after)
+                if case .tail(_, _, let next) = chunk.rest {
+                    chunk.rest =
+                        next < through
+                        ? .backfill(scope, author, after: next, through: through) : nil
+                }
+                return chunk
             case .dots(let scope, let author, let entries):
                 let log = LogName(scope: scope, author: author)
                 return try reader.withEvidence(try reader.dots(log, entries), of: log)

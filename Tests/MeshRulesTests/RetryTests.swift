@@ -233,6 +233,28 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         try await shop.expect([#"{"value":-71}"#], in: stock)
     }
 
+    @Test(arguments: [true, false])
+    func `counts once when both learn of each other through the centre`(restarts: Bool)
+        async throws
+    {
+        var shop = try await Shop()
+        for server in [0, 1] {
+            try await shop.sell(["both"] + keys("own\(server)-", 70), at: server)
+        }
+        for server in [0, 1, 0] {
+            #expect(try await shop.centre.reconcile(with: shop.servers[server]) != nil)
+        }
+        #expect(try shop.servers[0].text(stock, "t") == #"{"value":-142}"#)
+        for server in restarts ? [0, 1] : [] {
+            let identity = shop.servers[server].identity
+            shop.servers[server].close()
+            shop.servers[server] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
+        }
+        try await shop.expect([#"{"value":-141}"#], in: stock)
+        #expect(shop.servers.allSatisfy { $0.historyGaps.isEmpty })
+        #expect(shop.servers.allSatisfy { $0.statistics.counts.retriesUnverified == 0 })
+    }
+
     @Test(arguments: [carts, stock])
     func `is reported when it arrives after the window`(scope: Scope) async throws {
         var shop = try await Shop()

@@ -290,7 +290,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         // Both wait for the writer together.
         let waiting = DispatchSemaphore(value: 0)
         let busy = Task { try await one.put(orders, "busy", "x") }
-        one.ingest(messages) { _ in waiting.signal() }
+        one.ingest(messages.map { ReceivedCommits($0) }) { _ in waiting.signal() }
         one.revoke(document) { _ in waiting.signal() }
         _ = try await busy.value
         await Task.detached { for _ in 0..<2 { waiting.wait() } }.value

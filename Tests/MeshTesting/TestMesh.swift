@@ -229,6 +229,8 @@ extension Store {
         let (own, peer) = (identity.certificate, other.identity.certificate)
         var bytes = 0
         for round in 1...roundsMax {
+            try await send(other.backfills(from: self), to: other)
+            try await other.send(backfills(from: other), to: self)
             let salt = Salt(Sodium.random(32))
             let mayShare: @Sendable (Scope) -> Bool = {
                 own.allows(.read, $0) && peer.allows(.read, $0)
@@ -256,6 +258,15 @@ extension Store {
         return nil
     }
 
+    private func backfills(from peer: Store) -> [StreamRequest] {
+        historyGaps.filter { $0.key.author.node == peer.author.node }
+            .map {
+                .backfill(
+                    $0.key.scope, $0.key.author, after: $0.value.lowerBound - 1,
+                    through: $0.value.upperBound)
+            }
+    }
+
     /// - Parameter turn: how often the two have answered each other with evidence.
     private func send(_ requests: [StreamRequest], to other: Store, turn: Int = 0) async throws {
         guard turn < 100 else { throw EndlessExchange() }
@@ -267,7 +278,13 @@ extension Store {
                 let chunk = try self.next(sites[0] == sites[1] ? next.forNeighbour : next)
                 for message in chunk.messages {
                     let decoded = try CommitsMessage(decoding: message.encoded)
-                    let outcomes = try await other.ingest([decoded])
+                    let received = ReceivedCommits(
+                        decoded,
+                        from: decoded.author.node == author.node
+                            ? .author : sites[0] == sites[1] ? .neighbour : .otherSite)
+                    let outcomes = try await withCheckedThrowingContinuation { continuation in
+                        other.ingest([received]) { continuation.resume(with: $0) }
+                    }
                     evidence += outcomes.flatMap(\.evidence)
                     _ = try await ingest(outcomes.flatMap(\.outvoted))
                 }

@@ -113,6 +113,22 @@ class Counters(SiteTestCase):
         self.expect(-8 - MANY)
         self.assertRegex(self.high.admin("GET", "/metrics").body.decode(), r"retries_reconciled_total\S* 7\b")
 
+    def test_a_duplicate_counts_once_after_both_servers_got_the_other_cell_from_the_centre(self):
+        self.stop(self.centre, *self.site)
+        for server in self.site:
+            self.start(server)
+            self.sell(server, ["retried", *names(server.name, MANY)])
+            self.stop(server)
+        self.start(self.centre)
+        for server in (self.low, self.high, self.low):
+            self.start(server)
+            self.converge(self.centre, server)
+            self.stop(server)
+        self.start(*self.site)
+        total = {"value": -1 - 2 * MANY}
+        for server in self.site:
+            eventually(lambda s=server: s.http("GET", RECORDS + "stock/tea").json() == total, "the correction")
+
     def test_a_restored_server_does_not_cancel_a_duplicate_again(self):
         self.sell_at_both(names("retried", 7))
         backup = self.back_up(self.high)
@@ -219,6 +235,20 @@ class Access(SiteTestCase):
         self.start(self.centre)
         for server in new:
             self.wait_for_decisions(server)
+
+    def test_a_new_server_that_restarts_before_it_has_caught_up_accepts_its_tokens(self):
+        new = self.mesh.join("three", "s1")
+        new.start()
+        marker = new.data / "mesh.sqlite-catching-up"
+        content = marker.read_bytes()
+        self.stop(new)
+        self.start(new)
+        self.converge(self.centre, new)
+        self.stop(new, self.centre, *self.site)
+        # The server stopped just before it would have removed the marker.
+        marker.write_bytes(content)
+        new.start()
+        self.assertEqual([self.status(new, token) for token in (self.valid, "unknown")], [200, 503])
 
     def test_a_server_that_is_cut_off_serves_unless_it_has_lost_tokens(self):
         backup = self.back_up(self.high)

@@ -210,7 +210,7 @@ final class Crowd: Sendable {
                 }
             case .ingest(let link, let ticket):
                 let feed = feed
-                store.ingest([ticket.message]) { result in
+                store.ingest([ticket.received]) { result in
                     let outcome = (try? result.get().first) ?? StoreWork.unavailable
                     feed.yield(.input(index, .ingested(link, ticket, outcome)))
                 }

@@ -180,8 +180,21 @@ extension Engine {
             links[id]?.coverage.restart()
             if outcome.theyLack > 0 { exchanges[node]?.compared(lacks: outcome.theyLack) }
         }
+        for (log, range) in outcome.backfills.sorted(by: { $0.key < $1.key })
+        where log.author.node == node { send(id, .backfill(log, range)) }
         queue(id, outcome.streams.map { links[id]?.pushed.trim($0) ?? $0 })
         return areAllEqual
+    }
+
+    /// Sends a neighbour this server's own log again, with its superseded cells.
+    mutating func receive(_ id: LinkID, backfill log: LogName, in range: ClosedRange<UInt64>) {
+        guard links[id]?.site == own.ticket.site, log.author.node == own.node else {
+            return counters.add(.streamNotGranted)
+        }
+        guard links[id]?.outbox.isBackfilling(log) == false else { return }
+        let (after, through) = (range.lowerBound - 1, range.upperBound)
+        queue(id, [.backfill(log.scope, log.author, after: after, through: through)])
+        pump(id)
     }
 
     /// Says that everything asked for was sent, once it was.

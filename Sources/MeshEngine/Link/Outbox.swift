@@ -33,6 +33,13 @@ struct Outbox {
         return more.count > room ? more.count - room : 0
     }
 
+    /// Whether a backfill of a log waits. The peer repeats its request at every comparison.
+    func isBackfilling(_ log: LogName) -> Bool {
+        queues.values.joined().contains {
+            if case .backfill(log.scope, log.author, _, _) = $0 { true } else { false }
+        }
+    }
+
     /// Gives the next turn to the first scope that has room, and returns whether there is one.
     mutating func prefer(_ hasRoom: (Scope?) -> Bool) -> Bool {
         guard let index = turns.firstIndex(where: hasRoom) else { return false }

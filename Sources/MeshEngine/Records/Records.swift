@@ -13,7 +13,11 @@ extension Engine {
             counters.add(.commitsMalformed)
             return close(id, .malformed(.records, error))
         }
-        let ticket = IngestTicket(message: message, byteCount: bytes.count)
+        let relay: ReceivedCommits.Sender =
+            links[id]?.site == own.ticket.site ? .neighbour : .otherSite
+        let ticket = IngestTicket(
+            message: message, byteCount: bytes.count,
+            sender: links[id]?.node == message.author.node ? .author : relay)
         // What is sent waits for credit; a peer that does not wait would fill this node's memory.
         guard links[id]?.credit.received(bytes.count) == true else {
             counters.add(.commitsOverCredit)
@@ -50,6 +54,7 @@ extension Engine {
         if outcome.hasAdvanced { advanced(message.log, to: outcome.frontier) }
         if isNews, message.scope == NamespacePolicy.scope { policiesCame() }
         if message.isRun { vouch(id, message, outcome: outcome) }
+        if outcome.needsBackfill, let author = link(to: message.author.node) { wantSync(author) }
         if isNews { rightsCame(from: message.author.node, in: message.scope) }
         track(message.log, outcome, from: id, now: now)
         if let through = outcome.provenTo { proven(message.log, to: through) }

@@ -80,6 +80,8 @@ package enum LinkMessage: Hashable, Sendable {
     case referral([[UInt8]])
     /// Part of a call between central servers.
     case relay(RelayFrame)
+    /// The receiver is to send part of its log again, with the superseded records that carry keys.
+    case backfill(LogName, ClosedRange<UInt64>)
     /// A type of a later version that may be skipped.
     case unknown(UInt8)
 
@@ -140,6 +142,7 @@ package enum LinkMessage: Hashable, Sendable {
         case delivered = 74
         case referral = 80
         case relay = 82
+        case backfill = 84
     }
 
     /// The type byte and the fields.
@@ -160,11 +163,11 @@ package enum LinkMessage: Hashable, Sendable {
         case .datagramKey(let key): Self.put(&writer, .datagramKey) { $0.append(key) }
         case .rumours(let bytes): Self.put(&writer, .rumours) { $0.append(bytes) }
         case .clock(let wall): Self.put(&writer, .clock) { $0.u64(wall) }
-        case .have(let log, let through):
-            Self.put(&writer, .have) {
-                $0.scope(log.scope)
-                $0.author(log.author)
-                $0.u64(through)
+        case .have(let log, let through): Self.put(&writer, .have) { $0.position(log, through) }
+        case .backfill(let log, let range):
+            Self.put(&writer, .backfill) {
+                $0.position(log, range.lowerBound)
+                $0.u64(range.upperBound)
             }
         case .prune: Self.put(&writer, .prune) { _ in }
         case .graft: Self.put(&writer, .graft) { _ in }
@@ -232,10 +235,8 @@ package enum LinkMessage: Hashable, Sendable {
         case .datagramKey: self = .datagramKey(try reader.bytes32())
         case .rumours: self = .rumours(try reader.take(reader.left))
         case .clock: self = .clock(try reader.u64())
-        case .have:
-            self = .have(
-                LogName(scope: try reader.scope(), author: try reader.author()),
-                through: try reader.u64())
+        case .have: self = .have(try reader.log(), through: try reader.u64())
+        case .backfill: self = .backfill(try reader.log(), try reader.range())
         case .prune: self = .prune
         case .graft: self = .graft
         case .revocation: self = .revocation(try reader.take(reader.left))
@@ -278,11 +279,13 @@ extension WireWriter {
 
     fileprivate mutating func positions(_ logs: [LogName: UInt64]) {
         count(logs.count)
-        for (log, position) in logs.sorted(by: { $0.key < $1.key }) {
-            scope(log.scope)
-            author(log.author)
-            u64(position)
-        }
+        for (log, sequence) in logs.sorted(by: { $0.key < $1.key }) { position(log, sequence) }
+    }
+
+    fileprivate mutating func position(_ log: LogName, _ sequence: UInt64) {
+        scope(log.scope)
+        author(log.author)
+        u64(sequence)
     }
 }
 
@@ -295,11 +298,21 @@ extension WireReader {
         return list
     }
 
+    fileprivate mutating func range() throws(WireError) -> ClosedRange<UInt64> {
+        let (first, last) = (try sequence(), try sequence())
+        guard first <= last else { throw .invalid("range") }
+        return first...last
+    }
+
+    fileprivate mutating func log() throws(WireError) -> LogName {
+        LogName(scope: try scope(), author: try author())
+    }
+
     fileprivate mutating func positions(limit: Int) throws(WireError) -> [LogName: UInt64] {
         var logs: [LogName: UInt64] = [:]
         var last: LogName?
         for _ in 0..<(try count("logs", limit: limit)) {
-            let log = LogName(scope: try scope(), author: try author())
+            let log = try log()
             if let last, last >= log { throw .unordered("logs") }
             logs[log] = try u64()
             last = log

@@ -28,6 +28,8 @@ package struct IngestOutcome: Sendable {
     package var hasGap = false
     /// Whether the frontier moved.
     package var hasAdvanced = false
+    /// Whether it moved past superseded cells that the author has to send.
+    package var needsBackfill: Bool = false
     /// Whether nothing in it was new.
     package var isDuplicate = false
     /// What supersedes what was offered, or stands in its place, to be sent back.

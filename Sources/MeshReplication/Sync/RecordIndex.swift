@@ -34,6 +34,8 @@ package enum StreamRequest: Hashable, Sendable {
     /// The same for a server of the same site, which also gets the superseded records that carry
     /// idempotency keys.
     case history(Scope, Author, after: UInt64)
+    /// The same for a neighbour that asks for it again, because a relay left some of it out.
+    case backfill(Scope, Author, after: UInt64, through: UInt64)
     /// Some sequences of a log, by leaf.
     case dots(Scope, Author, [SyncPart.LeafEntry])
 
@@ -54,7 +56,7 @@ package enum StreamRequest: Hashable, Sendable {
     package var scope: Scope? {
         switch self {
         case .tail(let scope, _, _), .dots(let scope, _, _), .commits(let scope, _, _, _),
-            .evidence(let scope, _), .history(let scope, _, _):
+            .evidence(let scope, _), .history(let scope, _, _), .backfill(let scope, _, _, _):
             scope
         case .losers: nil
         }

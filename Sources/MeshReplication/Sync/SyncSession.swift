@@ -35,6 +35,8 @@ package struct SyncSession: Sendable {
         package var held = 0
         /// What the turn shows about single scopes.
         package var scopes: ScopeAgreement?
+        /// Neighbours' logs, and the ranges in which superseded cells are missing here.
+        package var backfills: [LogName: ClosedRange<UInt64>] = [:]
 
         /// Nothing follows yet.
         package init() {}

@@ -44,10 +44,11 @@ extension RecordTransaction {
 
     /// Judges and applies a peer's message. What is refused as a forgery leaves no trace; where a
     /// later commit must wait, those before it are taken.
-    mutating func ingest(_ message: CommitsMessage, _ records: [[Record]]) -> IngestOutcome {
+    mutating func ingest(_ received: ReceivedCommits, _ records: [[Record]]) -> IngestOutcome {
+        let message: CommitsMessage = received.message
         var outcome = IngestOutcome()
         outcome.before = work.head(message.log).frontier
-        do throws(Refusal) { try take(message, records, outcome: &outcome) } catch {
+        do throws(Refusal) { try take(received, records, outcome: &outcome) } catch {
             outcome.refusal = error
         }
         let head = work.head(message.log)
@@ -58,8 +59,9 @@ extension RecordTransaction {
     }
 
     private mutating func take(
-        _ message: CommitsMessage, _ records: [[Record]], outcome: inout IngestOutcome
+        _ received: ReceivedCommits, _ records: [[Record]], outcome: inout IngestOutcome
     ) throws(Refusal) {
+        let message: CommitsMessage = received.message
         guard context.certificates.contains(where: { $0.allows(.read, message.scope) }) else {
             throw .wrongAudience
         }
@@ -69,9 +71,10 @@ extension RecordTransaction {
         // Of a former group, only the site's own writes still pass through, to the centre.
         if context.isWithdrawn(message.scope), !isOfOwnSite(outcome) { throw .wrongAudience }
         try refuseRevoked(message)
+        let isBackfill: Bool = try examineGap(received, records, certificates: certificates)
         let head = work.head(message.log)
         if message.isRun, message.through <= head.frontier, !isOffer(message) {
-            return outcome.isDuplicate = true
+            return outcome.isDuplicate = !isBackfill
         }
         // What lies past the frontier is in no digest: kept, it could supersede what peers hold
         // and be known to nobody. A comparison brings it in order.
@@ -95,6 +98,7 @@ extension RecordTransaction {
         conclusion.counts.ingested += outcome.stored
         if message.isRun, let last, last.header.last > head.frontier {
             advance(message, last, outcome: &outcome)
+            if isOfOwnSite(outcome) { noteGap(in: admitted, of: received, &outcome) }
         }
         beginLifeIfLost(message, outcome)
     }

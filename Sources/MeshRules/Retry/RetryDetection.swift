@@ -6,6 +6,9 @@ internal import MeshReplication
 
 /// Compares a neighbour's commit, before it is applied, with the requests that this node knows.
 struct RetryDetection {
+    /// For each key, the cells of one node that the next cell is compared with.
+    typealias LastCells = [RecordKey: [HeldVersion]]
+
     let admitted: RecordTransaction.Admitted
     let work: Workspace
     /// The dot of this node's next record in the scope.
@@ -69,14 +72,14 @@ struct RetryDetection {
     /// Adds the increments that the commit's cells list for the first time, and those that they
     /// stop listing while this node still does.
     ///
+    /// - Parameter previous: Cells that were examined but are not stored. Others are looked up.
     /// - Returns: The new increments with their cells' dots, and how many are too old to check.
     func findIncrements(
-        for repair: inout RetryRepair
+        after previous: inout LastCells, for repair: inout RetryRepair
     ) -> (new: [(key: RecordKey, increment: Increment, dot: Dot)], unverified: Int) {
         let node = header.author.node
         var new: [(key: RecordKey, increment: Increment, dot: Dot)] = []
         var unverified = 0
-        var previous: [RecordKey: [HeldVersion]] = [:]
         for (index, sequence) in admitted.commit.sequences.enumerated() {
             let held = HeldVersion(
                 dot: Dot(author: header.author, sequence: sequence), id: admitted.ids[index],

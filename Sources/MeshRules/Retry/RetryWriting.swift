@@ -18,8 +18,9 @@ extension RecordTransaction {
         defer { retries = repair }
         let next = upcomingDot(in: scope)
         if admitted.merge == .counter {
+            var cells: RetryDetection.LastCells = [:]
             let found = RetryDetection(admitted: admitted, work: work, next: next)
-                .findIncrements(for: &repair)
+                .findIncrements(after: &cells, for: &repair)
             let settled = RetryDetection(admitted: admitted, work: work, next: next)
                 .settledIncrements
             for one in settled {

@@ -124,7 +124,8 @@ extension Store {
         -> SyncSession.Outcome
     {
         try consult { index in
-            let outcome = try session.answer(turn, index)
+            var outcome = try session.answer(turn, index)
+            if session.turns == 1 { outcome.backfills = historyGaps }
             guard let comparison = outcome.scopes else { return outcome }
             try accessScopes.note(comparison, in: index)
             try recovery.withLock { $0 }?.noteAgreement {

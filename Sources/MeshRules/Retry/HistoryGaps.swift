@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshReplication
+
+/// The parts of neighbours' counter logs that this node has passed without seeing every cell.
+///
+/// A relay may lack superseded cells, and the centre never sends them. Digests cover live records
+/// only, so no comparison would fetch them later. Only the author can close a gap.
+package struct HistoryGaps: Equatable, Sendable {
+    /// The name under which the store keeps them.
+    package static let mark: String = "history-gaps"
+    static let logsMax: Int = 256
+
+    private struct Gap: Equatable {
+        let log: LogName
+        var after: UInt64
+        var through: UInt64
+    }
+
+    /// The oldest comes first.
+    private var gaps: [Gap] = []
+
+    /// Holds none.
+    package init() {}
+
+    /// Reads the stored form.
+    package init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        for _ in 0..<(try reader.count("gaps", limit: Self.logsMax)) {
+            let log = LogName(scope: try reader.scope(), author: try reader.author())
+            let after: UInt64 = try reader.sequence(orZero: true)
+            let gap = Gap(log: log, after: after, through: try reader.sequence())
+            guard gap.after < gap.through else { throw .invalid("gap") }
+            gaps.append(gap)
+        }
+        try reader.finish()
+    }
+
+    var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.count(gaps.count)
+        for gap in gaps {
+            writer.scope(gap.log.scope)
+            writer.author(gap.log.author)
+            writer.u64(gap.after)
+            writer.u64(gap.through)
+        }
+        return writer.bytes
+    }
+
+    /// For each log, the sequence numbers that its author has to send again.
+    package var ranges: [LogName: ClosedRange<UInt64>] {
+        Dictionary(gaps.map { ($0.log, ($0.after + 1)...$0.through) }) { first, _ in first }
+    }
+
+    /// Notes a range that was passed. A log has one gap, which grows to cover all its ranges.
+    ///
+    /// - Returns: Whether the oldest gap was given up to make room.
+    mutating func open(_ log: LogName, after: UInt64, through: UInt64) -> Bool {
+        if let index = gaps.firstIndex(where: { $0.log == log }) {
+            gaps[index].after = min(gaps[index].after, after)
+            gaps[index].through = max(gaps[index].through, through)
+            return false
+        }
+        gaps.append(Gap(log: log, after: after, through: through))
+        guard gaps.count > Self.logsMax else { return false }
+        gaps.removeFirst()
+        return true
+    }
+
+    /// Removes what a run from the author covers, if it begins no later than the gap.
+    ///
+    /// - Returns: The sequence numbers that were removed.
+    mutating func close(with run: CommitsMessage) -> ClosedRange<UInt64>? {
+        guard let index = gaps.firstIndex(where: { $0.log == run.log }) else { return nil }
+        let gap: Gap = gaps[index]
+        guard run.after <= gap.after, run.through > gap.after else { return nil }
+        gaps[index].after = run.through
+        if run.through >= gap.through { gaps.remove(at: index) }
+        return (gap.after + 1)...min(run.through, gap.through)
+    }
+}
