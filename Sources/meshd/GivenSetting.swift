@@ -1,17 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Configuration
 import Foundation
 
 /// A setting as a flag, a variable or a file gives it, converted to the setting's type.
 struct GivenSetting {
+    enum Content {
+        case string(String)
+        case int(Int)
+        case bool(Bool)
+        case stringArray([String])
+    }
+
     private static let flagWords: [String: Bool] = [
         "true": true, "yes": true, "on": true, "false": false, "no": false, "off": false,
     ]
     private static let typographicQuotes = "“”„‘’‚«»"
 
     let key: String
-    let content: ConfigContent
+    let content: Content
     /// Such as `mesh.yaml:3`, `$MESH_LOG_LEVEL` or `--log-level`.
     let origin: String
 
@@ -27,7 +33,7 @@ struct GivenSetting {
     init(_ key: String, text: String, origin: String) throws(SettingsError) {
         let kind = try Self.kind(of: key, origin: origin)
         let word = text.trimmingCharacters(in: .whitespacesAndNewlines)
-        let content: ConfigContent?
+        let content: Content?
         switch kind {
         case .text:
             guard !word.prefix(1).contains(where: Self.typographicQuotes.contains) else {
@@ -68,7 +74,7 @@ struct GivenSetting {
         self.init(key: key, content: .stringArray(items), origin: origin)
     }
 
-    private init(key: String, content: ConfigContent, origin: String) {
+    private init(key: String, content: Content, origin: String) {
         self.key = key
         self.content = content
         self.origin = origin
@@ -81,7 +87,6 @@ struct GivenSetting {
         case .int(let number): "\(number)"
         case .bool(let flag): "\(flag)"
         case .stringArray(let items): items.joined(separator: ",")
-        default: ""
         }
     }
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Configuration
 import Foundation
 
 /// The settings that flags, variables and the file give, in that order of precedence.
@@ -34,16 +33,7 @@ struct GivenSettings {
         byKey.merge(source) { higher, _ in higher }
     }
 
-    var reader: ConfigReader {
-        let values = byKey.map { key, setting in
-            (
-                AbsoluteConfigKey(key.split(separator: ".").map(String.init)),
-                ConfigValue(setting.content, isSecret: false)
-            )
-        }
-        return ConfigReader(
-            provider: InMemoryProvider(values: Dictionary(uniqueKeysWithValues: values)))
-    }
+    var reader: SettingsReader { SettingsReader(values: byKey.mapValues(\.content)) }
 
     /// Prefixes an error with the origin of the first given setting that it names.
     func locating(_ error: SettingsError) -> SettingsError {

@@ -2,10 +2,9 @@
 
 import Mesh
 import MeshHTTP
-import ServiceLifecycle
 
 /// The node and its API as one service: either's end is the end of both.
-struct NodeService: Service {
+struct NodeService {
     let node: MeshNode
     let api: APIServer
     let readiness: Readiness
@@ -13,20 +12,18 @@ struct NodeService: Service {
 
     func run() async throws {
         let (api, node, readiness) = (api, node, readiness)
-        try await cancelWhenGracefulShutdown {
-            try await withThrowingTaskGroup(of: Void.self) { tasks in
-                tasks.addTask { try await api.run { await readiness.reach() } }
-                tasks.addTask { try await node.run { _ in await readiness.reach() } }
-                tasks.addTask { [endRequests] in for await _ in endRequests {} }
-                defer { tasks.cancelAll() }
-                // The node ends last, so that what was acknowledged is on disk.
-                do { try await tasks.next() } catch is CancellationError {}
-                tasks.cancelAll()
-                while true {
-                    do {
-                        guard try await tasks.next() != nil else { break }
-                    } catch is CancellationError {}
-                }
+        try await withThrowingTaskGroup(of: Void.self) { tasks in
+            tasks.addTask { try await api.run { await readiness.reach() } }
+            tasks.addTask { try await node.run { _ in await readiness.reach() } }
+            tasks.addTask { [endRequests] in for await _ in endRequests {} }
+            defer { tasks.cancelAll() }
+            // The node ends last, so that what was acknowledged is on disk.
+            do { try await tasks.next() } catch is CancellationError {}
+            tasks.cancelAll()
+            while true {
+                do {
+                    guard try await tasks.next() != nil else { break }
+                } catch is CancellationError {}
             }
         }
     }

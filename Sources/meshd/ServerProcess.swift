@@ -8,7 +8,6 @@ import MeshProcess
 import MeshSQLite
 import MeshSetup
 import MeshStore
-import ServiceLifecycle
 import UnixSignals
 
 /// Runs one server in this process, from unlocking to shutdown or reload.
@@ -67,12 +66,6 @@ struct ServerProcess {
         }
         let service = NodeService(
             node: node, api: api, readiness: readiness, endRequests: try EndRequests.listen())
-        // A node that leaves its mesh ends by itself.
-        let services = ServiceGroup(
-            configuration: .init(
-                services: [
-                    .init(service: service, successTerminationBehavior: .gracefullyShutdownGroup)
-                ], logger: logger))
         let watch = Supervisor.watch {
             _ = await node.neighbours()
             return node.diskStallDuration
@@ -84,7 +77,7 @@ struct ServerProcess {
             watch?.cancel()
             reloading?.cancel()
         }
-        try await services.run()
+        try await service.run()
         if node.wantsToBeginAnew { Self.beginAnew(with: node.key) }
     }
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Configuration
 import Foundation
 import Logging
 import Mesh
@@ -115,7 +114,7 @@ struct Settings {
         if let refusal = api.refusal { throw SettingsError(description: refusal) }
     }
 
-    private static func levels(_ reader: ConfigReader) throws -> LogLevels {
+    private static func levels(_ reader: SettingsReader) throws -> LogLevels {
         let text = reader.string(forKey: "log.level", default: "info")
         guard let general = Logger.Level(rawValue: text.lowercased()) else {
             throw SettingsError(
@@ -140,7 +139,7 @@ struct Settings {
         return LogLevels(general: general, ofParts: ofParts)
     }
 
-    private static func fill(_ mesh: inout MeshConfiguration, _ reader: ConfigReader) throws {
+    private static func fill(_ mesh: inout MeshConfiguration, _ reader: SettingsReader) throws {
         let listen = reader.string(forKey: "mesh.listen", default: "0.0.0.0:7374")
         guard let colon = listen.lastIndex(of: ":"),
             let port = Int(listen[listen.index(after: colon)...]),
@@ -197,7 +196,7 @@ struct Settings {
         mesh.allowVolatile = reader.bool(forKey: "store.volatile", default: false)
     }
 
-    private static func fill(_ api: inout APIConfiguration, _ reader: ConfigReader) throws {
+    private static func fill(_ api: inout APIConfiguration, _ reader: SettingsReader) throws {
         let listen = reader.string(forKey: "http.listen", default: "127.0.0.1:7373")
         api.listen = listen == "none" ? nil : listen
         api.hosts = reader.stringArray(forKey: "http.hosts", default: []).map { $0.lowercased() }
@@ -232,7 +231,7 @@ struct Settings {
         }
     }
 
-    private static func fill(_ content: inout ContentSettings, _ reader: ConfigReader) throws {
+    private static func fill(_ content: inout ContentSettings, _ reader: SettingsReader) throws {
         content.directory = reader.string(
             forKey: "content.directory", default: content.directory)
         content.keep = try reader.int(
@@ -270,11 +269,11 @@ struct Settings {
     ]
 }
 
-extension ConfigReader {
+extension SettingsReader {
     func int(
         forKey key: String, default fallback: Int, in range: ClosedRange<Int>, unit: String = ""
     ) throws(SettingsError) -> Int {
-        let value = int(forKey: ConfigKey(key), default: fallback)
+        let value = int(forKey: key, default: fallback)
         guard range.contains(value) else {
             let limits = "\(range.lowerBound) to \(range.upperBound)\(unit.isEmpty ? "" : " ")"
             throw SettingsError(description: "\(key) must be \(limits)\(unit), not \(value)")
@@ -286,7 +285,7 @@ extension ConfigReader {
     fileprivate func multicastGroup(
         forKey key: String, default fallback: String, in network: String
     ) throws(SettingsError) -> String {
-        let text = string(forKey: ConfigKey(key), default: fallback)
+        let text = string(forKey: key, default: fallback)
         guard text.isEmpty || IPAddress(text).flatMap({ IPNetwork(network)?.contains($0) }) == true
         else {
             throw SettingsError(

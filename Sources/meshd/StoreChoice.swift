@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Configuration
 import Logging
 import Mesh
 import MeshSQLite
@@ -17,7 +16,7 @@ enum StoreChoice {
         case postgres(PostgresSettings)
     #endif
 
-    init(_ reader: ConfigReader) throws(SettingsError) {
+    init(_ reader: SettingsReader) throws(SettingsError) {
         let number = try reader.int(forKey: "store.number", default: 1, in: 1...1_000_000)
         let lease = try reader.int(forKey: "store.lease", default: 5, in: 2...300, unit: "seconds")
         let passwordFile = reader.string(forKey: "store.password.file")
