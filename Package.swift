@@ -136,7 +136,8 @@ let package = Package(
             "MeshIndex",
             [
                 "CICU",
-                "MeshCore", "MeshReplication", "MeshRules", "MeshQuery", "MeshStore",
+                "MeshCore", "MeshCrypto", "MeshReplication", "MeshRules", "MeshQuery", "MeshStore",
+                .product(name: "GRDBSQLite", package: "GRDB.swift"),
                 .product(name: "GRDB", package: "GRDB.swift"),
             ]),
         target("MeshSetup", ["MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication"]),
@@ -208,7 +209,7 @@ let package = Package(
         .executableTarget(
             name: "meshctl",
             dependencies: [
-                "MeshBackup", "MeshSQLite", "MeshRules",
+                "MeshAPI", "MeshBackup", "MeshSQLite", "MeshRules",
                 "MeshTable", "MeshTableIO",
                 "MeshIdentity", "MeshProcess",
                 "MeshClient", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",

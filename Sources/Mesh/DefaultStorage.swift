@@ -4,7 +4,7 @@ internal import MeshSQLite
 internal import MeshStore
 public import Logging
 
-// The only file of this target that names a database; `tools/tidy.py` enforces it.
+// The only file of this target that names a database; `tools/lint/run` enforces it.
 extension MeshNode {
     /// Opens the data directory of a joined node in SQLite; nothing is on the network yet.
     ///

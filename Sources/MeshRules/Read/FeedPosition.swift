@@ -5,7 +5,7 @@ internal import MeshCore
 /// Where a change stands in a store's feed. Positions are handed out in the order of commit.
 ///
 /// Followers compare positions and carry them as text. They cannot count with them: positions have
-/// gaps. Only the adapters of the port see the number, which `tools/tidy.py` checks.
+/// gaps. Only the adapters of the port see the number, which `tools/lint/run` checks.
 package struct FeedPosition: Hashable, Comparable, Sendable {
     /// Before everything.
     package static let beginning = FeedPosition(column: 0)

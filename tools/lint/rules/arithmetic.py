@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A rule of tidy.py: arithmetic on a number that a peer chose must not trap.
+"""A rule: arithmetic on a number that a peer chose must not trap.
 
 Such numbers are the 64-bit fields of files that decode, what a reader returns, and the counts derived from logs.
 A '+', '-', '*' or narrowing conversion of one needs a comment 'Bounded: why' in the three lines above it. Or it is

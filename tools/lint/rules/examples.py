@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Planted faults, which every run checks first. A rule without one fails the run."""
+
+from collections.abc import Iterator
+
+from .review import review, rules
+from .source import Source, Target
+
+_HEADER = "// SPDX-License-Identifier: Apache-2.0\n\n"
+_LAYERS = {
+    "MeshCore": "Core",
+    "MeshCrypto": "Core",
+    "MeshEngine": "Core",
+    "MeshStore": "Storage",
+    "MeshSQLite": "Storage",
+    "MeshClient": "Client",
+    "Mesh": "Server",
+    "MeshHTTP": "Server",
+    "meshctl": "CLI",
+    "MeshSimulator": "Simulation",
+    "MeshOracle": "Simulation",
+    "CNATS": "System",
+    "MeshNew": "Unsorted",
+}
+_DECLARED = frozenset(_LAYERS) - {"MeshCrypto"} | {"NIOCore", "GRDB"}
+_HALF_A_TYPE = "    let a = 1\n" * 200 + "}\n"
+
+# The rule that must object, the target, and the code. The rule "" stands for code that must pass.
+_EXAMPLES: tuple[tuple[str, str, str], ...] = (
+    ("imports", "MeshEngine", "import Foundation"),
+    ("imports", "MeshEngine", "internal import MeshStore"),
+    ("imports", "MeshEngine", "import MeshCrypto"),
+    ("imports", "MeshStore", "package import NIOCore"),
+    ("imports", "MeshStore", "import MeshEngine"),
+    ("imports", "MeshStore", "import GRDB"),
+    ("imports", "MeshClient", "import MeshCore"),
+    ("imports", "meshctl", "import Mesh"),
+    ("imports", "MeshHTTP", "import struct MeshStore.StoreError"),
+    ("imports", "Mesh", "import MeshSQLite"),
+    ("imports", "Mesh", "import CNATS"),
+    ("imports", "MeshOracle", "import MeshCore"),
+    ("imports", "MeshNew", "import MeshCore"),
+    ("", "Mesh", "import Foundation\nimport MeshStore\nimport NIOCore"),
+    ("purity", "MeshEngine", "let n = Int.random(in: 0..<3)"),
+    ("purity", "MeshEngine", "let n = Sodium.random(8)"),
+    ("purity", "MeshEngine", "peers.shuffle()"),
+    ("purity", "MeshEngine", "print(value)"),
+    ("purity", "MeshEngine", "func step() async {}"),
+    ("purity", "MeshCrypto", "let now = ContinuousClock.now"),
+    ("", "MeshEngine", 'let n = Int.random(in: 0..<3, using: &entropy) + fingerprint("print(x)")'),
+    ("determinism", "MeshSimulator", "let peer = peers.randomElement()"),
+    ("traps", "Mesh", "let a = try! load()"),
+    ("traps", "Mesh", "let a = list.first!"),
+    ("unfinished", "Mesh", "// TODO: check the size"),
+    ("processes", "Mesh", "let child = Process()"),
+    ("feed-positions", "Mesh", "let next = position.column"),
+    ("discarded-errors", "Mesh", "let all = (try? node.store.revocations()) ?? []"),
+    ("discarded-errors", "Mesh", "/// Removes it.\nfunc remove() { try? FileManager.default.removeItem(at: url) }"),
+    ("", "Mesh", "// The next start removes it otherwise.\ntry? FileManager.default.removeItem(at: url)"),
+    ("arithmetic", "MeshEngine", "lack += entry.frontier"),
+    ("columns", "Mesh", "let a = " + "b + " * 25 + "c"),
+    ("functions", "Mesh", "func long() {\n" + "    step()\n" * 69 + "}"),
+    ("labels", "Mesh", "func move(_ a: Int, _ b: Int, _ c: Int) {}"),
+    ("types", "Mesh", f"struct Big {{\n{_HALF_A_TYPE}extension Big {{\n{_HALF_A_TYPE}"),
+    ("", "Mesh", f"struct One {{\n{_HALF_A_TYPE}struct Other {{\n{_HALF_A_TYPE}"),
+)
+
+
+def _objections(target: str, text: str, baseline: dict[tuple[str, str], int]) -> set[str]:
+    source = Source(Target(target, _LAYERS[target], _DECLARED), "Example.swift", text)
+    return {rule for rule, *_ in review([source], _LAYERS, baseline)}
+
+
+def check() -> Iterator[str]:
+    """Yield each way in which the rules fail their examples."""
+    cases: list[tuple[str, str, str, dict[tuple[str, str], int]]] = [
+        *((rule, target, _HEADER + text, {}) for rule, target, text in _EXAMPLES),
+        ("licence", "Mesh", "let a = 1", {}),
+        ("baseline", "Mesh", _HEADER, {("types", "Mesh.Gone"): 500}),
+        (
+            "types",
+            "Mesh",
+            f"{_HEADER}enum Big {{\n{_HALF_A_TYPE}extension Big {{\n{_HALF_A_TYPE}",
+            {("types", "Mesh.Big"): 403},
+        ),
+    ]
+    for rule, target, text, baseline in cases:
+        if (found := _objections(target, text, baseline)) != {rule} - {""}:
+            example = text.removeprefix(_HEADER)[:60]
+            yield f"the example {example!r} should break {rule or 'nothing'}, not {sorted(found)}"
+    for rule in sorted(rules([], _LAYERS).keys() - {rule for rule, *_ in cases}):
+        yield f"the rule {rule} has no example"
