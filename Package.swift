@@ -2,6 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 import PackageDescription
 
+// Sources/README.md describes the layers and their targets. A layer uses only those above it here,
+// and the three that hold programs do not use each other.
+
+typealias Needs = [Target.Dependency]
+
 let settings: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
@@ -10,12 +15,228 @@ let settings: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
 ]
 
-// Addresses of functions are bound at the start and cannot be written after it (full RELRO).
-let hardened: [LinkerSetting] = [.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "now"])]
+/// Declares the targets in the subfolders of one folder.
+struct Layer {
+    let folder: String
 
-func target(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
-    .target(name: name, dependencies: dependencies, exclude: [], swiftSettings: settings)
+    func library(
+        _ name: String, _ needs: Needs = [], exclude: [String] = [], embed: [String] = []
+    ) -> Target {
+        .target(
+            name: name, dependencies: needs, path: "\(folder)/\(name)", exclude: exclude,
+            resources: embed.isEmpty ? nil : embed.map { .embedInCode($0) }, swiftSettings: settings
+        )
+    }
+
+    /// A program binds its symbols at the start, so their addresses are read-only (full RELRO).
+    func program(_ name: String, _ needs: Needs, defines: [String] = []) -> Target {
+        .executableTarget(
+            name: name, dependencies: needs, path: "\(folder)/\(name)",
+            swiftSettings: settings + defines.map { .define($0) },
+            linkerSettings: [.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "now"])])
+    }
+
+    func tests(_ name: String, _ needs: Needs, exclude: [String] = []) -> Target {
+        .testTarget(
+            name: name, dependencies: needs, path: "\(folder)/\(name)", exclude: exclude,
+            swiftSettings: settings)
+    }
+
+    func shim(_ name: String, links: [String] = []) -> Target {
+        .target(
+            name: name, path: "\(folder)/\(name)", linkerSettings: links.map { .linkedLibrary($0) })
+    }
+
+    func installed(_ name: String, apt: String) -> Target {
+        .systemLibrary(name: name, path: "\(folder)/\(name)", providers: [.apt([apt])])
+    }
 }
+
+func nio(_ modules: String...) -> Needs {
+    modules.map { .product(name: "NIO" + $0, package: "swift-nio") }
+}
+let grdb: Needs = [.product(name: "GRDB", package: "GRDB.swift")]
+let sqlite: Needs = [.product(name: "GRDBSQLite", package: "GRDB.swift")]
+let logging: Needs = [.product(name: "Logging", package: "swift-log")]
+let yaml: Needs = [.product(name: "Yams", package: "Yams")]
+let arguments: Needs = [.product(name: "ArgumentParser", package: "swift-argument-parser")]
+let signals: Needs = [.product(name: "UnixSignals", package: "swift-service-lifecycle")]
+let ssl: Needs = [
+    .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"]))
+]
+let postgres: Needs = [.target(name: "MeshPostgres", condition: .when(traits: ["Postgres"]))]
+
+// Each group of our own modules includes the one before it.
+let crypto: Needs = ["MeshCore", "MeshCrypto"]
+let trust: Needs = crypto + ["MeshTrust"]
+let records: Needs = trust + ["MeshReplication"]
+let rules: Needs = records + ["MeshRules"]
+let store: Needs = rules + ["MeshStore"]
+let protocols: Needs = ["MeshLink", "MeshDiscovery", "MeshMembership"]
+
+func list(_ parts: Needs...) -> Needs { parts.flatMap { $0 } }
+
+let system = Layer(folder: "Sources/System")
+var targets: [Target] = [
+    system.installed("CSodium", apt: "libsodium-dev"),
+    system.installed("CZstd", apt: "libzstd-dev"),
+    system.installed("CZlib", apt: "zlib1g-dev"),
+    system.installed("CZip", apt: "libzip-dev"),
+    system.installed("CExpat", apt: "libexpat1-dev"),
+    system.installed("CLibPQ", apt: "libpq-dev"),
+    system.installed("CNATS", apt: "libnats-dev"),
+    system.installed("CRabbitMQ", apt: "librabbitmq-dev"),
+    system.installed("CRdKafka", apt: "librdkafka-dev"),
+    system.shim("CRE2", links: ["re2"]),
+    system.shim("CICU", links: ["icui18n", "icuuc"]),
+    // It replaces a function of libc, so only programs may depend on it.
+    system.shim("CDispatchGuard"),
+    system.library("MeshProcess"),
+    system.library("MeshTLS", list(nio("Core"), ssl)),
+    system.library("MeshHTTPServer", list(["CZstd", "CZlib"], nio("Core", "Posix", "HTTP1"))),
+]
+
+let core = Layer(folder: "Sources/Core")
+targets += [
+    core.library("MeshCore"),
+    core.library("MeshCrypto", ["CSodium", "MeshCore"]),
+    core.library("MeshTrust", crypto),
+    core.library("MeshBackup", crypto),
+    core.library("MeshDiscovery", crypto),
+    core.library("MeshMembership", crypto),
+    core.library("MeshQuery", ["CRE2", "MeshCore"]),
+    core.library("MeshLink", list(trust, ["CZstd"])),
+    core.library("MeshContent", trust),
+    core.library("MeshReplication", trust),
+    core.library("MeshRules", list(records, ["MeshContent"])),
+    core.library("MeshEngine", list(records, protocols)),
+    core.library(
+        "MeshHealth", ["MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine", "MeshContent"]),
+]
+
+let storage = Layer(folder: "Sources/Storage")
+targets += [
+    storage.library("MeshIdentity", trust),
+    storage.library("MeshSetup", records),
+    storage.library("MeshStore", list(rules, ["MeshContent", "MeshIdentity"])),
+    storage.library("MeshSQLite", list(store, ["MeshIdentity"], grdb, sqlite)),
+    storage.library("MeshPostgres", list(store, ["CLibPQ"])),
+    storage.library("MeshIndex", list(store, ["CICU", "MeshQuery"], grdb, sqlite)),
+    storage.library("MeshContentStore", list(crypto, ["MeshContent", "MeshStore"])),
+    storage.library("MeshSchema4", list(store, ["MeshContent", "MeshSQLite"], grdb)),
+]
+
+let client = Layer(folder: "Sources/Client")
+targets += [
+    client.library("MeshAPI"),
+    client.library("MeshClient", list(["MeshAPI", "MeshTLS"], nio("Core", "Posix", "HTTP1"))),
+]
+
+let consoleAssets: [String] = [
+    "index.html", "console.css", "icon.svg", "access.js", "api.js", "chart.js", "conflicts.js",
+    "connectors.js", "content.js", "data.js", "diagnosis.js", "dom.js", "events.js", "fleet.js",
+    "format.js", "issues.js", "main.js", "page.js", "record.js", "session.js", "site.js", "sql.js",
+    "summary.js", "topology.js", "values.js", "widgets.js",
+]
+// A change of traits recompiles every module. This variable has the effect of the trait Postgres
+// and recompiles only meshd, so tools/build makes both packages from one build.
+let addsPostgres: Bool = Context.environment["HOLDFAST_POSTGRES"] == "1"
+
+let server = Layer(folder: "Sources/Server")
+targets += [
+    server.library("MeshTransport", list(trust, ["MeshLink"], nio("Core", "Posix"))),
+    server.library(
+        "Mesh",
+        list(
+            store, protocols,
+            ["MeshEngine", "MeshHealth", "MeshContent", "MeshQuery", "MeshBackup"],
+            ["MeshSQLite", "MeshIndex", "MeshContentStore", "MeshIdentity"],
+            ["MeshAPI", "MeshTransport", "MeshProcess"], logging, nio("Core", "Posix"))),
+    server.library(
+        "MeshConsole", exclude: ["Assets/types.d.ts"], embed: consoleAssets.map { "Assets/" + $0 }),
+    server.library(
+        "MeshHTTP",
+        list(
+            records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshConsole"],
+            ["MeshHTTPServer", "MeshTLS"], logging, nio("Core", "HTTP1")), embed: ["client.js"]),
+    server.program(
+        "meshd",
+        list(
+            store, ["Mesh", "MeshHTTP", "MeshClient", "MeshSQLite", "MeshIdentity", "MeshSetup"],
+            ["MeshTLS", "MeshProcess", "CDispatchGuard"],
+            addsPostgres ? ["MeshPostgres"] : postgres,
+            arguments, logging, signals, yaml, nio("Core")),
+        defines: addsPostgres ? ["Postgres"] : []),
+]
+
+let cli = Layer(folder: "Sources/CLI")
+targets += [
+    cli.library("MeshTable", ["MeshCore"]),
+    cli.library("MeshTableIO", ["MeshTable", "CExpat", "CZip", "CZlib"]),
+    cli.program(
+        "meshctl",
+        list(
+            store, ["MeshBackup", "MeshContent", "MeshDiscovery", "MeshQuery"],
+            ["MeshSQLite", "MeshIdentity", "MeshSetup", "MeshSchema4", "MeshAPI", "MeshClient"],
+            ["MeshTable", "MeshTableIO", "MeshProcess"], arguments)),
+]
+
+let bridge = Layer(folder: "Sources/Bridge")
+targets += [
+    bridge.library("MeshBridgeCore", list(crypto, ["MeshAPI"], yaml)),
+    bridge.program(
+        "meshbridge",
+        list(
+            crypto, ["MeshBridgeCore", "MeshClient", "MeshHTTPServer", "MeshTLS", "MeshProcess"],
+            ["CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka", "CDispatchGuard"], arguments, signals,
+            nio("Core", "Posix", "HTTP1", "TLS"))),
+]
+
+// Nothing below is part of a product.
+
+let simulation = Layer(folder: "Tests/Simulation")
+let support = Layer(folder: "Tests/Support")
+let node: Needs = list(store, protocols, ["MeshEngine", "MeshContent", "MeshSQLite", "Mesh"])
+targets += [
+    simulation.library("MeshOracle"),
+    simulation.library("MeshSimulator", list(node, ["MeshOracle"], sqlite)),
+    simulation.program("meshsim", list(["MeshSimulator", "MeshCrypto"], arguments)),
+    support.library("MeshTesting", list(store, ["MeshSQLite"], sqlite)),
+    support.program("evilpeer", list(store, protocols, ["MeshTransport"], nio("Core", "Posix"))),
+    Layer(folder: "tools/benchmarks").program(
+        "meshbench", list(node, ["MeshTransport"], grdb, nio("Core", "Posix"))),
+    Layer(folder: "Tests/System").tests(
+        "ProgramTests", list(["meshd", "meshctl", "evilpeer", "Mesh", "MeshClient"], logging)),
+]
+
+let unit = Layer(folder: "Tests/Unit")
+let fixtures: Needs = store + ["MeshTesting"]
+targets += [
+    unit.tests("MeshCoreTests", ["MeshCore"]),
+    unit.tests("MeshQueryTests", ["MeshCore", "MeshQuery"]),
+    unit.tests("MeshBackupTests", ["MeshBackup"]),
+    unit.tests("MeshTableTests", ["MeshTable"]),
+    unit.tests("MeshBridgeCoreTests", ["MeshAPI", "MeshBridgeCore"]),
+    unit.tests("MeshTrustTests", list(fixtures, ["CSodium"])),
+    unit.tests("MeshReplicationTests", fixtures),
+    unit.tests("MeshMembershipTests", list(fixtures, ["MeshMembership"])),
+    unit.tests("MeshDiscoveryTests", list(fixtures, ["MeshDiscovery"])),
+    unit.tests("MeshContentTests", list(fixtures, ["MeshContent"])),
+    unit.tests("MeshLinkTests", list(fixtures, ["MeshLink"]), exclude: ["Vectors"]),
+    unit.tests("MeshStoreTests", list(fixtures, ["MeshSQLite", "MeshContentStore"])),
+    unit.tests("MeshRulesTests", list(fixtures, ["MeshSQLite", "MeshOracle"], postgres)),
+    unit.tests("MeshEngineTests", list(fixtures, protocols, ["MeshEngine", "MeshHealth"])),
+    unit.tests("MeshSimulatorTests", list(crypto, ["MeshOracle", "MeshSimulator"])),
+    unit.tests(
+        "MeshHTTPTests",
+        list(["Mesh", "MeshAPI", "MeshHTTP", "MeshHTTPServer", "MeshHealth"], nio("HTTP1"))),
+    unit.tests(
+        "MeshTransportTests",
+        list(fixtures, ["MeshLink", "MeshTransport", "Mesh"], logging, nio("Core", "Posix"))),
+    unit.tests(
+        "VectorTests", list(fixtures, protocols, ["MeshContent", "MeshAPI", "Mesh"]),
+        exclude: ["Vectors"]),
+]
 
 let package = Package(
     name: "holdfast",
@@ -43,336 +264,6 @@ let package = Package(
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
         .package(url: "https://github.com/groue/GRDB.swift", from: "7.10.0"),
     ],
-    targets: [
-        // Below the line: values and functions. No async, clock, chance, log, socket, Foundation.
-        .systemLibrary(name: "CSodium", providers: [.apt(["libsodium-dev"])]),
-        .systemLibrary(name: "CZstd", providers: [.apt(["libzstd-dev"])]),
-        .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
-        .target(name: "CRE2", linkerSettings: [.linkedLibrary("re2")]),
-        .systemLibrary(name: "CZip", providers: [.apt(["libzip-dev"])]),
-        .systemLibrary(name: "CExpat", providers: [.apt(["libexpat1-dev"])]),
-        target("MeshCore"),
-        target("MeshTable", ["MeshCore"]),
-        target("MeshCrypto", ["CSodium", "MeshCore"]),
-        target("MeshTrust", ["MeshCore", "MeshCrypto"]),
-        target("MeshBackup", ["MeshCore", "MeshCrypto"]),
-        target("MeshReplication", ["MeshCore", "MeshCrypto", "MeshTrust"]),
-        target(
-            "MeshRules", ["MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshContent"]),
-        target("MeshLink", ["CZstd", "MeshCore", "MeshCrypto", "MeshTrust"]),
-        target("MeshDiscovery", ["MeshCore", "MeshCrypto"]),
-        target("MeshMembership", ["MeshCore", "MeshCrypto"]),
-        target("MeshContent", ["MeshCore", "MeshCrypto", "MeshTrust"]),
-        target(
-            "MeshEngine",
-            [
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshLink",
-                "MeshDiscovery", "MeshMembership",
-            ]),
-        target(
-            "MeshHealth",
-            ["MeshCore", "MeshDiscovery", "MeshMembership", "MeshEngine", "MeshContent"]),
-        target("MeshQuery", ["CRE2", "MeshCore"]),
-        // Judges what servers show from what apps did alone; shares nothing with what it judges.
-        target("MeshOracle"),
-        // Above the line: async, sockets, disks, clocks.
-        // It replaces a function of libc, so only programs may depend on it.
-        .target(name: "CDispatchGuard"),
-        target("MeshProcess"),
-        target("MeshTableIO", ["CExpat", "CZip", "CZlib", "MeshTable"]),
-        target("MeshIdentity", ["MeshCore", "MeshCrypto", "MeshTrust"]),
-        target(
-            "MeshStore",
-            [
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshContent",
-                "MeshRules", "MeshIdentity",
-            ]),
-        target(
-            "MeshSQLite",
-            [
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules",
-                "MeshIdentity", "MeshStore",
-                .product(name: "GRDB", package: "GRDB.swift"),
-                .product(name: "GRDBSQLite", package: "GRDB.swift"),
-            ]),
-        target(
-            "MeshPostgres",
-            [
-                "CLibPQ", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules",
-                "MeshStore",
-            ]),
-        target("MeshContentStore", ["MeshCore", "MeshCrypto", "MeshContent", "MeshStore"]),
-        target(
-            "MeshTransport",
-            [
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshLink",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ]),
-        target(
-            "Mesh",
-            [
-                "MeshBackup",
-                "MeshAPI", "MeshQuery", "MeshIndex",
-                "MeshIdentity", "MeshProcess", "MeshSQLite", "MeshContentStore",
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication", "MeshLink",
-                "MeshDiscovery", "MeshMembership", "MeshContent", "MeshEngine", "MeshStore",
-                "MeshTransport", "MeshHealth",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ]),
-        target(
-            "MeshSimulator",
-            [
-                "MeshSQLite", "MeshContent",
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshRules", "MeshReplication", "MeshLink",
-                "MeshDiscovery", "MeshMembership", "MeshEngine", "MeshStore", "MeshOracle", "Mesh",
-                .product(name: "GRDBSQLite", package: "GRDB.swift"),
-            ]),
-        .target(
-            name: "CICU", linkerSettings: [.linkedLibrary("icui18n"), .linkedLibrary("icuuc")]),
-        target(
-            "MeshIndex",
-            [
-                "CICU",
-                "MeshCore", "MeshCrypto", "MeshReplication", "MeshRules", "MeshQuery", "MeshStore",
-                .product(name: "GRDBSQLite", package: "GRDB.swift"),
-                .product(name: "GRDB", package: "GRDB.swift"),
-            ]),
-        target("MeshSetup", ["MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication"]),
-        target(
-            "MeshSchema4",
-            [
-                "MeshSQLite",
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules",
-                "MeshContent", "MeshStore",
-                .product(name: "GRDB", package: "GRDB.swift"),
-            ]),
-        target("MeshAPI"),
-        target(
-            "MeshTLS",
-            [
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(
-                    name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
-            ]),
-        target(
-            "MeshHTTPServer",
-            [
-                "CZstd", "CZlib", .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-            ]),
-        .target(
-            name: "MeshConsole", exclude: ["Assets/types.d.ts"],
-            resources: [
-                "index.html", "console.css", "icon.svg", "access.js", "api.js", "chart.js",
-                "conflicts.js", "connectors.js", "content.js", "data.js", "diagnosis.js", "dom.js",
-                "events.js", "fleet.js", "format.js", "issues.js", "main.js", "page.js",
-                "record.js", "session.js", "site.js", "sql.js", "summary.js", "topology.js",
-                "values.js", "widgets.js",
-            ].map { .embedInCode("Assets/" + $0) }, swiftSettings: settings),
-        .target(
-            name: "MeshHTTP",
-            dependencies: [
-                "MeshConsole",
-                "Mesh", "MeshAPI", "MeshHTTPServer", "MeshTLS",
-                // For the value types that requests name.
-                "MeshCore", "MeshTrust", "MeshReplication", "MeshContent", "MeshQuery",
-                "MeshCrypto",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "Logging", package: "swift-log"),
-            ], resources: [.embedInCode("client.js")], swiftSettings: settings),
-        target(
-            "MeshClient",
-            [
-                "MeshAPI", "MeshTLS", .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-            ]),
-        // The programs.
-        .executableTarget(
-            name: "meshd",
-            dependencies: [
-                "CDispatchGuard", "MeshIdentity", "MeshProcess", "MeshSQLite",
-                "Mesh", "MeshHTTP", "MeshStore", "MeshCore", "MeshCrypto", "MeshTrust",
-                "MeshReplication", "MeshRules", "MeshSetup", "MeshTLS", "MeshClient",
-                .target(name: "MeshPostgres", condition: .when(traits: ["Postgres"])),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Yams", package: "Yams"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-            ], swiftSettings: settings, linkerSettings: hardened),
-        .executableTarget(
-            name: "meshctl",
-            dependencies: [
-                "MeshAPI", "MeshBackup", "MeshSQLite", "MeshRules",
-                "MeshTable", "MeshTableIO",
-                "MeshIdentity", "MeshProcess",
-                "MeshClient", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
-                "MeshContent", "MeshStore", "MeshQuery", "MeshSetup", "MeshSchema4",
-                "MeshDiscovery",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ], swiftSettings: settings, linkerSettings: hardened),
-        // Connectors. Only meshbridge links the broker libraries; MeshPostgres also uses libpq.
-        .systemLibrary(name: "CLibPQ", providers: [.apt(["libpq-dev"])]),
-        .systemLibrary(name: "CNATS", providers: [.apt(["libnats-dev"])]),
-        .systemLibrary(name: "CRabbitMQ", providers: [.apt(["librabbitmq-dev"])]),
-        .systemLibrary(name: "CRdKafka", providers: [.apt(["librdkafka-dev"])]),
-        target(
-            "MeshBridgeCore",
-            ["MeshAPI", "MeshCore", "MeshCrypto", .product(name: "Yams", package: "Yams")]),
-        .executableTarget(
-            name: "meshbridge",
-            dependencies: [
-                "CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka", "MeshBridgeCore", "MeshClient",
-                "CDispatchGuard", "MeshCore", "MeshCrypto", "MeshHTTPServer", "MeshProcess",
-                "MeshTLS",
-                .product(name: "NIOTLS", package: "swift-nio"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-            ], swiftSettings: settings, linkerSettings: hardened),
-        .testTarget(
-            name: "MeshBridgeCoreTests", dependencies: ["MeshAPI", "MeshBridgeCore"],
-            swiftSettings: settings),
-        // Tools of this repository.
-        .executableTarget(
-            name: "meshbench",
-            dependencies: [
-                "MeshSQLite",
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules",
-                "MeshContent", "MeshLink", "MeshDiscovery", "MeshMembership", "MeshEngine",
-                "MeshStore", "MeshTransport", "Mesh",
-                .product(name: "GRDB", package: "GRDB.swift"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ], path: "tools/meshbench", swiftSettings: settings),
-        .executableTarget(
-            name: "meshsim",
-            dependencies: [
-                "MeshSimulator", "MeshCrypto",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ], path: "tools/simulator", swiftSettings: settings),
-        // What the tests share, and the tests.
-        .executableTarget(
-            name: "evilpeer",
-            dependencies: [
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshLink", "MeshMembership",
-                "MeshReplication", "MeshStore", "MeshTransport",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ], path: "Tests/EvilPeer", swiftSettings: settings),
-        .target(
-            name: "MeshTesting",
-            dependencies: [
-                "MeshSQLite",
-                "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshRules", "MeshStore",
-                .product(name: "GRDBSQLite", package: "GRDB.swift"),
-            ],
-            path: "Tests/MeshTesting", swiftSettings: settings),
-        .testTarget(
-            name: "MeshCoreTests", dependencies: ["MeshCore"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MeshQueryTests", dependencies: ["MeshCore", "MeshQuery"],
-            swiftSettings: settings),
-        .testTarget(name: "MeshBackupTests", dependencies: ["MeshBackup"], swiftSettings: settings),
-        .testTarget(name: "MeshTableTests", dependencies: ["MeshTable"], swiftSettings: settings),
-        .testTarget(
-            name: "MeshTrustTests",
-            dependencies: ["MeshTesting", "CSodium", "MeshCore", "MeshCrypto", "MeshTrust"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MeshReplicationTests",
-            dependencies: [
-                "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MeshLinkTests",
-            dependencies: [
-                "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshLink", "MeshStore",
-            ],
-            exclude: ["Vectors"], swiftSettings: settings),
-        .testTarget(
-            name: "MeshStoreTests",
-            dependencies: [
-                "MeshSQLite", "MeshContentStore",
-                "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
-                "MeshRules",
-                "MeshStore",
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MeshRulesTests",
-            dependencies: [
-                "MeshSQLite",
-                "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
-                "MeshRules", "MeshStore", "MeshOracle",
-                .target(name: "MeshPostgres", condition: .when(traits: ["Postgres"])),
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MeshMembershipTests",
-            dependencies: ["MeshTesting", "MeshCore", "MeshCrypto", "MeshMembership"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MeshDiscoveryTests", dependencies: ["MeshTesting", "MeshCore", "MeshDiscovery"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MeshContentTests",
-            dependencies: [
-                "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshContent", "MeshStore",
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MeshEngineTests",
-            dependencies: [
-                "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
-                "MeshRules", "MeshLink",
-                "MeshMembership", "MeshStore", "MeshEngine", "MeshDiscovery", "MeshHealth",
-            ], swiftSettings: settings),
-        .testTarget(
-            name: "MeshHTTPTests",
-            dependencies: [
-                "Mesh", "MeshAPI", "MeshHTTP", "MeshHTTPServer", "MeshHealth",
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MeshSimulatorTests",
-            dependencies: ["MeshCore", "MeshCrypto", "MeshOracle", "MeshSimulator"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "MeshTransportTests",
-            dependencies: [
-                "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication",
-                "MeshRules", "MeshLink",
-                "MeshStore", "MeshTransport", "Mesh",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ], swiftSettings: settings),
-        .testTarget(
-            name: "ProgramTests",
-            dependencies: [
-                "meshd", "meshctl", "evilpeer", "MeshClient", "Mesh",
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "VectorTests",
-            dependencies: [
-                "MeshTesting", "MeshCore", "MeshCrypto", "MeshTrust", "MeshReplication", "MeshLink",
-                "MeshDiscovery", "MeshMembership", "MeshContent", "MeshRules", "MeshStore",
-                "MeshAPI", "Mesh",
-            ], exclude: ["Vectors"], swiftSettings: settings),
-    ],
+    targets: targets,
     swiftLanguageModes: [.v6]
 )

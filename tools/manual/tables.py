@@ -8,8 +8,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from compat.commands import is_setting
 from harness import Mesh, Sandbox, eventually
+from harness.commands import is_setting
 
 from . import markdown
 

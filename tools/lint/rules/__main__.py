@@ -36,10 +36,10 @@ def _swift_findings() -> Iterator[str]:
 
 def _stale_faults() -> Iterator[str]:
     """The mutants and the attacks' planted faults run seldom, and must not go stale meanwhile."""
-    for patch in sorted(TOP.glob("tools/mutants/*.patch")):
+    for patch in sorted(TOP.glob("Tests/Simulation/mutants/*.patch")):
         if subprocess.run(["git", "apply", "--check", patch], cwd=TOP, capture_output=True, check=False).returncode:
             yield f"{patch.relative_to(TOP)}: no longer applies"
-    prove = subprocess.run([TOP / "tools/enemy/prove", "--fits"], capture_output=True, text=True, check=False)
+    prove = subprocess.run([TOP / "Tests/System/Attacks/prove", "--fits"], capture_output=True, text=True, check=False)
     yield from prove.stderr.splitlines()
 
 

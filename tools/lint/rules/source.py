@@ -61,25 +61,10 @@ class Source:
                 yield number, match
 
 
-# Until the folders show the layers, this table does.
-_LAYERS: dict[str, str] = {
-    "System": "CDispatchGuard CExpat CICU CLibPQ CNATS CRE2 CRabbitMQ CRdKafka CSodium CZip CZlib CZstd "
-    "MeshProcess MeshTLS MeshHTTPServer ",
-    "Core": "MeshCore MeshCrypto MeshTrust MeshReplication MeshRules MeshLink MeshMembership MeshDiscovery "
-    "MeshContent MeshEngine MeshHealth MeshQuery MeshBackup ",
-    "Storage": "MeshStore MeshSQLite MeshPostgres MeshIndex MeshIdentity MeshContentStore MeshSetup MeshSchema4 ",
-    "Client": "MeshAPI MeshClient ",
-    "Server": "Mesh MeshTransport MeshHTTP MeshConsole meshd ",
-    "CLI": "meshctl MeshTable MeshTableIO ",
-    "Bridge": "meshbridge MeshBridgeCore ",
-    "Simulation": "MeshSimulator MeshOracle ",
-}
-
-
 def _layer(folder: Path) -> str:
     top, group = folder.parts[:2]
     if top == "Sources":
-        return next((layer for layer, names in _LAYERS.items() if group in names.split()), group)
+        return group
     if top == "Tests" and group == "Simulation" and folder.name.startswith("Mesh"):
         return group
     return top.capitalize()
@@ -91,6 +76,5 @@ def read_targets(top: Path) -> dict[Path, Target]:
     targets = {}
     for entry in json.loads(subprocess.check_output(command, cwd=top))["targets"]:
         names = frozenset(fields[0] for dependency in entry["dependencies"] for fields in dependency.values())
-        path = Path(entry.get("path") or f"{'Tests' if entry['type'] == 'test' else 'Sources'}/{entry['name']}")
-        targets[top / path] = Target(entry["name"], _layer(path), names)
+        targets[top / entry["path"]] = Target(entry["name"], _layer(Path(entry["path"])), names)
     return targets

@@ -1,0 +1,98 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A standby takes over the lease, and the replaced holder cannot write."""
+
+import signal
+from concurrent.futures import ThreadPoolExecutor
+
+from harness import eventually
+from harness.pgcluster import Fault, url_of
+from suite import StoreTest, put
+
+
+class Takeover(StoreTest):
+    def test_one_of_two_standbys_replaces_a_killed_holder(self):
+        centre, first = self.serve(standbys=2)
+        shop = self.shop(centre)
+        put(shop, "orders/1", 1, "?ack=central")
+        put(first, "orders/own", 0)
+        first.stop(signal.SIGKILL)
+        put(shop, "orders/2", 2)
+        second = centre.holder()
+        put(shop, "orders/3", 3, "?ack=central")
+        self.expect(second, "orders", [("1", 1), ("2", 2), ("3", 3)], "?site=s1")
+        put(second, "orders/own", 0)
+        self.assertEqual(self.rows(centre, "scope = 'orders@site/hq'"), 1)
+        (third,) = (host for host in centre.hosts[1:] if host is not second)
+        self.assertNotIn("meshd: ready", third.log.read_text())
+
+        self.assertEqual(second.stop(), 0)
+        self.assertIs(centre.holder(), third)
+
+    def test_a_standby_stops_when_its_server_has_left(self):
+        centre, first = self.serve(standbys=1)
+        self.mesh.join("heir").start("--mesh-seeds", centre.seeds)
+        eventually(lambda: first.admin("POST", "/v1/leave").status == 200, "the server to leave")
+        standby = centre.hosts[1]
+        eventually(lambda: standby.process.poll() is not None or "meshd: ready" in standby.log.read_text(), "the end")
+        self.assertIn("has left the mesh", standby.log.read_text())
+
+    def test_a_holder_that_froze_inside_a_transaction_cannot_commit(self):
+        proxy = self.proxy()
+        centre, first = self.serve(url_of(proxy), standbys=1)
+        put(first, "menu/soup", 1)
+        proxy.arm(b"stale tea", Fault.STALL)
+        with ThreadPoolExecutor() as pool:
+            write = pool.submit(first.http, "PUT", "/v1/records/menu/tea", "stale tea")
+            self.assertTrue(proxy.triggered.wait(60))
+            first.process.send_signal(signal.SIGSTOP)
+            second = centre.holder(besides=first)
+            put(second, "menu/soup", 2)
+            first.process.send_signal(signal.SIGCONT)
+            self.assertTrue(write.exception() or write.result().status == 503)
+        first.wait_for_log("another process has taken over")
+        first.wait_for_log("waiting as a standby")
+        self.expect(second, "menu", [("soup", 2)])
+
+    def test_sites_leave_a_holder_that_is_cut_off_from_the_database(self):
+        proxy = self.proxy()
+        centre = self.centre(standbys=1)
+        first, second = centre.hosts
+        centre.launch(first, url=url_of(proxy))
+        self.define(centre.holder())
+        centre.launch(second)
+        shop = self.shop(centre)
+        put(shop, "orders/1", 1, "?ack=central")
+        proxy.disconnect()
+        put(shop, "orders/2", 2, "?ack=central")
+        self.expect(second, "orders", [("1", 1), ("2", 2)], "?site=s1")
+        self.assert_unavailable(first.http("GET", "/v1/records/orders/1?site=s1"))
+        proxy.reconnect()
+        first.wait_for_log("waiting as a standby")
+
+    def test_the_standby_gets_rotated_keys_and_escrowed_keys(self):
+        centre = self.centre(standbys=1)
+        first, second = centre.hosts
+        centre.launch(first)
+        self.define(centre.holder())
+        shop = self.shop(centre, sealed=True)
+        put(shop, "orders/1", "soup", "?ack=central")
+        shop.stop()
+        for starts, role in enumerate(["revoke", "secret"], 2):
+            first.ctl("keys", "rotate", role, f"--keys={self.mesh.keys}", "--confirm=test")
+            first.wait_for_log("meshd: ready", starts)
+        first.stop(signal.SIGKILL)
+
+        centre.launch(second)
+        second.wait_for_log("meshd: ready")
+        for name in ("root", "secrets"):
+            self.assertEqual((second.data / name).read_bytes(), (first.data / name).read_bytes())
+        notes = self.database.sql(f"SELECT kind, value FROM holdfast.note WHERE store = {centre.number}")
+        self.assertIn("deposit|", notes)
+        self.assertNotIn((first.data / "secrets").read_bytes()[8:40].hex(), notes)
+
+        shop.start("--mesh-seeds", centre.seeds, wait=False)
+        shop.wait_for_log("locked")
+        unlock = ["unlock", "s1/shop", "--confirm=shop"]
+        eventually(lambda: second.ctl(*unlock, check=False).returncode == 0, "the shop to ask for its key")
+        shop.wait_for_log("meshd: ready")
+        self.expect(shop, "orders", [("1", "soup")])

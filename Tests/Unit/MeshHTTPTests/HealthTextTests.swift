@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshAPI
+import MeshHealth
+import Testing
+
+@testable import Mesh
+
+@Suite struct `The text of a health issue` {
+    @Test(arguments: [(10_800, "3 h ahead of"), (-10_799, "3 h behind"), (300, "5 min ahead of")])
+    func `gives the size and direction of a clock error`(seconds: Int, phrase: String) {
+        let issue = HealthIssue(.clockWrong, "s1/a", with: [.seconds: .number(Int64(seconds))])
+        #expect(HealthText(issue).view.message == "the clock of s1/a is \(phrase) its peers")
+    }
+
+    @Test func `survives extreme numbers from another server`() {
+        let issue = HealthIssue(
+            .behind, "s1/a",
+            with: [.count: .count(UInt64.max), .seconds: .number(.min), .rate: .number(1)])
+        #expect(HealthText(issue).view.message.contains("\(Int64.max) records"))
+    }
+
+    @Test func `is documented for every code and parameter`() throws {
+        let path = URL(filePath: #filePath).deletingLastPathComponent()
+            .appending(path: "../../../Sources/Documentation/Health.md")
+        let manual = try String(contentsOf: path, encoding: .utf8)
+        let names =
+            HealthIssue.Code.allCases.map(\.rawValue)
+            + HealthIssue.Parameter.allCases.map(\.rawValue)
+        #expect(names.filter { !manual.contains("`\($0)`") } == [])
+    }
+}

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import Mesh
+import Testing
+
+@Suite struct `The table of the log's codes` {
+    @Test func `has each with its level and its part`() throws {
+        let top = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+            .deletingLastPathComponent().deletingLastPathComponent()
+        let article = top.appending(path: "Sources/Documentation/Logs.md")
+        var listed: [String: String] = [:]
+        for line in try String(contentsOf: article, encoding: .utf8).split(separator: "\n") {
+            let cells = line.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }
+            guard cells.count >= 3, cells[0].hasPrefix("`") else { continue }
+            for code in cells[0].split(separator: ",") {
+                let name = code.trimmingCharacters(in: CharacterSet(charactersIn: " `"))
+                listed[name] = "\(cells[1]) \(cells[2])"
+            }
+        }
+        let codes = Dictionary(
+            uniqueKeysWithValues: LogCode.allCases.map {
+                ($0.rawValue, "\($0.level) \($0.part)")
+            })
+        #expect(listed == codes)
+    }
+}

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshCrypto
+import MeshSQLite
+import MeshStore
+import MeshTesting
+import MeshTrust
+
+#if Postgres
+    import MeshPostgres
+#endif
+
+/// The adapters of the port. Another one is a case here; no test changes for it.
+enum StoreKind: String, CaseIterable, Sendable {
+    case sqlite, sealed, dictionary, postgres, sealedPostgres
+
+    private static let postgresURL = ProcessInfo.processInfo.environment["HOLDFAST_TEST_POSTGRES"]
+
+    /// Tests/System/Postgres runs the same tests with the URL of a database that it has started.
+    static var allCases: [StoreKind] {
+        postgresURL == nil ? [.sqlite, .sealed, .dictionary] : [.postgres, .sealedPostgres]
+    }
+
+    /// Seeds of random histories. Each takes thousands of round trips to a database server.
+    static var seeds: Range<UInt64> { postgresURL == nil ? 0..<6 : 0..<2 }
+
+    private var seal: StorageSeal? {
+        [.sealed, .sealedPostgres].contains(self) ? TestMesh.seal : nil
+    }
+
+    /// An empty database.
+    func records(_ mesh: TestMesh, _ identity: DataDirectory.Identity) throws -> any RecordStore {
+        switch self {
+        case .dictionary: DictionaryRecords(root: mesh.root)
+        case .sqlite, .sealed:
+            try SQLiteRecords(
+                path: mesh.path(identity),
+                trust: TrustDirectory(root: mesh.root, own: identity.certificate), seal: seal)
+        case .postgres, .sealedPostgres:
+            #if Postgres
+                try PostgresRecords(
+                    PostgresSettings(
+                        url: Self.postgresURL ?? "", passwordFile: nil,
+                        store: .random(in: 1..<Int.max), leaseSeconds: 300),
+                    identity: identity, seal: seal)
+            #else
+                throw StoreError.unusable("these tests were built without the trait Postgres")
+            #endif
+        }
+    }
+
+    /// A store on an empty database, or on one that another store uses too.
+    func open(
+        _ mesh: TestMesh, _ identity: DataDirectory.Identity, on shared: (any RecordStore)? = nil
+    ) throws -> Store {
+        try Store(
+            records: shared ?? records(mesh, identity),
+            notes: SQLiteNotes(path: mesh.path(identity) + "-notes"), identity: identity, lock: nil,
+            seal: seal, wallMilliseconds: { 1_700_000_000_000 })
+    }
+}

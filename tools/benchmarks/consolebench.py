@@ -1,0 +1,127 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""The console at the centre of a large fleet; 'tools/bench console' calls it.
+
+The centre is a real meshd, and the pages run in headless Chromium. The BENCH_SITES sites (3,000) have one server each.
+Each is a real engine with its own certificate, link and health reports, but all run in one other process and write no
+records (meshbench/Crowd.swift). A server takes 2,048 links, so a third of the sites join and then go offline.
+There are no connectors and no content.
+
+It measures the time from navigation until the fleet view is drawn, with an empty browser cache; the time for a search;
+and the centre's CPU over BENCH_SECONDS (40), without pages and with ten visible ones. The last line is one JSON object.
+"""
+
+import gzip
+import json
+import os
+import statistics
+import time
+from pathlib import Path
+from typing import Any
+
+from harness import TOP, Mesh, Sandbox, Server, eventually
+from harness.webdriver import chromium
+
+PROGRAMS = Path(os.environ.get("BENCH_BIN", TOP / ".build/release")).resolve()
+SITES = int(os.environ.get("BENCH_SITES", "3000"))
+SECONDS = int(os.environ.get("BENCH_SECONDS", "40"))
+PAGES = ["fleet"] * 7 + ["site"] * 2 + ["fleet/online-1"]
+
+# Resolves with the page's age, in the frame after the one that first shows `count` tiles.
+DRAWN = """
+const [count, done] = arguments;
+const check = () => document.querySelectorAll(".grid a").length === count
+    ? requestAnimationFrame(() => setTimeout(() => done(performance.now())))
+    : requestAnimationFrame(check);
+check();
+"""
+SEARCH = """
+const input = document.querySelector("[name=q]");
+input.value = arguments[0];
+input.dispatchEvent(new Event("input"));
+return performance.now();
+"""
+
+
+def core_percent(server: Server) -> float:
+    before, began = server.cpu_seconds(), time.monotonic()
+    time.sleep(SECONDS)
+    return round(100 * (server.cpu_seconds() - before) / (time.monotonic() - began), 2)
+
+
+def links(centre: Server) -> int:
+    return int(centre.http("GET", "/v1/status").json()["linked"])
+
+
+def start_fleet(mesh: Mesh, centre: Server) -> None:
+    host, port = mesh.join("crowd", "crowd"), centre.address.rpartition(":")[2]
+
+    def start(name: str, count: int) -> None:
+        host.process = mesh.sandbox.spawn("meshbench", "crowd", host.data, mesh.keys, port, count, name, log=host.log)
+        eventually(lambda: f"linked {count}\n" in host.log.read_text(), f"{count} links", seconds=900)
+
+    def reachable_sites() -> int:
+        time.sleep(1)
+        return sum(site["alive"] > 0 for site in centre.http("GET", "/v1/sites").json()["sites"])
+
+    start("offline", SITES // 3)
+    host.stop()
+    eventually(lambda: reachable_sites() == 1, "the first sites to go offline", seconds=300)
+    start("online", SITES - SITES // 3)
+
+
+def load_times(browser: Any, url: str) -> dict[str, int]:
+    loads, searches = [], []
+    for _ in range(5):
+        browser.get("about:blank")
+        browser.execute_cdp_cmd("Network.clearBrowserCache", {})
+        browser.get(f"{url}#/fleet")
+        loads.append(browser.execute_async_script(DRAWN, SITES + 1))
+        began = browser.execute_script(SEARCH, "offline")
+        searches.append(browser.execute_async_script(DRAWN, SITES // 3) - began)
+    return {
+        "fleet_first_ms": round(loads[0]),
+        "fleet_median_ms": round(statistics.median(loads)),
+        "fleet_worst_ms": round(max(loads)),
+        "search_median_ms": round(statistics.median(searches)),
+    }
+
+
+def main() -> None:
+    figures: dict[str, object] = {"sites": SITES, "load_before": os.getloadavg()[0]}
+    with Sandbox(PROGRAMS) as sandbox, chromium(sandbox) as browser:
+        mesh = Mesh(sandbox)
+        centre = mesh.join("centre")
+        centre.start()
+        start_fleet(mesh, centre)
+        url = f"http://127.0.0.1:{centre.http_port}/ui"
+        figures |= load_times(browser, url)
+        if screenshot := os.environ.get("BENCH_SCREENSHOT"):
+            browser.execute_script(SEARCH, "")
+            browser.execute_async_script(DRAWN, SITES + 1)
+            browser.save_screenshot(screenshot)
+
+        browser.get("about:blank")
+        idle = core_percent(centre)
+        for page in PAGES:
+            browser.switch_to.new_window("window")
+            browser.get(f"{url}#/{page}")
+            eventually(lambda: browser.find_elements("css selector", "tbody tr"), page)
+        busy = core_percent(centre)
+        for window in browser.window_handles[1:]:
+            browser.switch_to.window(window)
+            assert browser.execute_script("return !document.hidden && !document.querySelector('.stale')")
+
+        assets = (TOP / "Sources/Server/MeshConsole/Assets").iterdir()
+        figures |= {
+            "links_at_the_end": links(centre),
+            "core_percent_without_pages": idle,
+            "core_percent_with_ten_pages": busy,
+            "core_percent_of_pages": round(busy - idle, 2),
+            "assets_gzip_bytes": sum(len(gzip.compress(file.read_bytes())) for file in assets if file.suffix != ".ts"),
+        }
+    print(json.dumps(figures))
+
+
+if __name__ == "__main__":
+    main()

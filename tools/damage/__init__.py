@@ -1,2 +1,0 @@
-# SPDX-License-Identifier: Apache-2.0
-"""Seeded damage to the database files of real servers. Run: PYTHONPATH=tools python3 -m damage"""

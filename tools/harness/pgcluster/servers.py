@@ -1,0 +1,107 @@
+# SPDX-License-Identifier: Apache-2.0
+"""PostgreSQL servers with a database for meshd, which an unprivileged role owns."""
+
+import os
+import signal
+from pathlib import Path
+from typing import Protocol
+
+from harness import eventually
+from harness.brokers import Certificates, Postgres
+from harness.brokers.servers import PASSWORD, USER, Daemon
+
+NAME = "holdfast"
+
+
+class Endpoint(Protocol):
+    port: int
+
+
+def url_of(*endpoints: Endpoint, host: str = "127.0.0.1") -> str:
+    """A value for store.url. Of several endpoints, meshd uses the one that is the primary."""
+    return f"postgresql://{NAME}@{','.join(f'{host}:{each.port}' for each in endpoints)}/{NAME}"
+
+
+class Database(Postgres):
+    """A primary. With certificates it offers TLS and requires a password."""
+
+    def command(self) -> list[str | Path]:
+        return [*super().command(), "--max_connections=300"]
+
+    def start(self) -> None:
+        is_new = not (self.folder / "data").exists()
+        super().start()
+        if is_new:
+            self.sql(f"CREATE ROLE {NAME} LOGIN PASSWORD '{PASSWORD}'", database="postgres")
+            self.sql(f"CREATE DATABASE {NAME} OWNER {NAME}", database="postgres")
+
+    def sql(self, statement: str, database: str = NAME) -> str:
+        """Run SQL as the superuser. Returns one line per row, with | between the columns."""
+        target = ["-h", self.folder, "-p", self.port, "-U", USER, "-d", database]
+        return self.sandbox.run("/usr/bin/psql", "-XAtq", *target, "-c", statement).stdout.strip()
+
+    def configure(self, setting: str, value: str) -> None:
+        self.sql(f"ALTER SYSTEM SET {setting} = '{value}'")
+        self.process.send_signal(signal.SIGHUP)
+        eventually(lambda: self.sql(f"SHOW {setting}") == value, f"{setting} = {value}")
+
+    def cpu_seconds(self) -> float:
+        """The user and system time of the server's processes, including those that have ended."""
+        pid = self.process.pid
+        ticks = 0
+        for each in [str(pid), *Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]:
+            try:
+                ticks += sum(map(int, Path(f"/proc/{each}/stat").read_text().rsplit(")", 1)[1].split()[11:15]))
+            except OSError:
+                continue
+        return ticks / os.sysconf("SC_CLK_TCK")
+
+
+class Replica(Database):
+    """An asynchronous streaming replica."""
+
+    def __init__(self, primary: Database, name: str = "replica") -> None:
+        super().__init__(primary.sandbox, primary.tls, name)
+        self.primary = primary
+        program, *arguments = self._program("pg_basebackup")
+        source = ["-h", primary.folder, "-p", primary.port, "-U", USER]
+        self.sandbox.run(program, *arguments, *source, "-R", "-N", "-c", "fast", "-D", self.folder / "data")
+
+    def is_ready(self) -> bool:
+        return "ready to accept" in self.log.read_text()
+
+    def catch_up(self) -> None:
+        position = self.primary.sql("SELECT pg_current_wal_lsn()")
+        eventually(lambda: self.sql(f"SELECT pg_last_wal_replay_lsn() >= '{position}'") == "t", "the replica")
+
+    def detach(self) -> None:
+        """Stop receiving changes, so that the replica lags from now on."""
+        self.configure("primary_conninfo", "")
+        eventually(lambda: self.sql("SELECT count(*) FROM pg_stat_wal_receiver") == "0", "the end of streaming")
+
+    def promote(self) -> None:
+        assert self.sql("SELECT pg_promote()") == "t"
+
+
+class PgBouncer(Daemon):
+    """A pooler in transaction mode with so few server connections that clients must share them."""
+
+    def __init__(self, database: Database, tls: Certificates | None = None, name: str = "") -> None:
+        super().__init__(database.sandbox, tls, name)
+        self.database = database
+
+    def command(self) -> list[str | Path]:
+        text = (
+            f"[databases]\n{NAME} = host={self.database.folder} port={self.database.port} user={NAME}\n"
+            f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {self.port}\nunix_socket_dir =\n"
+            "auth_type = any\npool_mode = transaction\ndefault_pool_size = 4\nserver_round_robin = 1\n"
+        )
+        if self.tls:
+            text += (
+                f"client_tls_sslmode = require\nclient_tls_cert_file = {self.tls.cert}\n"
+                f"client_tls_key_file = {self.tls.key}\n"
+            )
+        (self.folder / "pgbouncer.ini").write_text(text)
+        # It refuses to run as root.
+        prefix = ["/usr/bin/unshare", "--map-user=65534", "--map-group=65534"] if os.getuid() == 0 else []
+        return [*prefix, "/usr/sbin/pgbouncer", self.folder / "pgbouncer.ini"]
