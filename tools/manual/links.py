@@ -43,7 +43,7 @@ def check(root: Path) -> list[str]:
     contents = root / "Sources/Documentation/README.md"
     listed = {contents} | {target for _, target, _ in _local_links(contents, texts[contents])}
     for page in texts.keys() - listed:
-        if page.parent == contents.parent or page.parent.suffix == ".docc":
+        if page.is_relative_to(contents.parent) or page.parent.suffix == ".docc":
             problems.append(f"{page.relative_to(root)}: not listed in {contents.relative_to(root)}")
     return problems
 

@@ -168,7 +168,7 @@ def update(write: bool) -> list[str]:
     problems = []
     with Sandbox() as sandbox:
         for name, generate in [("Configuration.md", configuration), ("Meshctl.md", meshctl), ("Metrics.md", metrics)]:
-            page = markdown.MANUAL / name
+            page = markdown.MANUAL / "Reference" / name
             old = page.read_text()
             region = _REGION.search(old)
             if not region:

@@ -5,7 +5,7 @@ internal import MeshCrypto
 
 /// Writes a backup as a tar archive whose last entry is the checksum of everything before it.
 ///
-/// `Documentation/BackupFormat.md` specifies the format.
+/// `Documentation/Internals/BackupFormat.md` specifies the format.
 package struct ArchiveEncoder {
     static let checksumPath = "holdfast-backup.b2"
 

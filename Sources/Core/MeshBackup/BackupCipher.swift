@@ -2,7 +2,7 @@
 
 internal import MeshCrypto
 
-/// The envelope of an encrypted backup. `Documentation/BackupFormat.md` specifies it.
+/// The envelope of an encrypted backup. `Documentation/Internals/BackupFormat.md` specifies it.
 package enum BackupCipher {
     /// The start of an encrypted backup.
     package static let magic = Array("holdfast-encrypted-backup-1\n".utf8)

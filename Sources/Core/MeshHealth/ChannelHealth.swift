@@ -4,7 +4,7 @@ package import MeshContent
 
 /// One server's content channel, compared with the release that it should serve.
 package struct ChannelHealth: Sendable {
-    /// Raw values are part of the API. `Documentation/Health.md` explains them.
+    /// Raw values are part of the API. `Documentation/Operations/Health.md` explains them.
     package enum State: String, Sendable {
         case current, scheduled, updating, held, unknown, behind, failed
 

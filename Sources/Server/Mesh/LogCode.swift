@@ -5,7 +5,7 @@ internal import MeshEngine
 
 /// What a line of the log is about: a name that stays, whatever the words become, with its level.
 ///
-/// `Operating.md` lists them.
+/// `Logs.md` lists them.
 package enum LogCode: String, CaseIterable, Sendable {
     // Links and members.
     case linkUp = "link_up"

@@ -289,7 +289,7 @@ class SinkSuite(Fixture):
 
     def test_example_of_the_manual(self):
         target = type(self).__module__.removeprefix("test_")
-        page = (TOP / "Sources/Documentation/ConnectorTargets.md").read_text()
+        page = (TOP / "Sources/Documentation/Applications/ConnectorTargets.md").read_text()
         [example] = [text for text in re.findall(r"```yaml\n(.*?)```", page, re.DOTALL) if f"type: {target}" in text]
         connectors = yaml.safe_load(re.sub(r"localhost:\d+", f"localhost:{self.prepare_example()}", example))
         self.put(self.namespace("orders", "log", "site"), "1", {"cents": 450})

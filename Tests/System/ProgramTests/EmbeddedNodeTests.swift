@@ -79,7 +79,7 @@ import Testing
         }
         let source = try compact("/Tests/System/ProgramTests/ManualExamples.swift")
         for page in ["Embedding", "Clients"] {
-            let text = try compact("/Sources/Documentation/\(page).md")
+            let text = try compact("/Sources/Documentation/Applications/\(page).md")
             let examples = text.components(separatedBy: "```swift").dropFirst()
             #expect(!examples.isEmpty)
             for example in examples.map({ $0.components(separatedBy: "```")[0] }) {

@@ -14,7 +14,7 @@ import Testing
         let top = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
         return try String(
-            contentsOf: top.appending(path: "Sources/Documentation/Reference.md"),
+            contentsOf: top.appending(path: "Sources/Documentation/Reference/HTTP.md"),
             encoding: .utf8)
     }
 

@@ -9,7 +9,7 @@ import Testing
     private func rows() throws -> [String: [String]] {
         let top = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-        let article = top.appending(path: "Sources/Documentation/Errors.md")
+        let article = top.appending(path: "Sources/Documentation/Reference/Errors.md")
         let rows = try String(contentsOf: article, encoding: .utf8)
             .split(separator: "\n").filter { $0.hasPrefix("| `") }
             .map { line in

@@ -8,7 +8,7 @@ import Testing
     @Test func `has each with its level and its part`() throws {
         let top = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
             .deletingLastPathComponent().deletingLastPathComponent()
-        let article = top.appending(path: "Sources/Documentation/Logs.md")
+        let article = top.appending(path: "Sources/Documentation/Reference/Logs.md")
         var listed: [String: String] = [:]
         for line in try String(contentsOf: article, encoding: .utf8).split(separator: "\n") {
             let cells = line.split(separator: "|").map { $0.trimmingCharacters(in: .whitespaces) }

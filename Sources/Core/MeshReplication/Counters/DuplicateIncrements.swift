@@ -4,7 +4,7 @@ package import MeshCore
 
 /// Decides which cells a node writes about increments that it and another node both took.
 ///
-/// The node with the lower ID keeps its copy. See the design in `Documentation/Retries.md`.
+/// The node with the lower ID keeps its copy. See `Documentation/Applications/Retries.md`.
 package struct DuplicateIncrements: Sendable {
     /// An increment that this node took and has not cancelled, and another node's claim to it.
     package struct Duplicate: Sendable {

@@ -42,7 +42,7 @@ struct TracedVersion {
 
 /// Decides which of a node's own versions of one key it reasserts over stale retries.
 ///
-/// See the design in `Documentation/Retries.md`.
+/// See the design in `Documentation/Applications/Retries.md`.
 struct VersionRepair {
     /// How long after a delayed attempt the value that it overwrote is restored.
     static let restoreMilliseconds: UInt64 = 600_000

@@ -31,7 +31,7 @@ package struct SchemaMigration: Sendable {
 
 /// The baseline schema and the ordered migrations that follow it.
 package struct SchemaHistory: Sendable {
-    /// The history that servers use. Append only; see `Documentation/Storage.md`.
+    /// The history that servers use. Append only; see `Documentation/Internals/Storage.md`.
     package static let released = SchemaHistory([])
 
     private let migrations: [SchemaMigration]
