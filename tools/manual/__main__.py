@@ -20,7 +20,7 @@ def main() -> int:
     commands.add_parser("install", help="copy the pages for a package").add_argument("folder", type=Path)
     options = parser.parse_args()
     if options.command not in ("links", "install") and not all((BIN / name).exists() for name in ("meshd", "meshctl")):
-        parser.error(f"meshd and meshctl are not in {BIN}; run tools/check build, or set $HOLDFAST_BIN")
+        parser.error(f"meshd and meshctl are not in {BIN}; run tools/build debug, or set $HOLDFAST_BIN")
 
     problems: list[str] = []
     if options.command in (None, "links"):
