@@ -19,7 +19,7 @@ struct Main: AsyncParsableCommand {
             Exit codes: 0 success, 1 error, 2 degraded or behind, 3 blocked, 4 not found, 64 usage \
             error, 69 server unreachable.
             """,
-        version: "0.2.0",
+        version: "0.3.0",
         groupedSubcommands: [
             CommandGroup(
                 name: "Setup",

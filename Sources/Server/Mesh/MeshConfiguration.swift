@@ -65,4 +65,4 @@ public struct MeshConfiguration: Sendable {
 }
 
 /// The program's version, shown to peers and operators.
-public let meshVersion = "0.2.0"
+public let meshVersion = "0.3.0"
