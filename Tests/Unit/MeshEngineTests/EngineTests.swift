@@ -318,6 +318,20 @@ import Testing
         #expect(effects.comparisons == 1)
     }
 
+    @Test(arguments: [("s1", true), ("s1", false), ("hq", true)])
+    func `backfills only its own log, and only to a neighbour`(site: String, isOwn: Bool) throws {
+        var bench = Bench(own)
+        let peer = mesh.identity("other", site: site, central: site == "hq").certificate
+        let (id, _) = bench.link(peer, dialled: false)
+        let log = try mesh.message(isOwn ? own : peer).log
+        let effects = bench.give(.message(id, LinkMessage.backfill(log, 3...70).encoded))
+        let reads = effects.compactMap {
+            if case .read(_, let request) = $0 { request } else { nil }
+        }
+        let expected = StreamRequest.backfill(log.scope, log.author, after: 2, through: 70)
+        #expect(reads == (site == "s1" && isOwn ? [expected] : []))
+    }
+
     @Test func `sends nothing of a scope that the peer may not read`() throws {
         var bench = Bench(own)
         let other = mesh.identity("other", site: "s2").certificate
