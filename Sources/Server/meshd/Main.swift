@@ -131,7 +131,7 @@ struct Main: AsyncParsableCommand {
     @Option(help: "The TLS private key for the HTTP API (PEM file).") var httpTlsKey: String?
     @Flag(help: "Allow HTTP without TLS on addresses other than loopback.")
     var httpPlaintext = false
-    @Flag(help: "Use the response formats of release bf53ad9.") var httpLegacy = false
+    @Flag(help: "Use the response formats of 0.1.0 (schema 4).") var httpLegacy = false
     @Flag(help: "Check the settings, ports and files that a start needs, then exit.")
     var check = false
     @Flag(help: "Print each setting that is given, with its value and its source, then exit.")
