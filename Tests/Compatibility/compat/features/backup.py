@@ -1,0 +1,17 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A backup of a running centre, and a shop that has what the centre wrote afterwards."""
+
+from ..fixture import converge, populate, responses, write
+from .recording import Recording, stop
+
+
+def record(mesh: Recording) -> None:
+    centre, shop, sealed = populate(mesh)
+    stop(sealed)
+    expected = responses(centre)
+    centre.ctl("backup", "centre.backup", "--content")
+    write(centre, "PUT", "orders/later", {"soup": 4})
+    write(centre, "DELETE", "menu/steak")
+    converge(centre, shop)
+    stop(centre, shop)
+    mesh.save({"centre": expected}, "centre.backup", "shop", "till.token")
