@@ -9,7 +9,7 @@ from pathlib import Path
 
 from harness import BIN, TOP, Sandbox, commands
 
-from . import api, symbols
+from . import api, connectors, symbols
 
 RELEASES: Path = TOP / "Tests/Compatibility/Releases"
 
@@ -41,7 +41,7 @@ def broken(released: set[str], current: set[str]) -> Iterator[str]:
 def record(build: Path) -> None:
     with Sandbox(build) as sandbox:
         probe = api.Probe(sandbox)
-        lines = commands.collect(sandbox) | symbols.collect(build)
+        lines = commands.collect(sandbox) | connectors.collect(build) | symbols.collect(build)
         # Keep only the fields of a settled mesh.
         samples: list[set[str]] = []
         for _ in range(3):
@@ -55,7 +55,7 @@ def check() -> int:
     sampled = {line for line in promised() - excepted if line.startswith(("json ", "metric "))}
     with Sandbox() as sandbox:
         probe = api.Probe(sandbox)
-        current = commands.collect(sandbox) | symbols.collect(BIN) | probe.sample()
+        current = commands.collect(sandbox) | connectors.collect(BIN) | symbols.collect(BIN) | probe.sample()
         # Some fields appear only after the first ping or report.
         deadline = time.monotonic() + 45
         while not sampled <= current and time.monotonic() < deadline:

@@ -69,7 +69,11 @@ def sampled(server: Server) -> Iterator[str]:
         for line in re.findall(rb"\{.*", response.body) if response.status < 300 else []:
             yield from (f"json {method} /v1/{path} {field}" for field in fields(json.loads(line)))
     yield from (f"json problem {field}" for field in fields(server.admin("GET", "/v1/records/menu/none").json()))
-    metrics = server.admin("GET", "/metrics").body.decode()
+    yield from metric_lines(server.admin("GET", "/metrics").body.decode())
+
+
+def metric_lines(metrics: str) -> Iterator[str]:
+    """The type of each metric, and each series that has labels."""
     yield from (f"metric {name}" for name in re.findall(r"^# TYPE (.+)", metrics, re.MULTILINE))
     yield from (f"metric {name}" for name in re.findall(r"^(\w+\{(?!version=).*\})", metrics, re.MULTILINE))
 
