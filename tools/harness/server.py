@@ -82,6 +82,11 @@ class Server:
 
         eventually(logged, f"'{text}' in the log of {self.name}")
 
+    def wait_until_caught_up(self) -> None:
+        """Wait until a new or restored server has all that a peer has. Until then it may answer 503."""
+        marker = self.data / "mesh.sqlite-catching-up"
+        eventually(lambda: not marker.exists(), f"{self.name} to catch up")
+
     def stop(self, how: signal.Signals = signal.SIGTERM) -> int:
         self.process.send_signal(how)
         return self.process.wait(60)

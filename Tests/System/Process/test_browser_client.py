@@ -37,6 +37,8 @@ class BrowserClient(unittest.TestCase):
             urls = [url for one in server.http("GET", "/v1/servers").json()["servers"] for url in one["urls"]]
             return page.status == carts.status == 200 and len(urls) == 2
 
+        for server in (self.first, second):
+            server.wait_until_caught_up()
         eventually(lambda: is_ready(self.first) and is_ready(second), "the site")
         self.log = self.enterContext(
             open_page(sandbox, f"http://127.0.0.1:{self.first.http_port}/content/page/#{token}")

@@ -39,6 +39,7 @@ class BrowserQueries(unittest.TestCase):
         web.start(f"--mesh-seeds={api.address}", "--http-rate=4")
         eventually(lambda: web.admin("GET", "/content/page/").status == 200, "the page")
         eventually(lambda: web.admin("GET", "/v1/tokens").json()["tokens"], "the token")
+        web.wait_until_caught_up()
 
         url = f"{origin}/content/page/#token={token}&api=http://127.0.0.1:{api.http_port}"
         log = self.enterContext(open_page(sandbox, url))

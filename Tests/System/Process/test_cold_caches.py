@@ -20,7 +20,7 @@ class ColdCaches(unittest.TestCase):
         token = {"Authorization": f"Bearer {secret}"}
         eventually(lambda: second.http("GET", "/v1/records/menu", headers=token).status == 200, "the token")
         # Until then, a restarted server cannot tell a wrong token from one that it has not received.
-        eventually(lambda: not (second.data / "mesh.sqlite-catching-up").exists(), "the end of the catch-up")
+        second.wait_until_caught_up()
         second.stop()
         second.start()
 

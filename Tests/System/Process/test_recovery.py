@@ -77,7 +77,7 @@ class Storage(unittest.TestCase):
         for delay in (0.02, 0.05, 0.1, 0.15, 0.2):
             overwrite(self.database, 0, bytes(PAGE))
             self.server.start(wait=False)
-            time.sleep(delay)
+            time.sleep(delay)  # Chooses the moment of the kill.
             self.server.stop(signal.SIGKILL)
             self.server.start()
             self.assertEqual(contents(self.server), ORDERS)
@@ -107,6 +107,7 @@ class Storage(unittest.TestCase):
         self.server.ctl("index", "create", "menu", "price:number")
         eventually(lambda: till.http("GET", "/v1/records/menu?price=eq.1").status == 200, "the index")
         expected = eventually(lambda: contents(till) == contents(self.server) and contents(till), "replication")
+        till.wait_until_caught_up()
         for server in (till, self.server):
             server.stop()
         database = till.data / "mesh.sqlite"

@@ -28,6 +28,8 @@ class SiteTestCase(unittest.TestCase):
         self.start(self.two)
         for server in (self.one, self.two):
             eventually(lambda s=server: s.http("GET", RECORDS + "stock").status == 200, "the namespaces")
+            # A new server defers the merging of retries.
+            server.wait_until_caught_up()
 
     def start(self, server):
         peers = [other.address for other in (self.centre, self.one, self.two) if other is not server]
