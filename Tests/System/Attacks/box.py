@@ -6,12 +6,12 @@ import pty
 import stat
 import struct
 import subprocess
-import time
+import termios
 
 import nacl.pwhash
 import nacl.secret
 
-from bed import BIN, Server, expect, meshctl
+from bed import BIN, Server, expect, meshctl, until
 
 
 def bits(path):
@@ -122,15 +122,17 @@ def typing(lines, *words):
     master, slave = pty.openpty()
     process = subprocess.Popen([BIN / "meshctl", *map(str, words)], stdout=slave, stderr=slave, stdin=slave)
     os.close(slave)
-    seen, lines = b"", list(lines)
+    seen, lines, answered = b"", list(lines), 0
     while True:
         try:
             part = os.read(master, 65536)
         except OSError:
             break
         seen += part
-        if seen.rstrip().endswith(b":") and lines:
-            time.sleep(0.2)
+        if seen[answered:].rstrip().endswith(b":") and lines:
+            # Turning the echo off discards what was typed before.
+            expect(until(lambda: not termios.tcgetattr(master)[3] & termios.ECHO), "the terminal shows the passphrase")
+            answered = len(seen)
             os.write(master, lines.pop(0).encode() + b"\n")
         if not part:
             break

@@ -137,16 +137,16 @@ def sign_what_is_not_so(bed):
         say(who, commit, **how)
         link.is_up()
         link.close()
-    time.sleep(2)
+    link = Link(identity, centre.ports[0]).attend()
+    # A value that has seen what is there is no lie.
+    say(honest, honest.commit([honest.record(b"enemy/1", b"fourth", seen=[mine])]))
+    expect(until(lambda: value(till, "enemy/1") == b"fourth"), "its true log does not go on")
+    # That commit followed the lies, so any that was accepted has reached both servers.
     for name in lies:
         expect(value(centre, "lie/" + name.decode()) is None, f"{name.decode()} is shown")
     for server in (centre, till):
         status, headers, body = server.http("GET", "/v1/records/notes/a")
         expect(body == b"1" and headers.get("Mesh-Siblings") == "0", f"a lie stands beside the till's value: {headers} {body}")
-    link = Link(identity, centre.ports[0]).attend()
-    # A value that has seen what is there is no lie.
-    say(honest, honest.commit([honest.record(b"enemy/1", b"fourth", seen=[mine])]))
-    expect(until(lambda: value(till, "enemy/1") == b"fourth"), "its true log does not go on")
     for number in range(5):
         expect(till.http("PUT", "/v1/records/notes/a", str(number).encode(), TEXT)[0] in (200, 201), "the till cannot write")
     expect(until(lambda: value(centre, "a") == b"4"), "the till's writes do not arrive")

@@ -4,7 +4,6 @@ import hashlib
 import os
 import pathlib
 import shutil
-import time
 
 from nacl.exceptions import CryptoError
 from nacl.public import PrivateKey
@@ -173,7 +172,7 @@ def have_a_key_kept_that_is_not_ones_own(bed):
     link, key = Link(identity, till.ports[0]), os.urandom(32)
     link.send(48, key)
     expect(link.is_up(), "the link ended")
-    time.sleep(1)
+    expect(until(lambda: b'event="deposit_refused"} 1' in till.admin("GET", "/metrics")[2]), "the till does not refuse the key")
     expect(ask(identity, till.ports[0], name_of(key)) == (56, b"\1"), "a till of another site keeps a key")
     link.close()
 

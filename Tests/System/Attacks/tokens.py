@@ -203,20 +203,23 @@ def join_twice_with_one_ticket(bed):
     expect(until(lambda: "joined with the ticket" not in centre.ctl("peers").stdout), "the centre goes on about it")
     centre.stop()
     centre.start()
+    expect(until(lambda: "alive" in centre.state("till")), f"after a restart the centre sees {centre.state('till')}")
+    # A server that knows of its revocation does not dial, so only elapsed time shows that it stays away.
     time.sleep(4)
-    expect("alive" in centre.state("till"), f"after a restart the centre sees {centre.state('till')}")
-    linked = json.loads(thief.admin("GET", "/v1/peers")[2])["peers"]
-    expect(not [peer for peer in linked if peer["state"] == "alive"], f"the second is linked: {linked}")
+    expect("alive" in centre.state("till"), f"the till does not stay: {centre.state('till')}")
+    expect(not is_linked(thief), f"the second is linked: {thief.peers()}")
     ids = {peer["id"] for peer in till.peers() if peer["state"] == "self"}
     done = centre.ctl("revoke", ids.pop(), "--keys", bed.keys, "--erase", "--confirm", "till")
     expect(done.returncode == 0, done.stderr)
     late = box(2, copies[1])
-    time.sleep(4)
+    # It can learn this only by dialling the centre.
+    expect(until(lambda: "revoked" in late.ctl("peers").stdout), f"a box that joined with the revoked ticket says {late.ctl('peers').stdout}")
     for server in (till, thief, late):
-        linked = json.loads(server.admin("GET", "/v1/peers")[2])["peers"]
-        expect(not [peer for peer in linked if peer["state"] == "alive"], f"{server.site} is linked: {linked}")
-    shown = late.ctl("peers").stdout
-    expect("revoked" in shown, f"a box that joined with the revoked ticket says {shown}")
+        expect(until(lambda: not is_linked(server), 4), f"{server.site} is linked: {server.peers()}")
+
+
+def is_linked(server):
+    return any(peer["state"] == "alive" for peer in server.peers())
 
 
 def alive(server, name):

@@ -13,7 +13,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../Attacks"))
 from bed import Bed, Failed, expect, until
@@ -57,6 +56,7 @@ for (let number; (number = await note('next')) < SALES;) {
   unanswered = answer.kept ? unanswered + 1 : 0;
   // No server is there, so none refuses it yet.
   if (unanswered === 2) site.put('report', 'wrong', 'no object');
+  if (unanswered === 3) console.log('sales wait');
   await new Promise(done => setTimeout(done, 30));
 }
 while (await site.waiting() || shown.length !== -stock) await new Promise(done => setTimeout(done, 100));
@@ -74,10 +74,11 @@ def namespaces(server):
 
 class Browser:
     def __init__(self, bed, url):
+        self.log = bed.scratch / "chromium.log"
         self.process = subprocess.Popen(
             [shutil.which("chromium"), "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
-             "--remote-debugging-port=0", f"--user-data-dir={bed.scratch}/chromium", url],
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=bed.scratch, start_new_session=True)
+             "--enable-logging=stderr", "--remote-debugging-port=0", f"--user-data-dir={bed.scratch}/chromium", url],
+            stdout=subprocess.DEVNULL, stderr=self.log.open("wb"), cwd=bed.scratch, start_new_session=True)
 
     def kill(self):
         os.killpg(self.process.pid, signal.SIGKILL)
@@ -120,7 +121,7 @@ def sell(bed):
         second.process.kill()
         second.process.wait()
         # Some sales are made that no server hears of, and wait in the browser.
-        time.sleep(4)
+        expect(until(lambda: b"sales wait" in browser.log.read_bytes()), "no sales wait in the browser")
         browser.kill()
         for server in (first, second):
             server.start()

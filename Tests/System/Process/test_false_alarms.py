@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The centre raises no false alarms about a site."""
 
+import math
 import time
 import unittest
 from typing import Any
@@ -29,9 +30,18 @@ class HealthTests(unittest.TestCase):
         self.assertEqual(eventually(lambda: self.shop()["behind"], "the count"), 1)
 
     def test_an_outdated_seed_is_no_trouble_while_the_centre_is_linked(self) -> None:
-        self.site.start("--mesh-seeds", f"127.0.0.1:{free_port()},{self.centre.address}")
+        outdated = f"127.0.0.1:{free_port()}"
+        self.site.start("--mesh-seeds", f"{outdated},{self.centre.address}")
         eventually(lambda: self.shop().get("behind") == 0, "a comparison")
-        # Three failed dials and the report that follows them.
-        time.sleep(8)
+
+        def failures() -> int:
+            addresses = self.site.admin("GET", "/v1/discovery").json()["addresses"]
+            return sum(row["failures"] for row in addresses if row["address"] == outdated)
+
+        eventually(lambda: failures() >= 3, "three failed dials")
+        failed = time.monotonic()
+        # A server whose records have changed reports sooner.
+        self.mesh.namespace(self.centre, "menu", "register")
+        eventually(lambda: time.monotonic() - failed > self.shop().get("report_seconds", math.inf), "a later report")
         self.assertNotIn("seed_silent", self.shop()["trouble"])
         self.assertRegex(self.site.ctl("check", check=False).stdout, "^OK")
