@@ -36,5 +36,5 @@ class SignalTests(unittest.TestCase):
         for step in range(10):
             self.server.start()
             self.server.process.send_signal(signal.SIGHUP)
-            time.sleep(step * 0.02)
+            time.sleep(step * 0.02)  # Chooses the moment of the reload.
             self.assert_sigterm_ends_it()

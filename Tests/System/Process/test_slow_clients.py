@@ -141,7 +141,7 @@ def idle_feed(shop):
         end = time.monotonic() + SLOW_SECONDS
         while time.monotonic() < end - 15:
             assert response.readline(), "the feed ended"
-        time.sleep(max(0, end - time.monotonic()))
+        time.sleep(max(0, end - time.monotonic()))  # The feed must survive this long without an event.
         shop.server.admin("PUT", "/v1/records/quiet/news", 1)
         return any(b'"news"' in line for line in response)
 
@@ -154,6 +154,7 @@ def input_after_the_last_request(shop):
         client.sendall(b"GET /v1/records/bulk?limit=8 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
         response = http.client.HTTPResponse(client)
         response.begin()
+        # The delays are the subject: input follows the server's last write, and the client reads later still.
         time.sleep(3)
         client.sendall(b"\r\n")
         time.sleep(1)
@@ -170,7 +171,7 @@ def upload_with_curl(shop):
 def backup_to_a_paused_pipe(shop):
     command = [shop.sandbox.programs / "meshctl", "backup", "-", f"--data={shop.server.data}", "--timeout=20"]
     with subprocess.Popen(command, env=shop.sandbox.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
-        time.sleep(SLOW_SECONDS)
+        time.sleep(SLOW_SECONDS)  # The pause outlasts the timeouts of meshctl and the server.
         archive, errors = process.communicate(timeout=120)
     assert process.returncode == 0, errors
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
