@@ -10,12 +10,13 @@ import os
 import pathlib
 import re
 import shutil
-import subprocess
 import sys
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-STATE = pathlib.Path(os.environ.get("LAB_DIR", HERE.parent / ".build/lab"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tools"))
+from harness import TOP, Lab
+
+STATE = pathlib.Path(os.environ.get("LAB_DIR", TOP / ".build/lab"))
 UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
 POLICIES = {
     "notes": ["--audience", "all", "--writers", "any", "--merge", "register"],
@@ -24,17 +25,7 @@ POLICIES = {
     "desk": ["--audience", "site", "--writers", "site", "--merge", "register"],
 }
 HEAL_SECONDS = 60
-
-
-def lab(*words, check=True):
-    run = subprocess.run([HERE / "lab", *words], capture_output=True, text=True)
-    if check and run.returncode != 0:
-        sys.exit(f"lab {' '.join(words)}: {run.stderr.strip()}")
-    return run
-
-
-def meshctl(node, *words):
-    return lab("exec", node, "meshctl", *words, check=False)
+lab = Lab(os.environ.get("LAB_PREFIX", "hf"), STATE)
 
 
 def seconds(text):
@@ -65,7 +56,7 @@ class Run:
     def __init__(self):
         self.written = 0
         self.acknowledged = []
-        self.nodes = lab("nodes").stdout.split()
+        self.nodes = lab.nodes()
         self.revoked = set()
 
     def perform(self, words):
@@ -81,35 +72,35 @@ class Run:
         for _ in range(int(count)):
             self.written += 1
             key = f"w/{self.written}" if namespace == "orders" else f"k/{self.written % 6}"
-            if meshctl(node, "put", namespace, key, f"{node} {self.written}").returncode == 0:
+            if lab.ctl(node, "put", namespace, key, f"{node} {self.written}").returncode == 0:
                 self.acknowledged.append((node, namespace, site, key))
 
     def wan(self, what, site):
-        lab("wan", what, site)
+        lab.run("wan", what, site)
 
     def oneway(self, direction, site):
-        lab("wan", "oneway", site, direction)
+        lab.run("wan", "oneway", site, direction)
 
     def loss(self, part):
-        lab("wan", "loss", part)
+        lab.run("wan", "loss", part)
 
     def kill(self, node):
-        lab("kill", node, check=False)
+        lab.run("kill", node, check=False)
 
     def power(self, node, _writes="0"):
         self.kill(node)
 
     def stop(self, node):
-        lab("stop", node, check=False)
+        lab.run("stop", node, check=False)
 
     def start(self, node):
-        lab("start", node)
+        lab.run("start", node)
 
     def pause(self, node):
-        lab("pause", node)
+        lab.run("pause", node)
 
     def resume(self, node):
-        lab("resume", node)
+        lab.run("resume", node)
 
     def wipe(self, node):
         self.kill(node)
@@ -129,7 +120,7 @@ class Run:
 
     def revoke(self, node, through):
         """What the other knows of the node stands; it goes on running, and links with nobody."""
-        done = meshctl(through, "revoke", node, "--keys", str(STATE / "keys"), "--confirm", node)
+        done = lab.ctl(through, "revoke", node, "--keys", str(STATE / "keys"), "--confirm", node)
         if done.returncode != 0:
             sys.exit(f"revoke {node}: {done.stderr}")
         self.revoked.add(node)
@@ -142,7 +133,7 @@ class Run:
         """Each scope's roots, by the members that hold it; None while one does not answer."""
         scopes = {}
         for node in self.members:
-            answer = meshctl(node, "digest", "-o", "json")
+            answer = lab.ctl(node, "digest", "-o", "json")
             if answer.returncode != 0:
                 return None
             for scope in json.loads(answer.stdout)["digests"]:
@@ -150,13 +141,13 @@ class Run:
         return scopes
 
     def converge(self):
-        lab("wan", "loss", "0")
+        lab.run("wan", "loss", "0")
         for site in {node.rsplit("-", 1)[0] for node in self.nodes}:
-            lab("wan", "heal", site)
+            lab.run("wan", "heal", site)
         for node in self.nodes:
-            lab("resume", node, check=False)
-            if meshctl(node, "digest").returncode != 0:
-                lab("start", node)
+            lab.run("resume", node, check=False)
+            if lab.ctl(node, "digest").returncode != 0:
+                lab.run("start", node)
         begin = time.monotonic()
         while time.monotonic() - begin < HEAL_SECONDS:
             scopes = self.digests()
@@ -172,7 +163,7 @@ class Run:
             if node in self.revoked:
                 continue
             where = [] if namespace in ("notes", "prices") else ["--site", site]
-            if meshctl("centre", "get", namespace, key, *where).returncode != 0:
+            if lab.ctl("centre", "get", namespace, key, *where).returncode != 0:
                 sys.exit(f"lost: '{key}' of {namespace} of {site} was acknowledged")
 
 
@@ -191,11 +182,11 @@ def main():
     if "-" in sites or "-" in servers:
         sys.exit(f"{path}: a range of sites runs only in the simulator (tools/meshsim)")
     print(f"raising {sites} sites of {servers}", flush=True)
-    lab("up", sites, servers)
+    lab.up(sites, servers)
     try:
         run = Run()
         for name, options in POLICIES.items():
-            meshctl("centre", "namespace", "create", name, "--keys", str(STATE / "keys"), *options)
+            lab.ctl("centre", "namespace", "create", name, "--keys", str(STATE / "keys"), *options)
         begin = time.monotonic()
         for at, _, words in steps:
             time.sleep(max(0, begin + at - time.monotonic()))
@@ -204,10 +195,10 @@ def main():
         print("healing everything", flush=True)
         took = run.converge()
         run.check()
-        print(meshctl("centre", "peers").stdout, end="")
+        print(lab.ctl("centre", "peers").stdout, end="")
         print(f"ok: {len(run.nodes)} servers, {len(run.acknowledged)} acknowledged writes, agreed after {took:.1f} s")
     finally:
-        lab("down", check=False)
+        lab.down()
 
 
 main()

@@ -1,8 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Real meshd processes on loopback, for tests and tools. Put tools/ on PYTHONPATH to import this."""
+"""Real meshd processes on loopback or in a lab, for tests and tools. Put tools/ on PYTHONPATH to import this."""
 
+from .lab import Lab
 from .residue import find_bytes
 from .sandbox import BIN, TOP, Sandbox, eventually, free_port
 from .server import Mesh, Response, Server, request
 
-__all__ = ["BIN", "TOP", "Mesh", "Response", "Sandbox", "Server", "eventually", "find_bytes", "free_port", "request"]
+__all__ = [
+    "BIN",
+    "TOP",
+    "Lab",
+    "Mesh",
+    "Response",
+    "Sandbox",
+    "Server",
+    "eventually",
+    "find_bytes",
+    "free_port",
+    "request",
+]

@@ -72,7 +72,12 @@ class Sandbox:
         shutil.rmtree(self.path, ignore_errors=True)
 
     def run(
-        self, program: str | Path, *arguments: object, check: bool = True, env: Mapping[str, str] | None = None
+        self,
+        program: str | Path,
+        *arguments: object,
+        check: bool = True,
+        env: Mapping[str, str] | None = None,
+        timeout: float | None = 120,
     ) -> subprocess.CompletedProcess[str]:
         """Run a program to its end. A relative name is one of the sandbox's programs."""
         command = [str(self.programs / program), *map(str, arguments)]
@@ -83,7 +88,7 @@ class Sandbox:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            timeout=120,
+            timeout=timeout,
         )
         if check and result.returncode != 0:
             raise AssertionError(f"{' '.join(command)} exited {result.returncode}: {result.stdout}{result.stderr}")

@@ -7,7 +7,7 @@ import os
 import signal
 import socket
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
@@ -49,6 +49,9 @@ class Server:
     """A data directory in a sandbox, and the process that serves it. Set `programs` to change its release."""
 
     process: subprocess.Popen[bytes]
+    wrapper: Sequence[str] = ()
+    """A command that runs meshd, such as prlimit with its options."""
+    stop_seconds: float = 60
 
     def __init__(self, sandbox: Sandbox, name: str) -> None:
         self.sandbox = sandbox
@@ -69,7 +72,9 @@ class Server:
         ]
 
     def start(self, *flags: object, wait: bool = True) -> None:
-        self.process = self.sandbox.spawn(self.programs / "meshd", *self.flags, *flags, log=self.log)
+        meshd = self.programs / "meshd"
+        command: list[str | Path] = ["/usr/bin/env", *self.wrapper, meshd] if self.wrapper else [meshd]
+        self.process = self.sandbox.spawn(*command, *self.flags, *flags, log=self.log)
         if wait:
             self.wait_for_log("meshd: ready")
 
@@ -89,7 +94,7 @@ class Server:
 
     def stop(self, how: signal.Signals = signal.SIGTERM) -> int:
         self.process.send_signal(how)
-        return self.process.wait(60)
+        return self.process.wait(self.stop_seconds)
 
     def cpu_seconds(self) -> float:
         """The user and system time of the running process."""
@@ -109,22 +114,25 @@ class Server:
 class Mesh:
     """The throwaway keys of a new mesh."""
 
-    def __init__(self, sandbox: Sandbox) -> None:
+    def __init__(self, sandbox: Sandbox, name: str = "test") -> None:
         self.sandbox = sandbox
         self.keys = sandbox.path / "keys"
-        sandbox.run("meshctl", "mesh", "create", self.keys, "--name=test")
+        sandbox.run("meshctl", "mesh", "create", self.keys, f"--name={name}")
 
-    def ticket(self, name: str, site: str = "hq") -> Path:
-        """Issue a ticket. Servers of the site 'hq' are central."""
+    def ticket(self, name: str, site: str = "hq", central: bool | None = None) -> Path:
+        """Issue a ticket. By default, servers of the site 'hq' are central."""
+        if central is None:
+            central = site == "hq"
         path = self.sandbox.path / f"{name}.ticket"
-        place = [f"--site={site}", f"--node={name}", *(["--central"] if site == "hq" else [])]
+        place = [f"--site={site}", f"--node={name}", *(["--central"] if central else [])]
         self.sandbox.run("meshctl", "ticket", "create", f"--keys={self.keys}", f"--out={path}", *place)
         return path
 
-    def join(self, name: str, site: str = "hq", sealed: bool = False) -> Server:
+    def join(self, name: str, site: str = "hq", sealed: bool = False, central: bool | None = None) -> Server:
         """Enrol a server without starting it. Link it with start("--mesh-seeds", other.address)."""
         server = Server(self.sandbox, name)
-        server.ctl("join", self.ticket(name, site), f"--data={server.data}", *(["--sealed"] if sealed else []))
+        ticket = self.ticket(name, site, central)
+        server.ctl("join", ticket, f"--data={server.data}", *(["--sealed"] if sealed else []))
         return server
 
     def namespace(self, centre: Server, name: str, merge: str, audience: str = "all", writers: str = "any") -> None:

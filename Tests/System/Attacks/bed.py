@@ -1,19 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A small mesh on loopback for the enemy to attack: servers of the debug build, run and ended by this process."""
+"""A small mesh on loopback to attack. The harness runs its servers; the attacker's clients are its own."""
+
 import http.client
 import json
 import os
 import pathlib
-import shutil
-import signal
 import socket
 import subprocess
-import tempfile
+import sys
 import time
 
-TOP = pathlib.Path(__file__).resolve().parents[3]
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools"))
+import harness
+from harness import Mesh, Sandbox
+
 # Not for the servers: to them it would be a setting.
-BIN = pathlib.Path(os.environ.pop("MESH_BIN", TOP / ".build/debug"))
+BIN = pathlib.Path(os.environ.pop("MESH_BIN", harness.BIN)).resolve()
 PATIENCE = 20
 
 
@@ -40,36 +42,37 @@ def meshctl(*words, stdin=""):
     return subprocess.run([BIN / "meshctl", *map(str, words)], capture_output=True, text=True, input=stdin)
 
 
-class Server:
-    def __init__(self, bed, name, site, ports, seed=None, options=(), under=()):
-        self.bed, self.name, self.site, self.ports, self.seed = bed, name, site, ports, seed
-        self.data, self.options, self.process = bed.scratch / f"{site}-{name}", options, None
-        self.under = under
+class Server(harness.Server):
+    process = None
+    stop_seconds = 20
+
+    def __init__(self, bed, name, site, seed, options):
+        super().__init__(bed.sandbox, f"{site}-{name}")
+        self.bed, self.name, self.site = bed, name, site
+        self.options = [*([f"--mesh-seeds=127.0.0.1:{seed}"] if seed else []), *options]
+
+    @property
+    def ports(self):
+        """The ports for links and for HTTP."""
+        return int(self.address.split(":")[1]), self.http_port
 
     def start(self):
         self.start_locked()
         if not until(lambda: self.http("GET", "/healthz")[0] == 200):
-            raise Failed(f"{self.name} does not start: {self.data}.log")
+            raise Failed(f"{self.name} does not start: {self.log.read_text()[-600:]}")
         return self
 
     def start_locked(self):
         """Starts the process, and does not wait until it serves."""
-        seeds = ["--mesh-seeds", f"127.0.0.1:{self.seed}"] if self.seed else []
-        self.process = subprocess.Popen(
-            [*self.under, BIN / "meshd", "--data", self.data, "--mesh-listen", f"127.0.0.1:{self.ports[0]}", *([] if "--http-listen" in self.options else ["--http-listen", f"127.0.0.1:{self.ports[1]}"]),
-             "--discovery-enabled", "false", *seeds, *self.options],
-            stdout=open(f"{self.data}.log", "ab"), stderr=subprocess.STDOUT)
+        super().start(*self.options, wait=False)
         return self.process
 
     def stop(self):
-        if self.process and self.process.poll() is None:
-            self.process.send_signal(signal.SIGTERM)
-            try:
-                self.process.wait(20)
-            except subprocess.TimeoutExpired:
-                self.process.kill()
-                self.process.wait()
-                raise Failed(f"{self.name} does not end within 20 s") from None
+        try:
+            if self.process:
+                super().stop()
+        except subprocess.TimeoutExpired:
+            raise Failed(f"{self.name} does not end within {self.stop_seconds} s") from None
 
     def ctl(self, *words, stdin=""):
         return meshctl(*words, "--data", self.data, stdin=stdin)
@@ -107,12 +110,10 @@ class Server:
 
 class Bed:
     def __init__(self):
-        self.scratch = pathlib.Path(tempfile.mkdtemp(prefix="enemy."))
-        self.keys = self.scratch / "keys"
+        self.sandbox = Sandbox(BIN)
+        self.scratch = self.sandbox.path
+        self.keys = Mesh(self.sandbox, "enemy").keys
         self.servers = []
-        # Below the ports that the system deals out itself.
-        self.port = 10_000 + os.getpid() % 20_000
-        self.run("mesh", "create", self.keys, "--name", "enemy", "--no-passphrase")
 
     def run(self, *words):
         done = meshctl(*words)
@@ -125,14 +126,17 @@ class Bed:
         self.run("ticket", "create", "--keys", self.keys, "--site", site, "--node", name, "--out", path, *more)
         return path
 
-    def server(self, name, site, *more, seed=None, options=(), under=(), port=None):
-        """A server with a ticket of its own, running; `under` is a command that starts it, `port` that of its options."""
-        ticket = self.ticket(name, site, *more)
-        ports = (self.port, port or self.port + 1)
-        self.port += 2
-        server = Server(self, name, site, ports, seed, options, under)
-        self.run("join", ticket, "--data", server.data)
+    def add(self, name, site, seed=None, options=(), under=(), port=None):
+        """A server that has not joined. `under` is a command that starts it, and `port` its HTTP port."""
+        server = Server(self, name, site, seed, options)
+        server.wrapper, server.http_port = under, port or server.http_port
         self.servers.append(server)
+        return server
+
+    def server(self, name, site, *more, **how):
+        """A server with a ticket of its own, running. Takes the keywords of `add`."""
+        server = self.add(name, site, **how)
+        self.run("join", self.ticket(name, site, *more), "--data", server.data)
         return server.start()
 
     def close(self):
@@ -141,8 +145,4 @@ class Bed:
 
     def end(self):
         """Leaves no process and no file behind, whatever happened."""
-        for server in self.servers:
-            if server.process and server.process.poll() is None:
-                server.process.kill()
-                server.process.wait()
-        shutil.rmtree(self.scratch, ignore_errors=True)
+        self.sandbox.__exit__()

@@ -11,7 +11,7 @@ import termios
 import nacl.pwhash
 import nacl.secret
 
-from bed import BIN, Server, expect, meshctl, until
+from bed import BIN, expect, meshctl, until
 
 
 def bits(path):
@@ -145,10 +145,8 @@ def take_the_disk_out_of_a_box(bed):
     ticket = bed.ticket("till", "s1")
     vault = bed.scratch / "credentials"
     vault.mkdir(mode=0o700)
-    till = Server(bed, "till", "s1", (bed.port, bed.port + 1), under=["env", f"CREDENTIALS_DIRECTORY={vault}"])
-    bed.port += 2
+    till = bed.add("till", "s1", under=["env", f"CREDENTIALS_DIRECTORY={vault}"])
     bed.run("join", ticket, "--data", till.data)
-    bed.servers.append(till)
     names = ("node.key", "link.key", "mesh.secret")
     secrets = {name: (till.data / name).read_bytes() for name in names}
     for name in names:

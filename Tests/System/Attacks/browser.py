@@ -9,6 +9,7 @@ import threading
 import urllib.parse
 
 from bed import expect, until
+from harness import free_port
 from web import namespace, token
 
 CHROMIUM = shutil.which("chromium")
@@ -84,7 +85,7 @@ def open_pages_in_a_browser(bed):
     """A page of another origin, a stored page, a published page and an allowed one do in Chromium what they can."""
     if not CHROMIUM:
         return "left out: chromium is not installed"
-    content_port, home = bed.port + 1000, Home()
+    content_port, home = free_port(), Home()
     allowed = Home()
     centre = bed.server("centre", "hq", "--central",
                         options=["--content-listen", f"127.0.0.1:{content_port}", "--content-open", "true", "--http-origins", allowed.origin])

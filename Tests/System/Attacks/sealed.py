@@ -2,14 +2,13 @@
 """A server whose records are sealed is carried off, with its disk and its keys."""
 import hashlib
 import os
-import pathlib
 import shutil
 
 from nacl.exceptions import CryptoError
 from nacl.public import PrivateKey
 from nacl.signing import SigningKey
 
-from bed import Server, expect, until
+from bed import expect, until
 from peer import Closed, Identity, Link, Ticket
 from rotation import serves
 
@@ -28,10 +27,8 @@ def holds(server, text):
 
 def sealed(bed, ticket, centre):
     """A server that has joined with a ticket, its records to be sealed, and what was said to that."""
-    safe = Server(bed, "safe", "s1", (bed.port, bed.port + 1), centre.ports[0])
-    bed.port += 2
+    safe = bed.add("safe", "s1", centre.ports[0])
     joined = bed.run("join", ticket, "--sealed", "--data", safe.data)
-    bed.servers.append(safe)
     return safe, joined.stdout
 
 
@@ -90,10 +87,9 @@ def carry_a_sealed_server_off(bed):
     plain.stop()
     centre.start()
     # Carried off: only the centre can be dialled.
-    stolen = Server(bed, "safe", "s1", safe.ports, centre.ports[0])
+    stolen = bed.add("safe", "s1", centre.ports[0])
     stolen.data = bed.scratch / "stolen"
     shutil.copytree(safe.data, stolen.data)
-    bed.servers.append(stolen)
     thief = as_the_box(safe, ticket)
     expect(ask(thief, centre.ports[0], name) == (56, b"\2"), "the centre hands the key out")
     expect(ask(thief, centre.ports[0], os.urandom(32)) == (56, b"\1"), "the centre has a key that nobody gave it")
@@ -187,7 +183,7 @@ def change_the_meshs_keys_under_a_sealed_server(bed):
     done = centre.ctl("keys", "rotate", "enrol", "--keys", bed.keys, "--confirm", "enemy")
     expect(done.returncode == 0, done.stdout + done.stderr)
     expect(serves(safe, b'"version":2'), "it does not begin anew")
-    said = pathlib.Path(f"{safe.data}.log").read_text()
+    said = safe.log.read_text()
     expect(said.count("meshd: locked") == 1 and safe.process.pid == process, said[-600:])
 
 

@@ -147,13 +147,11 @@ def join_with_a_copy_of_a_ticket_that_asks_for_approval(bed):
     expect(shut_out(first) and shut_out(second), "a box that waits is heard")
     mine = SigningKey.generate()
     expect(shut_out(first, first.certificate + word(mine, first.certificate)[1]), "by a key of its own")
-    till = type(centre)(bed, "till", "s1", (bed.port, bed.port + 1), centre.ports[0])
-    bed.port += 2
+    till = bed.add("till", "s1", centre.ports[0])
     joined = bed.run("join", ticket, "--data", till.data)
     shown = joined.stdout.split("fingerprint: ")[1].split()[0]
     print_, _ = word(mine, (till.data / "certificate").read_bytes())
     expect(shown.replace("-", "") == base64.b32encode(print_).decode().lower()[:20], f"the fingerprint {shown}")
-    bed.servers.append(till)
     till.start()
     expect(until(lambda: centre.ctl("approve", "--keys", bed.keys).stdout.count("s1/till") == 3), "not all are shown")
     expect(shown in till.ctl("peers").stdout, "the till does not show its fingerprint")
@@ -185,10 +183,8 @@ def join_twice_with_one_ticket(bed):
         copies[-1].chmod(0o600)
 
     def box(number, path):
-        server = type(centre)(bed, "till", f"box{number}", (bed.port, bed.port + 1), centre.ports[0])
-        bed.port += 2
+        server = bed.add("till", f"box{number}", centre.ports[0])
         bed.run("join", path, "--data", server.data)
-        bed.servers.append(server)
         return server.start()
 
     till = box(0, ticket)
@@ -244,11 +240,8 @@ def join_with_a_ticket_that_was_cancelled(bed):
     done = meshctl("ticket", "cancel", listed["s1/spare"][0], *asked, stdin="cancel\n")
     expect(done.returncode == 0, f"{done.stderr}")
     expect("cancelled" in meshctl("ticket", "list", *asked).stdout, "it is not shown as cancelled")
-    ports = (bed.port, bed.port + 1)
-    bed.port += 2
-    thief = type(centre)(bed, "spare", "s1", ports, centre.ports[0])
+    thief = bed.add("spare", "s1", centre.ports[0])
     bed.run("join", bed.scratch / "s1-spare.ticket", "--data", thief.data)
-    bed.servers.append(thief)
     thief.start()
     expect(not until(lambda: alive(centre, "spare") or alive(till, "spare"), 5), "a cancelled ticket makes a member")
     expect(alive(centre, "till"), "the till is no member any more")

@@ -7,6 +7,7 @@ import threading
 import time
 
 from bed import expect, until
+from harness import free_port
 
 TEXT = {"Content-Type": "text/plain"}
 
@@ -62,7 +63,7 @@ def show_a_stored_page(bed):
 
 def use_what_an_operator_allowed(bed):
     """A server whose operator allows one origin, wants tokens on loopback and gives content a port of its own."""
-    page, port = "http://menu.example:8080", bed.port + 1000
+    page, port = "http://menu.example:8080", free_port()
     options = ["--http-origins", page, "--http-loopback", "token", "--content-listen", f"127.0.0.1:{port}"]
     centre = bed.server("centre", "hq", "--central", options=options)
     namespace(centre)
@@ -74,7 +75,7 @@ def use_what_an_operator_allowed(bed):
     status, headers, _ = centre.http("PUT", path, b"1", TEXT | app | {"Origin": page, "Sec-Fetch-Site": "cross-site"})
     expect(status == 201 and headers.get("Access-Control-Allow-Origin") == page, f"{status} {headers}")
     expect(centre.http("PUT", path, b"1", TEXT | app | {"Origin": page + "0"})[0] == 403, "an origin like the allowed one")
-    content = type(centre)(bed, "centre", "hq", (0, port))
+    content = bed.add("centre", "hq", port=port)
     expect(until(lambda: content.http("GET", "/healthz")[0] == 200), "content's own port")
     expect(content.http("GET", path, headers=app)[0] == 404, "the API on content's port")
     expect(centre.http("GET", "/content/menu/", headers=app)[0] == 404, "content on the API's port")
@@ -124,7 +125,7 @@ def answer_of(address, port):
 
 def take_all_descriptors(bed):
     """One host opens more connections than the server has descriptors; another host asks, a neighbour links."""
-    port = bed.port + 900
+    port = free_port()
     centre = bed.server("centre", "hq", "--central", under=["prlimit", "--nofile=640:640"],
                         options=["--http-listen", f"0.0.0.0:{port}", "--http-plaintext"], port=port)
     lines, refused = [], 0

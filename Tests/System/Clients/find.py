@@ -6,14 +6,14 @@ Both must be found with their addresses, from there all servers of the site by a
 build, and root or user namespaces.
 """
 import json
-import os
 import pathlib
 import socket
-import subprocess
 import sys
 import time
 
-TOP = pathlib.Path(__file__).resolve().parents[3]
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools"))
+from harness import TOP, Lab
+
 TYPE = "_holdfast._tcp.local."
 
 
@@ -38,37 +38,29 @@ def browse():
 
 
 def main():
-    lab = TOP / "cluster/lab"
-    os.environ.update(LAB_DIR=str(TOP / ".build/find-lab"), LAB_PREFIX="hffind",
-                      LAB_MESHD_ARGS="MESH_HTTP_LISTEN=0.0.0.0:7373 MESH_HTTP_PLAINTEXT=true")
-    subprocess.run([lab, "down"], capture_output=True)
-    browser = None
-    try:
-        subprocess.run([lab, "up", "shop", "2"], check=True, stdout=subprocess.DEVNULL)
-        browser = subprocess.Popen([lab, "exec", "shop-1", "/usr/bin/python3", __file__, "browse"], stdout=subprocess.PIPE, text=True)
+    with Lab("hffind", TOP / ".build/find-lab") as lab:
+        lab.up("shop", 2, settings="MESH_HTTP_LISTEN=0.0.0.0:7373 MESH_HTTP_PLAINTEXT=true")
+        browser = lab.spawn("shop-1", "/usr/bin/python3", __file__, "browse")
         found = sorted(json.loads(browser.stdout.readline().split(" ", 1)[1]) for _ in range(2))
         wanted = [["shop-1", ["10.77.1.1"], 7373], ["shop-2", ["10.77.1.2"], 7373]]
         if [one[:3] for one in found] != wanted:
             sys.exit(f"found {found}, not {wanted}")
         # A client that resolves the name itself says it in `Host`.
         for _, where, port, name in found:
-            status = subprocess.run([lab, "exec", "shop-1", "curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", "--resolve",
-                                     f"{name}:{port}:{where[0]}", f"http://{name}:{port}/v1/servers"], capture_output=True, text=True).stdout
+            status = lab.exec("shop-1", "curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", "--resolve",
+                              f"{name}:{port}:{where[0]}", f"http://{name}:{port}/v1/servers", check=False).stdout
             if status != "200":
                 sys.exit(f"{name} answers {status} under the name by which it was found")
-        told = subprocess.run([lab, "exec", "shop-1", "curl", "-s", "http://10.77.1.2:7373/v1/servers"], capture_output=True, text=True).stdout
+        told = lab.exec("shop-1", "curl", "-s", "http://10.77.1.2:7373/v1/servers", check=False).stdout
         urls = sorted(url for server in json.loads(told)["servers"] for url in server["urls"])
         if urls != ["http://10.77.1.1:7373", "http://10.77.1.2:7373"]:
             sys.exit(f"shop-2 tells of {told}")
-        subprocess.run([lab, "stop", "shop-2"], check=True)
+        lab.run("stop", "shop-2")
         gone = browser.stdout.readline()
+        browser.kill()
         if not gone.startswith('gone "shop-2 '):
             sys.exit(f"after shop-2 has ended: {gone}")
         print("python-zeroconf: finds both servers, each names the other, and one that ends is taken back")
-    finally:
-        if browser:
-            browser.kill()
-        subprocess.run([lab, "down"], capture_output=True)
 
 
 if __name__ == "__main__":

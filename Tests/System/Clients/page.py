@@ -16,6 +16,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../Attacks"))
 from bed import Bed, Failed, expect, until
+from harness import free_port
 
 SALES = 100
 PAGE = """<!doctype html><meta charset="utf-8"><title>Till</title>
@@ -88,9 +89,10 @@ class Browser:
 def sell(bed):
     """Opens the page, and kills servers and the browser under it."""
     options = ["--http-loopback", "token", "--content-open", "true"]
-    first = bed.server("first", "shop", "--central", options=options + ["--http-urls", f"http://127.0.0.1:{bed.port + 1}"])
+    ports = free_port(), free_port()
+    first = bed.server("first", "shop", "--central", port=ports[0], options=options + ["--http-urls", f"http://127.0.0.1:{ports[0]}"])
     namespaces(first)
-    second = bed.server("second", "shop", seed=first.ports[0], options=options + ["--http-urls", f"http://127.0.0.1:{bed.port + 1}"])
+    second = bed.server("second", "shop", seed=first.ports[0], port=ports[1], options=options + ["--http-urls", f"http://127.0.0.1:{ports[1]}"])
     folder, secret = bed.scratch / "till", bed.scratch / "token"
     folder.mkdir()
     (folder / "index.html").write_text(PAGE.replace("SALES", str(SALES)))

@@ -13,13 +13,12 @@ import os
 import pathlib
 import shutil
 import signal
-import subprocess
 import sys
-import tempfile
 import time
 
-TOP = pathlib.Path(__file__).resolve().parents[3]
-BIN = TOP / ".build/debug"
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools"))
+from harness import Mesh, Sandbox
+
 # What changes files: names, links, sizes, bytes, and what makes them last.
 CALLS = [
     "rename", "renameat", "renameat2", "symlink", "symlinkat", "link", "linkat", "unlink", "unlinkat", "rmdir",
@@ -32,31 +31,17 @@ PATIENCE = 20
 KEPT = 3
 
 
-class Server:
-    def __init__(self, name, data, ports, seed=None):
-        self.name, self.data, self.ports, self.seed, self.process = name, data, ports, seed, None
+def start(server, *flags, under=()):
+    # In a process group of its own, for `kill`.
+    server.wrapper = ["setsid", *under]
+    server.start("--store-volatile", "--content-keep=2", *flags, wait=False)
 
-    def start(self, *wrapper):
-        seeds = ["--mesh-seeds", f"127.0.0.1:{self.seed}"] if self.seed else []
-        self.process = subprocess.Popen(
-            [*wrapper, BIN / "meshd", "--data", self.data, "--mesh-listen", f"127.0.0.1:{self.ports[0]}",
-             "--http-listen", f"127.0.0.1:{self.ports[1]}", "--store-volatile", "--discovery-enabled", "false",
-             "--content-keep", "2", *seeds],
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
 
-    def kill(self):
-        """Ends the server together with the strace that runs it."""
-        if self.process and self.process.poll() is None:
-            os.killpg(self.process.pid, signal.SIGKILL)
-            self.process.wait(20)
-
-    def stop(self):
-        if self.process and self.process.poll() is None:
-            self.process.send_signal(signal.SIGTERM)
-            self.process.wait(20)
-
-    def ctl(self, *words):
-        return subprocess.run([BIN / "meshctl", *map(str, words), "--data", self.data], capture_output=True, text=True)
+def kill(server):
+    """Ends the server together with the strace that runs it."""
+    if hasattr(server, "process") and server.process.poll() is None:
+        os.killpg(server.process.pid, signal.SIGKILL)
+        server.process.wait(20)
 
 
 def served(data):
@@ -105,33 +90,25 @@ def until(holds, seconds=PATIENCE):
 
 
 class Bed:
-    def __init__(self, scratch):
-        self.scratch = scratch
-        # Below the ports that the system deals out itself.
-        self.base = 10_000 + os.getpid() % 20_000
-        run = lambda *words: subprocess.run([BIN / "meshctl", *map(str, words)], check=True, capture_output=True)
-        run("mesh", "create", scratch / "keys", "--name", "killsteps", "--no-passphrase")
-        for name, more in (("centre", ["--central"]), ("b", [])):
-            run("ticket", "create", "--keys", scratch / "keys", "--site", f"site-{name}", "--node", name, "--out",
-                scratch / f"{name}.ticket", *more)
-            run("join", scratch / f"{name}.ticket", "--data", scratch / name)
-        self.centre = Server("centre", scratch / "centre", (self.base, self.base + 1))
-        self.victim = Server("b", scratch / "b", (self.base + 2, self.base + 3), self.base)
+    def __init__(self, sandbox):
+        self.scratch = scratch = sandbox.path
+        mesh = Mesh(sandbox)
+        self.centre, self.victim = mesh.join("centre", "site-centre", central=True), mesh.join("b", "site-b")
+        self.victim.stop_seconds = PATIENCE
+        self.seed = f"--mesh-seeds={self.centre.address}"
         self.folders = [scratch / f"release-{number}" for number in range(4)]
 
     def publish(self, number):
         write(self.folders[number], number)
         done = self.centre.ctl("content", "publish", "menu", self.folders[number], "--keys", self.scratch / "keys")
-        if done.returncode != 0:
-            sys.exit(done.stderr)
         return done.stdout.split()[-1]
 
     def prepare(self):
         """A server that serves the third of four releases and is off, while the centre has the fourth."""
-        self.centre.start()
-        until(lambda: self.centre.ctl("peers").returncode != 69)
+        start(self.centre)
+        until(lambda: self.centre.ctl("peers", check=False).returncode != 69)
         server = self.victim
-        server.start()
+        start(server, self.seed)
         for number in range(3):
             last = self.publish(number)
             if not until(lambda: release(server.data) == last):
@@ -145,23 +122,24 @@ class Bed:
         data = self.scratch / "victim"
         shutil.rmtree(data, ignore_errors=True)
         shutil.copytree(template, data, symlinks=True, ignore=lambda _, names: [n for n in names if n.endswith(".sock")])
-        server = self.victim = Server("b", data, (self.base + 2, self.base + 3), self.base)
-        server.start("strace", "-f", "-qq", "-o", os.devnull, "-e", f"trace={call}", "-e",
-                     f"inject={call}:signal=KILL:when={number}")
+        server = self.victim
+        server.data = data
+        start(server, self.seed, under=["strace", "-f", "-qq", "-o", os.devnull, "-e", f"trace={call}", "-e",
+                                        f"inject={call}:signal=KILL:when={number}"])
         died = until(lambda: server.process.poll() is not None or self.is_done(data), PATIENCE)
         died = died and server.process.poll() is not None
         if not died:
-            server.kill()
+            kill(server)
         step = f"{call} {number}"
         if not is_whole(data, self.folders):
             sys.exit(f"{step}: what is served is of no one release")
-        server.start()
+        start(server, self.seed)
         if not until(lambda: self.is_done(data)):
-            sys.exit(f"{step}: after it the last release is not reached: {server.ctl('content', 'status').stdout}")
+            sys.exit(f"{step}: after it the last release is not reached: {server.ctl('content', 'status', check=False).stdout}")
         if not is_same(self.folders[3], served(data)):
             sys.exit(f"{step}: the last release is not what was published")
-        until(lambda: server.ctl("peers").returncode != 69)
-        verified = server.ctl("content", "verify", "menu")
+        until(lambda: server.ctl("peers", check=False).returncode != 69)
+        verified = server.ctl("content", "verify", "menu", check=False)
         if verified.returncode != 0:
             sys.exit(f"{step}: what is served does not verify: {verified.stdout}{verified.stderr}")
         server.stop()
@@ -178,8 +156,8 @@ def main():
     every = parser.parse_args().sample
     steps, deaths = 0, 0
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with tempfile.TemporaryDirectory(prefix="mesh-killsteps-") as scratch:
-        bed = Bed(pathlib.Path(scratch))
+    with Sandbox() as sandbox:
+        bed = Bed(sandbox)
         try:
             template = bed.prepare()
             for call in CALLS:
@@ -190,8 +168,7 @@ def main():
                     number += every
                 print(f"{call}: killed {deaths - before} times", flush=True)
         finally:
-            bed.centre.stop()
-            bed.victim.kill()
+            kill(bed.victim)
     if deaths == 0:
         sys.exit("strace killed nobody: nothing was shown")
     print(f"ok: killed at {deaths} steps, {steps - deaths} runs to the end")

@@ -7,36 +7,23 @@ IPv4, and three faults that no server can mend but whose causes 'meshctl discove
 each took; exit 1 names what did not come to hold in its time.
 """
 import json
-import os
 import pathlib
 import signal
-import subprocess
 import sys
 import time
 
-TOP = pathlib.Path(__file__).resolve().parents[3]
-STATE = TOP / ".build/ladder-lab"
-ENV = dict(os.environ, LAB_DIR=str(STATE), LAB_PREFIX="hfl")
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools"))
+from harness import TOP, Lab
+
+lab = Lab("hfl", TOP / ".build/ladder-lab", timeout=120)
 # How long a server may take to use an interface or an address that came. A dead link ends after 5 s.
 BACK_SECONDS = 12
 # Nobody must have been heard for 45 s before multicast is said to be blocked.
 CAUSE_SECONDS = 90
 
 
-def lab(*words, check=True, **env):
-    run = subprocess.run([TOP / "cluster/lab", *words], env=dict(ENV, **env), capture_output=True, text=True,
-                         timeout=120)
-    if check and run.returncode != 0:
-        sys.exit(f"lab {' '.join(words)}: {run.stderr.strip()}")
-    return run
-
-
-def host(node, *words, check=True):
-    return lab("exec", node, *words, check=check)
-
-
 def view(node, command):
-    run = lab("exec", node, "meshctl", command, "-o", "json", check=False)
+    run = lab.ctl(node, command, "-o", "json")
     # Status 2 means that something is not well; the answer is there all the same.
     if run.returncode not in (0, 2):
         sys.exit(f"{node}: meshctl {command}: {run.stderr.strip()}")
@@ -58,11 +45,11 @@ def sees(node, others):
 
 def joined(node):
     """Whether a host has joined the IPv4 group of the beacons."""
-    return "239.255.73.74" in host(node, "ip", "maddr", "show", "dev", "eth0").stdout
+    return "239.255.73.74" in lab.exec(node, "ip", "maddr", "show", "dev", "eth0").stdout
 
 
 def all_see_all():
-    nodes = lab("nodes").stdout.split()
+    nodes = lab.nodes()
     return all(sees(node, [other for other in nodes if other != node]) for node in nodes)
 
 
@@ -74,25 +61,25 @@ def within(seconds, what, holds):
     began = time.monotonic()
     while not holds():
         if time.monotonic() - began > seconds:
-            for node in lab("nodes").stdout.split():
-                print(f"-- {node}", lab("exec", node, "meshctl", "peers", check=False).stdout,
-                      lab("exec", node, "meshctl", "discovery", check=False).stdout, sep="\n")
+            for node in lab.nodes():
+                print(f"-- {node}", lab.ctl(node, "peers").stdout,
+                      lab.ctl(node, "discovery").stdout, sep="\n")
             sys.exit(f"not within {seconds} s: {what}")
         time.sleep(0.2)
     print(f"  {time.monotonic() - began:5.1f} s  {what}", flush=True)
 
 
 def drop(node, *rules):
-    host(node, "nft", "add table inet fault")
+    lab.exec(node, "nft", "add table inet fault")
     for chain, rule in rules:
         hook = "{ type filter hook %sput priority 0; }" % chain
-        host(node, "nft", f"add chain inet fault {chain} {hook}")
-        host(node, "nft", f"add rule inet fault {chain} {rule} drop")
+        lab.exec(node, "nft", f"add chain inet fault {chain} {hook}")
+        lab.exec(node, "nft", f"add rule inet fault {chain} {rule} drop")
 
 
 def restart(node):
-    lab("stop", node)
-    lab("start", node)
+    lab.run("stop", node)
+    lab.run("start", node)
 
 
 def routed_multicast():
@@ -101,39 +88,38 @@ def routed_multicast():
     if not pathlib.Path("/proc/net/ip_mr_vif").exists():
         print("  left out: this machine's kernel does not route multicast", flush=True)
         return
-    lab("down", check=False)
-    lab("up", "2", "1", LAB_NO_SEEDS="1", LAB_MESHD_ARGS="MESH_DISCOVERY_TTL=4")
+    lab.up(2, 1, seeds=False, settings="MESH_DISCOVERY_TTL=4")
     time.sleep(3)
     if peers("s1-1").keys() - {"s1-1"}:
         sys.exit("sites found each other before anything was routed: this shows nothing")
-    lab("mroute", "on")
+    lab.run("mroute", "on")
     within(30, "two sites and the centre, no seeds: multicast is routed, all know all", all_see_all)
-    lab("mroute", "off")
+    lab.run("mroute", "off")
 
 
 def own_segment():
     """A site whose interfaces and addresses come and go."""
-    lab("down", check=False)
-    lab("up", "1", "4")
+    lab.down()
+    lab.up(1, 4)
     within(10, "four servers of one site and the centre: all know all", all_see_all)
     # With IPv6 it would be linked by that all the same.
-    host("s1-2", "sysctl", "-qw", "net.ipv6.conf.eth0.disable_ipv6=1")
-    host("s1-2", "ip", "link", "set", "eth0", "down")
+    lab.exec("s1-2", "sysctl", "-qw", "net.ipv6.conf.eth0.disable_ipv6=1")
+    lab.exec("s1-2", "ip", "link", "set", "eth0", "down")
     within(15, "s1-2 lost its interface: s1-1 knows", lambda: seen("s1-1", "s1-2").get("state") == "away")
-    host("s1-2", "ip", "link", "set", "eth0", "up")
+    lab.exec("s1-2", "ip", "link", "set", "eth0", "up")
     within(BACK_SECONDS, "s1-2 has its interface back: all of its site are known again",
            lambda: sees("s1-2", ["s1-1", "s1-3", "s1-4"]) and sees("s1-1", ["s1-2"]))
-    host("s1-2", "ip", "-4", "addr", "flush", "dev", "eth0")
-    host("s1-2", "ip", "addr", "add", "10.77.1.42/24", "dev", "eth0")
+    lab.exec("s1-2", "ip", "-4", "addr", "flush", "dev", "eth0")
+    lab.exec("s1-2", "ip", "addr", "add", "10.77.1.42/24", "dev", "eth0")
     within(BACK_SECONDS, "s1-2 has another address: s1-1 is linked with it there",
            lambda: "10.77.1.42" in (seen("s1-1", "s1-2").get("path") or ""))
-    host("s1-3", "ip", "-4", "addr", "flush", "dev", "eth0")
+    lab.exec("s1-3", "ip", "-4", "addr", "flush", "dev", "eth0")
     restart("s1-3")
     within(BACK_SECONDS, "s1-3 has no IPv4: it is found by IPv6",
            lambda: sees("s1-3", ["s1-1", "s1-4"]) and sees("s1-1", ["s1-3"]))
     within(1, "apps on s1-3 itself are served all the same",
-           lambda: host("s1-3", "curl", "-sf", "http://127.0.0.1:7373/v1/status", check=False).returncode == 0)
-    host("s1-3", "ip", "addr", "add", "10.77.1.43/24", "dev", "eth0")
+           lambda: lab.exec("s1-3", "curl", "-sf", "http://127.0.0.1:7373/v1/status", check=False).returncode == 0)
+    lab.exec("s1-3", "ip", "addr", "add", "10.77.1.43/24", "dev", "eth0")
     within(BACK_SECONDS, "s1-3 has IPv4 now: s1-2, which has nothing else, is linked with it, and hears its beacons",
            lambda: "10.77.1.43" in (seen("s1-2", "s1-3").get("path") or "") and joined("s1-3"))
 
@@ -144,8 +130,8 @@ def causes():
     restart("s1-4")
     drop("s1-3", ("in", "tcp dport 7374"), ("out", "tcp dport 7374"))
     restart("s1-3")
-    host("s1-2", "ip", "-4", "addr", "flush", "dev", "eth0")
-    host("s1-2", "ip", "addr", "add", "10.99.0.2/24", "dev", "eth0")
+    lab.exec("s1-2", "ip", "-4", "addr", "flush", "dev", "eth0")
+    lab.exec("s1-2", "ip", "addr", "add", "10.99.0.2/24", "dev", "eth0")
     within(CAUSE_SECONDS, "s1-2 is in another network: s1-1 says so",
            lambda: names("s1-1", "10.99.0.2", "interfaces_differ"))
     within(CAUSE_SECONDS, "s1-3 is behind a firewall: s1-1 says that it cannot be reached",
@@ -156,12 +142,10 @@ def causes():
 
 def main():
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
-    try:
+    with lab:
         for part in [routed_multicast, own_segment, causes]:
             print(part.__doc__, flush=True)
             part()
-    finally:
-        lab("down", check=False)
     print("ok: every rung carried, and what broke was named")
 
 
