@@ -1,85 +1,76 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the benchmarks in Python share: servers that they start and end, CPU and memory from /proc, clients of others."""
+"""What the benchmarks share: their servers, CPU and memory from /proc, and third-party clients."""
+
 import os
-import pathlib
 import re
 import shutil
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 import urllib.request
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
 
+from harness import TOP, Mesh, Sandbox, Server
 from harness.brokers import NATS_SERVER
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
-BIN = pathlib.Path(os.environ.get("BENCH_BIN", TOP / ".build/release"))
-TICK = os.sysconf("SC_CLK_TCK")
+BIN: Path = Path(os.environ.get("BENCH_BIN", TOP / ".build/release")).resolve()
+TICK: int = os.sysconf("SC_CLK_TCK")
+
+Process = subprocess.Popen[bytes]
 
 
-def cpu_seconds(pid):
+def cpu_seconds(pid: int) -> float:
     """User and system time of a process, all its threads together."""
-    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / TICK
 
 
-def memory_mib(pid, kind="VmRSS"):
+def memory_mib(pid: int, kind: str = "VmRSS") -> float:
     """What a process has resident; 'VmHWM' is the most that it ever had."""
-    return int(re.search(kind + r":\s+(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text()).group(1)) / 1024
+    return int(re.findall(kind + r":\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[0]) / 1024
 
 
-def median(values, digits=3):
+def median(values: Iterable[float], digits: int = 3) -> float:
     return round(statistics.median(values), digits)
 
 
-def say(text):
+def say(text: str) -> None:
     print(text, file=sys.stderr, flush=True)
 
 
-class Bed:
-    """A folder and processes that are gone when the bench ends, however it ends."""
+class Bed(Sandbox):
+    """A sandbox with a new mesh, for the programs in BENCH_BIN."""
 
-    def __init__(self, name):
-        self.folder = pathlib.Path(tempfile.mkdtemp(prefix=f"holdfast-{name}-", dir="/var/tmp"))
-        self.processes = []
+    def __init__(self) -> None:
+        super().__init__(BIN)
+        self.folder = self.path
+        self.mesh = Mesh(self, "bench")
+        self.servers: dict[str, Server] = {}
 
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        for process in self.processes:
-            if process.poll() is None:
-                process.terminate()
-        for process in self.processes:
-            try:
+    def __exit__(self, *_: object) -> None:
+        # A killed nginx would leave its workers running.
+        for process in self._processes:
+            process.terminate()
+        for process in self._processes:
+            with suppress(subprocess.TimeoutExpired):
                 process.wait(30)
-            except subprocess.TimeoutExpired:
-                process.kill()
-        shutil.rmtree(self.folder, ignore_errors=True)
+        super().__exit__()
 
-    def start(self, *words, log=None, **more):
-        sink = open(self.folder / log, "w") if log else subprocess.DEVNULL
-        process = subprocess.Popen([str(word) for word in words], stdout=sink, stderr=subprocess.STDOUT, **more)
-        self.processes.append(process)
-        return process
+    def start(self, program: str | Path, *arguments: object, log: str = os.devnull) -> Process:
+        """Start another program than meshd. A bare name is looked up in PATH."""
+        return self.spawn("/usr/bin/env", program, *arguments, log=self.folder / log)
 
-    def end(self, process):
+    def end(self, process: Process) -> None:
         process.terminate()
         process.wait(30)
-        self.processes.remove(process)
 
-    def meshctl(self, *words):
-        run = subprocess.run([str(BIN / "meshctl"), *map(str, words)], capture_output=True, text=True)
-        if run.returncode != 0:
-            sys.exit(f"meshctl {' '.join(map(str, words))}: {run.stderr}")
-        return run.stdout
+    def meshctl(self, *words: object) -> str:
+        return self.run("meshctl", *words, timeout=None).stdout
 
-    def mesh(self):
-        """A new mesh with its keys in the bed."""
-        self.meshctl("mesh", "create", self.folder / "keys", "--name", "bench")
-
-    def rows(self, count):
+    def rows(self, count: int) -> Path:
         """A table for 'meshctl import': records of 300 bytes, whose keys are their numbers."""
         path = self.folder / "rows.csv"
         with open(path, "w") as file:
@@ -88,21 +79,20 @@ class Bed:
                 file.write(f"{number:08d},{number:0270d}\n")
         return path
 
-    def join(self, name, site, *flags):
-        ticket = self.folder / f"{name}.ticket"
-        self.meshctl("ticket", "create", "--keys", self.folder / "keys", "--site", site, "--node", name, "--out", ticket, *flags)
-        self.meshctl("join", ticket, "--data", self.folder / name)
+    def join(self, name: str, site: str, central: bool = False) -> None:
+        self.servers[name] = self.mesh.join(name, site, central=central)
 
-    def meshd(self, name, http, mesh, *flags):
-        """Starts a server on loopback that others find by their seeds alone; returns once it answers."""
-        process = self.start(
-            BIN / "meshd", "--data", self.folder / name, "--discovery-enabled", "false", "--store-volatile",
-            "--http-listen", f"127.0.0.1:{http}", "--mesh-listen", f"127.0.0.1:{mesh}", *flags, log=f"{name}.log")
-        wait_for(f"http://127.0.0.1:{http}/healthz", process, self.folder / f"{name}.log")
-        return process
+    def meshd(self, name: str, http: int, mesh: int, *flags: object) -> Process:
+        """Start a server on these ports, and return once it answers."""
+        server = self.servers[name]
+        server.http_port, server.address = http, f"127.0.0.1:{mesh}"
+        server.start("--store-volatile", *flags, wait=False)
+        wait_for(f"http://127.0.0.1:{http}/healthz", server.process, server.log)
+        return server.process
 
 
-def wait_for(url, process, log):
+def wait_for(url: str, process: Process, log: Path) -> None:
+    """Polls faster than the harness does, because benchmarks time the start."""
     for _ in range(200):
         if process.poll() is not None:
             sys.exit(f"a server ended: {log.read_text()[-2000:]}")
@@ -114,14 +104,14 @@ def wait_for(url, process, log):
     sys.exit(f"nothing answers at {url}")
 
 
-def wrk(url, connections, seconds, script=None):
+def wrk(url: str, connections: int, seconds: int, script: Path | None = None) -> tuple[float, int]:
     """Requests a second by wrk, and how many there were."""
     words = ["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", *(["-s", str(script)] if script else []), url]
     text = subprocess.run(words, capture_output=True, text=True).stdout
     if "Non-2xx" in text or "Requests/sec" not in text:
         sys.exit(f"wrk {url}: {text}")
-    rate = float(re.search(r"Requests/sec:\s+([\d.]+)", text).group(1))
-    return rate, int(re.search(r"(\d+) requests in", text).group(1))
+    rate = float(re.findall(r"Requests/sec:\s+([\d.]+)", text)[0])
+    return rate, int(re.findall(r"(\d+) requests in", text)[0])
 
 
 PUTS = """
@@ -129,7 +119,8 @@ local n = 0
 local turn = "ROUND"
 function request()
   n = n + 1
-  return wrk.format("PUT", "/v1/records/rec/w" .. turn .. "-" .. n, {["Content-Type"] = "text/plain"}, string.rep("x", 300))
+  return wrk.format("PUT", "/v1/records/rec/w" .. turn .. "-" .. n,
+    {["Content-Type"] = "text/plain"}, string.rep("x", 300))
 end
 """
 
@@ -145,7 +136,7 @@ end
 """
 
 
-def increments(bed, server, base, flight, seconds, mark):
+def increments(bed: Bed, server: Process, base: str, flight: int, seconds: int, mark: str) -> tuple[float, float]:
     """Increments of 500 counters of the namespace 'count', each with a name: as puts."""
     script = bed.folder / "increment.lua"
     script.write_text(INCREMENTS.replace("ROUND", mark))
@@ -154,7 +145,9 @@ def increments(bed, server, base, flight, seconds, mark):
     return rate, 1000 * (cpu_seconds(server.pid) - before) / count
 
 
-def puts(bed, server, base, flight, seconds, mark, again=False):
+def puts(
+    bed: Bed, server: Process, base: str, flight: int, seconds: int, mark: str, again: bool = False
+) -> tuple[float, float]:
     """Writes of 300 bytes to the namespace 'rec', so many in flight: how many a second, and CPU milliseconds of each.
 
     With 'again' each has a name, and there are 500 keys: as increments are."""
@@ -169,11 +162,11 @@ def puts(bed, server, base, flight, seconds, mark, again=False):
     return rate, 1000 * (cpu_seconds(server.pid) - before) / count
 
 
-def have(program):
+def have(program: str) -> bool:
     return shutil.which(program) is not None
 
 
-def nats_server():
+def nats_server() -> Path | None:
     """A virtual environment with nats-py, the client for NATS_SERVER; None if either is missing."""
     venv = TOP / ".build/bench-venv"
     if not list(venv.glob("lib/*/site-packages/nats")):

@@ -90,7 +90,7 @@ def bytes_each(bed, name, records):
 
 
 def measure(bed, name, records, http, mesh):
-    bed.join(name, name, "--central")
+    bed.join(name, name, central=True)
     server = bed.meshd(name, http, mesh)
     bed.meshctl("namespace", "create", "rec", "--audience", "all", "--writers", "any", "--merge", "register",
                 "--keys", bed.folder / "keys", "--data", bed.folder / name)
@@ -112,8 +112,7 @@ def measure(bed, name, records, http, mesh):
 
 def main():
     load = os.getloadavg()[0]
-    with Bed("big") as bed:
-        bed.mesh()
+    with Bed() as bed:
         small = measure(bed, "small", RECORDS // 1000, 17475, 17476)
         say(json.dumps(small))
         big = measure(bed, "big", RECORDS, 17473, 17474)

@@ -47,9 +47,8 @@ def settle(count):
 
 def main():
     load = os.getloadavg()[0]
-    with Bed("commit") as bed:
-        bed.mesh()
-        bed.join("writer", "hq", "--central")
+    with Bed() as bed:
+        bed.join("writer", "hq", central=True)
         bed.join("first", "hq")
         bed.join("second", "hq")
         servers = {}

@@ -18,21 +18,13 @@ import sys
 import tempfile
 import time
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
-LAB = TOP / "cluster/lab"
+from benchbed import BIN
+from harness import TOP, Lab
+
 STATE = TOP / ".build/bench-lab"
-BIN = TOP / ".build/release"
 PREFIX = "hfb"
-ENV = dict(os.environ, LAB_DIR=str(STATE), LAB_PREFIX=PREFIX, LAB_BIN=str(BIN))
 MB = 1_000_000
-
-
-def lab(*words, **env):
-    return subprocess.run([LAB, *map(str, words)], env=dict(ENV, **env), capture_output=True, text=True)
-
-
-def meshctl(node, *words):
-    return lab("exec", node, "meshctl", *words)
+lab = Lab(PREFIX, STATE, BIN)
 
 
 def make_files(folder):
@@ -73,7 +65,7 @@ def wan_bytes():
 def publish(folder):
     """Until all nine servers of the sites serve the release: seconds since the centre has it, and WAN bytes."""
     before = wan_bytes()
-    run = meshctl("centre", "content", "publish", "bench", str(folder), "--keys", str(STATE / "keys"))
+    run = lab.ctl("centre", "content", "publish", "bench", str(folder), "--keys", str(STATE / "keys"))
     began = time.monotonic()
     if run.returncode != 0:
         sys.exit(f"publish: {run.stderr}")
@@ -81,7 +73,7 @@ def publish(folder):
     waiting = [f"s{s}-{n}" for s in (1, 2, 3) for n in (1, 2, 3)]
     while waiting:
         if time.monotonic() - began > 400:
-            sys.exit("not all servers have it: " + meshctl("centre", "content", "status").stdout)
+            sys.exit("not all servers have it: " + lab.ctl("centre", "content", "status").stdout)
         link = STATE / waiting[0] / "content/bench/active"
         if link.is_symlink() and os.readlink(link).endswith("/" + release):
             waiting.pop(0)
@@ -103,8 +95,8 @@ def equal(folder):
 def rollout(scratch):
     folder = scratch / "site"
     make_files(folder)
-    lab("up", "3", "3")
-    lab("wan", "shape", "--rtt", "40", "--rate", "20", "--sites-only")
+    lab.up(3, 3)
+    lab.run("wan", "shape", "--rtt", "40", "--rate", "20", "--sites-only")
     time.sleep(6)
     first = publish(folder)
     equal(folder)
@@ -112,7 +104,7 @@ def rollout(scratch):
     overwrite(folder)
     second = publish(folder)
     equal(folder)
-    lab("down")
+    lab.down()
     wire = 200 * MB * 1500 / 1448 * 8 / (20 * MB)
     return {
         "first_s": first[0], "first_ratio_to_wire": round(first[0] / wire, 2), "first_wan_to_sites_mb": first[1],
@@ -135,13 +127,13 @@ def transfer(scratch):
     folder.mkdir()
     for index in range(10):
         (folder / f"{index}.bin").write_bytes(random.Random(index).randbytes(50 * MB))
-    lab("up", "1", "2", LAB_NO_SEEDS="1")
+    lab.up(1, 2, seeds=False)
     time.sleep(3)
-    lab("stop", "s1-2")
-    meshctl("s1-1", "content", "publish", "lan", str(folder), "--keys", str(STATE / "keys"))
+    lab.run("stop", "s1-2")
+    lab.ctl("s1-1", "content", "publish", "lan", str(folder), "--keys", str(STATE / "keys"))
     log = STATE / "s1-2.log"
     began = time.time()
-    lab("start", "s1-2")
+    lab.run("start", "s1-2")
     while "A release is complete" not in log.read_text():
         if time.time() - began > 120:
             sys.exit("the LAN transfer did not end")
@@ -149,7 +141,7 @@ def transfer(scratch):
     ended = time.time()
     up = next(stamp(l) for l in log.read_text().splitlines() if "Link up" in l)
     peak = max(hwm("s1-1"), hwm("s1-2"))
-    lab("down")
+    lab.down()
     return round(500 / (ended - up), 1), peak
 
 
@@ -166,9 +158,9 @@ def serving(scratch):
         for index in range(20):
             file.write(random.Random(index).randbytes(50 * MB))
     (folder / "small.bin").write_bytes(random.Random(99).randbytes(4096))
-    lab("up", "1", "1", LAB_NO_SEEDS="1")
+    lab.up(1, 1, seeds=False)
     time.sleep(2)
-    meshctl("s1-1", "content", "publish", "serve", str(folder), "--keys", str(STATE / "keys"))
+    lab.ctl("s1-1", "content", "publish", "serve", str(folder), "--keys", str(STATE / "keys"))
     time.sleep(1)
     conf = scratch / "nginx.conf"
     conf.write_text(f"""daemon on; pid {scratch}/nginx.pid; error_log {scratch}/error.log; worker_processes 1; user root;
@@ -179,14 +171,14 @@ http {{ access_log off; sendfile on; tcp_nopush on; server {{ listen 127.0.0.1:8
     base = hwm("s1-1")
 
     def fetch(url):
-        out = lab("exec", "s1-1", "curl", "-s", "-o", "/dev/null", "-w", "%{speed_download} %{size_download}", url).stdout.split()
+        out = lab.exec("s1-1", "curl", "-s", "-o", "/dev/null", "-w", "%{speed_download} %{size_download}", url, check=False).stdout.split()
         if len(out) != 2 or int(out[1]) != 1000 * MB:
             sys.exit(f"{url}: {out}")
         return float(out[0])
 
     def pressed(url, what):
         """What wrk says of `what` a second."""
-        text = lab("exec", "s1-1", "wrk", "-t", "1", "-c", "4", "-d", "5s", url).stdout
+        text = lab.exec("s1-1", "wrk", "-t", "1", "-c", "4", "-d", "5s", url, check=False).stdout
         match = re.search(rf"{what}/sec:\s*([\d.]+)([KMG]?)", text)
         if not match:
             sys.exit(f"{url}: {text}")
@@ -202,7 +194,7 @@ http {{ access_log off; sendfile on; tcp_nopush on; server {{ listen 127.0.0.1:8
         small.append(pressed(f"{mesh}/small.bin", "Requests") / pressed(f"{nginx}/small.bin", "Requests"))
     grown = hwm("s1-1") - base
     subprocess.run(["nginx", "-c", str(conf), "-s", "stop"])
-    lab("down")
+    lab.down()
     one, other = statistics.median(ours), statistics.median(theirs)
     return {
         "serve_ratio_nginx": round(one / other, 2), "serve_mb_per_s": round(one / MB),
@@ -213,7 +205,7 @@ http {{ access_log off; sendfile on; tcp_nopush on; server {{ listen 127.0.0.1:8
 
 def main():
     only = sys.argv[1:] or ["chunk", "serve", "lan", "rollout"]
-    lab("down")
+    lab.down()
     scratch = pathlib.Path(tempfile.mkdtemp(dir=TOP / ".build"))
     result = {}
     try:
@@ -230,7 +222,7 @@ def main():
         result["load"] = os.getloadavg()[0]
         print(json.dumps(result))
     finally:
-        lab("down")
+        lab.down()
         shutil.rmtree(scratch, ignore_errors=True)
 
 

@@ -60,9 +60,8 @@ async def follow(bed, server):
 def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     load = os.getloadavg()[0]
-    with Bed("feeds") as bed:
-        bed.mesh()
-        bed.join("one", "hq", "--central")
+    with Bed() as bed:
+        bed.join("one", "hq", central=True)
         server = bed.meshd("one", PORT, PORT + 1)
         bed.meshctl("namespace", "create", "rec", "--audience", "all", "--writers", "any", "--merge", "register",
                     "--keys", bed.folder / "keys", "--data", bed.folder / "one")

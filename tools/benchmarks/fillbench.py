@@ -29,9 +29,8 @@ def held(port):
 
 def main():
     load = os.getloadavg()[0]
-    with Bed("fill") as bed:
-        bed.mesh()
-        bed.join("full", "hq", "--central")
+    with Bed() as bed:
+        bed.join("full", "hq", central=True)
         bed.join("empty", "hq")
         full = bed.meshd("full", 17473, 17474)
         bed.meshctl("namespace", "create", "rec", "--audience", "all", "--writers", "any", "--merge", "register",

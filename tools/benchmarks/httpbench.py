@@ -54,8 +54,7 @@ class Figures:
 
 
 def start_server(bed):
-    bed.mesh()
-    bed.join("one", "hq", "--central")
+    bed.join("one", "hq", central=True)
     server = bed.meshd("one", HTTP, MESH)
     for name in ["rec", "few", "count", *[f"rows{r}" for r in range(ROUNDS)]]:
         bed.meshctl("namespace", "create", name, "--audience", "all", "--writers", "any", "--merge",
@@ -182,7 +181,7 @@ def feed(figures):
 def main():
     load = os.getloadavg()
     figures = Figures()
-    with Bed("http") as bed:
+    with Bed() as bed:
         server = start_server(bed)
         other, venv = nginx(bed), nats_server()
         if not venv:

@@ -21,12 +21,12 @@ import sys
 import time
 
 from benchbed import BIN, TOP, median, nats_server, say
+from harness import Lab
 from harness.brokers import NATS_SERVER
 
-LAB = TOP / "cluster/lab"
 STATE = TOP / ".build/bench-mesh"
 PREFIX = "hfm"
-ENV = dict(os.environ, LAB_DIR=str(STATE), LAB_PREFIX=PREFIX, LAB_BIN=str(BIN))
+lab = Lab(PREFIX, STATE, BIN)
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "5"))
 SECONDS = int(os.environ.get("BENCH_SECONDS", "5"))
 CUTS = int(os.environ.get("BENCH_CUTS", "2"))
@@ -36,13 +36,6 @@ SAMPLES = 100
 NODES = ["centre"] + [f"s{site}-{number}" for site in (1, 2, 3) for number in (1, 2, 3)]
 WRITER, SAME, OTHER = "s1-1", "s1-2", "s2-1"
 libc = ctypes.CDLL(None, use_errno=True)
-
-
-def lab(*words):
-    run = subprocess.run([LAB, *words], env=ENV, capture_output=True, text=True)
-    if run.returncode != 0:
-        sys.exit(f"lab {' '.join(words)}: {run.stdout}{run.stderr}")
-    return run.stdout
 
 
 def address(node):
@@ -275,7 +268,7 @@ async def acknowledgements(system, figures):
 async def catch_up(system, figures, turn):
     await in_step(system)
     before = await system.count("centre")
-    lab("wan", "cut", "s1")
+    lab.run("wan", "cut", "s1")
     began = time.monotonic()
 
     async def write(node, worker):
@@ -284,7 +277,7 @@ async def catch_up(system, figures, turn):
     await asyncio.gather(*[write(node, worker) for node in (WRITER, "centre") for worker in range(32)])
     await asyncio.sleep(max(0, CUT_SECONDS - (time.monotonic() - began)))
     bytes_before = line_bytes()
-    lab("wan", "heal", "s1")
+    lab.run("wan", "heal", "s1")
     figures.setdefault("catchup_s", []).append(await in_step(system, before + 2 * CUT_RECORDS))
     there, back = (after - then for after, then in zip(line_bytes(), bytes_before))
     figures.setdefault("wan_bytes_to_site", []).append(there)
@@ -309,7 +302,7 @@ async def measure():
         say("nats-server is not to be had: left out")
         return figures
     for node in NODES:
-        lab("stop", node)
+        lab.run("stop", node)
     peer = Nats(venv)
     try:
         await peer.start()
@@ -325,14 +318,11 @@ def main():
     if os.geteuid() != 0:
         sys.exit("the lab's lines need root")
     load = os.getloadavg()[0]
-    subprocess.run([LAB, "down"], env=ENV, capture_output=True)
-    lab("up", "3", "3")
-    try:
-        lab("wan", "shape", "--rtt", "40", "--rate", "20", "--sites-only")
+    with lab:
+        lab.up(3, 3)
+        lab.run("wan", "shape", "--rtt", "40", "--rate", "20", "--sites-only")
         time.sleep(6)
         figures = asyncio.run(measure())
-    finally:
-        subprocess.run([LAB, "down"], env=ENV, capture_output=True)
     result = {name: median(values) for name, values in figures.items()}
     if "wan_bytes_to_site" in figures:
         result["wan_bytes_each_way"] = [statistics.median(figures["wan_bytes_to_site"]), statistics.median(figures["wan_bytes_from_site"])]

@@ -30,9 +30,8 @@ def metric(port, name):
 
 def main():
     load = os.getloadavg()[0]
-    with Bed("links") as bed:
-        bed.mesh()
-        bed.join("one", "hq", "--central")
+    with Bed() as bed:
+        bed.join("one", "hq", central=True)
         bed.join("crowd", "crowd")
         one = bed.meshd("one", 17473, 17474)
         time.sleep(5)

@@ -8,7 +8,6 @@ crosses the WAN as a site grows, and a site of thirty. The last line is one JSON
 """
 import json
 import os
-import pathlib
 import re
 import selectors
 import statistics
@@ -16,25 +15,17 @@ import subprocess
 import sys
 import time
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
-LAB = TOP / "cluster/lab"
+from benchbed import BIN, cpu_seconds
+from harness import TOP, Lab
+
 STATE = TOP / ".build/bench-lab"
 PREFIX = "hfb"
-ENV = dict(os.environ, LAB_DIR=str(STATE), LAB_PREFIX=PREFIX, LAB_BIN=str(TOP / ".build/release"))
-TICK = os.sysconf("SC_CLK_TCK")
 COLD_STARTS, KILLS, IDLE_SECONDS = 5, 5, 60
-
-
-def lab(*words, **env):
-    return subprocess.run([LAB, *words], env=dict(ENV, **env), capture_output=True, text=True)
-
-
-def meshctl(node, *words):
-    return lab("exec", node, "meshctl", *words)
+lab = Lab(PREFIX, STATE, BIN)
 
 
 def peers(node):
-    answer = meshctl(node, "peers", "-o", "json")
+    answer = lab.ctl(node, "peers", "-o", "json")
     return json.loads(answer.stdout)["peers"] if answer.returncode == 0 else []
 
 
@@ -44,8 +35,7 @@ class Holdfast:
         self.ids = {}
 
     def argv(self, host, _address):
-        return ["ip", "netns", "exec", f"{PREFIX}-{host}", "env", f"MESH_DATA={STATE / host}",
-                str(TOP / ".build/release/meshd")]
+        return ["ip", "netns", "exec", f"{PREFIX}-{host}", "env", f"MESH_DATA={STATE / host}", str(BIN / "meshd")]
 
     def parse(self, line):
         match = re.search(rb"NOTICE member ([0-9a-f]{8}) is (alive|away)", line)
@@ -128,11 +118,6 @@ def sent_bytes(host):
                               capture_output=True, text=True).stdout)
 
 
-def cpu_seconds(pid):
-    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / TICK
-
-
 def idle(members):
     members.until(lambda: False, 5)
     pids = {host: process.pid for host, process in members.processes.items()}
@@ -172,46 +157,46 @@ def measure(system, hosts):
 
 
 def site_of_three():
-    lab("up", "1", "3", LAB_NO_SEEDS="1")
+    lab.up(1, 3, seeds=False)
     rows = [line.split() for line in (STATE / "nodes").read_text().splitlines()]
     hosts = {row[0]: row[3] for row in rows if row[1] == "s1"}
     time.sleep(2)
     names = {peer["id"][:8]: peer["node"] for peer in peers("s1-1")}
     for node in [row[0] for row in rows]:
-        lab("stop", node)
+        lab.run("stop", node)
     ours = measure(Holdfast(names), hosts)
     serf = measure(Serf(), hosts)
-    lab("down")
+    lab.down()
     return ours, serf
 
 
 def gateway_takeover():
     """From a gateway's SIGKILL until what another server wrote after it is at the centre."""
     took = []
-    lab("up", "1", "3")
-    meshctl("centre", "namespace", "create", "notes", "--keys", str(STATE / "keys"), "--audience", "all", "--writers", "any", "--merge", "register")
+    lab.up(1, 3)
+    lab.ctl("centre", "namespace", "create", "notes", "--keys", str(STATE / "keys"), "--audience", "all", "--writers", "any", "--merge", "register")
     time.sleep(3)
     for run in range(KILLS):
-        gateway = json.loads(meshctl("s1-1", "status", "-o", "json").stdout)["gateway"]
+        gateway = json.loads(lab.ctl("s1-1", "status", "-o", "json").stdout)["gateway"]
         writer = next(n for n in ("s1-1", "s1-2", "s1-3") if n != gateway)
         began = time.monotonic()
-        lab("kill", gateway)
+        lab.run("kill", gateway)
         began = max(began, time.monotonic() - 0.2)
-        meshctl(writer, "put", "notes", f"after/{run}", "x")
-        while meshctl("centre", "get", "notes", f"after/{run}").returncode != 0:
+        lab.ctl(writer, "put", "notes", f"after/{run}", "x")
+        while lab.ctl("centre", "get", "notes", f"after/{run}").returncode != 0:
             if time.monotonic() - began > 60:
                 sys.exit("no other gateway within a minute")
         took.append(time.monotonic() - began)
-        lab("start", gateway)
+        lab.run("start", gateway)
         time.sleep(6)
-    lab("down")
+    lab.down()
     return round(statistics.median(took), 2), round(max(took), 2)
 
 
 def wan_bytes(servers):
     """What the WAN carries to and from a site while the centre writes 200 records and the site 200."""
-    lab("up", "1", str(servers))
-    meshctl("centre", "namespace", "create", "notes", "--keys", str(STATE / "keys"), "--audience", "all", "--writers", "any", "--merge", "register")
+    lab.up(1, servers)
+    lab.ctl("centre", "namespace", "create", "notes", "--keys", str(STATE / "keys"), "--audience", "all", "--writers", "any", "--merge", "register")
     time.sleep(8)
 
     def crossed():
@@ -225,15 +210,15 @@ def wan_bytes(servers):
         lines = "\n".join(json.dumps({"k": f"{name}/{i}", "v": "x" * 200}) for i in range(200))
         file = STATE / f"{name}.ndjson"
         file.write_text(lines + "\n")
-        meshctl(node, "import", "notes", str(file), "--key", "k")
+        lab.ctl(node, "import", "notes", str(file), "--key", "k")
     time.sleep(12)
     answer = crossed() - before
-    lab("down")
+    lab.down()
     return answer
 
 
 def thirty():
-    lab("up", "1", "30")
+    lab.up(1, 30)
     time.sleep(10)
     names = {peer["id"][:8]: peer["node"] for peer in peers("s1-1")}
     took = []
@@ -242,7 +227,7 @@ def thirty():
         others = [n for n in names.values() if n.startswith("s1-") and n != victim]
         offsets = {n: (STATE / f"{n}.log").stat().st_size for n in others}
         began = time.monotonic()
-        lab("kill", victim)
+        lab.run("kill", victim)
         waiting = set(others)
         while waiting and time.monotonic() - began < 60:
             for node in list(waiting):
@@ -252,17 +237,16 @@ def thirty():
                         waiting.discard(node)
             time.sleep(0.05)
         took.append(time.monotonic() - began)
-        lab("start", victim)
+        lab.run("start", victim)
         time.sleep(5)
     links = [sum(p["path"].startswith("lan ") for p in peers(n)) for n in ("s1-1", "s1-15", "s1-30")]
     complete = all(sum(p["state"] in ("alive", "self") for p in peers(n)) == 31 for n in ("s1-1", "s1-15", "s1-30"))
-    lab("down")
+    lab.down()
     return {"kill_known_all_s": [round(x, 1) for x in took], "links": links, "all_alive": complete}
 
 
 def main():
-    lab("down")
-    try:
+    with lab:
         ours, serf = site_of_three()
         print(json.dumps({"holdfast": ours, "serf": serf}, indent=1), flush=True)
         median, most = gateway_takeover()
@@ -275,8 +259,6 @@ def main():
             "wan_bytes_by_servers": wan, "site_of_30": thirty(), "load": os.getloadavg()[0],
         }
         print(json.dumps(result))
-    finally:
-        lab("down")
 
 
 main()

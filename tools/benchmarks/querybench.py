@@ -250,9 +250,8 @@ def insight(bed, server, local):
 def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     load = os.getloadavg()[0]
-    with Bed("query") as bed:
-        bed.mesh()
-        bed.join("one", SHOPS[0], "--central")
+    with Bed() as bed:
+        bed.join("one", SHOPS[0], central=True)
         server = bed.meshd("one", PORT, PORT + 1)
         os.sched_setaffinity(server.pid, {0})
         local = ["--data", bed.folder / "one"]
