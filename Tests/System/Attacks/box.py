@@ -6,12 +6,12 @@ import pty
 import stat
 import struct
 import subprocess
-import time
+import termios
 
 import nacl.pwhash
 import nacl.secret
 
-from bed import BIN, Server, expect, meshctl
+from bed import BIN, expect, meshctl, until
 
 
 def bits(path):
@@ -122,15 +122,17 @@ def typing(lines, *words):
     master, slave = pty.openpty()
     process = subprocess.Popen([BIN / "meshctl", *map(str, words)], stdout=slave, stderr=slave, stdin=slave)
     os.close(slave)
-    seen, lines = b"", list(lines)
+    seen, lines, answered = b"", list(lines), 0
     while True:
         try:
             part = os.read(master, 65536)
         except OSError:
             break
         seen += part
-        if seen.rstrip().endswith(b":") and lines:
-            time.sleep(0.2)
+        if seen[answered:].rstrip().endswith(b":") and lines:
+            # Turning the echo off discards what was typed before.
+            expect(until(lambda: not termios.tcgetattr(master)[3] & termios.ECHO), "the terminal shows the passphrase")
+            answered = len(seen)
             os.write(master, lines.pop(0).encode() + b"\n")
         if not part:
             break
@@ -143,10 +145,8 @@ def take_the_disk_out_of_a_box(bed):
     ticket = bed.ticket("till", "s1")
     vault = bed.scratch / "credentials"
     vault.mkdir(mode=0o700)
-    till = Server(bed, "till", "s1", (bed.port, bed.port + 1), under=["env", f"CREDENTIALS_DIRECTORY={vault}"])
-    bed.port += 2
+    till = bed.add("till", "s1", under=["env", f"CREDENTIALS_DIRECTORY={vault}"])
     bed.run("join", ticket, "--data", till.data)
-    bed.servers.append(till)
     names = ("node.key", "link.key", "mesh.secret")
     secrets = {name: (till.data / name).read_bytes() for name in names}
     for name in names:

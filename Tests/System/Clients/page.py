@@ -13,10 +13,10 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../Attacks"))
 from bed import Bed, Failed, expect, until
+from harness import free_port
 
 SALES = 100
 PAGE = """<!doctype html><meta charset="utf-8"><title>Till</title>
@@ -57,6 +57,7 @@ for (let number; (number = await note('next')) < SALES;) {
   unanswered = answer.kept ? unanswered + 1 : 0;
   // No server is there, so none refuses it yet.
   if (unanswered === 2) site.put('report', 'wrong', 'no object');
+  if (unanswered === 3) console.log('sales wait');
   await new Promise(done => setTimeout(done, 30));
 }
 while (await site.waiting() || shown.length !== -stock) await new Promise(done => setTimeout(done, 100));
@@ -74,10 +75,11 @@ def namespaces(server):
 
 class Browser:
     def __init__(self, bed, url):
+        self.log = bed.scratch / "chromium.log"
         self.process = subprocess.Popen(
             [shutil.which("chromium"), "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
-             "--remote-debugging-port=0", f"--user-data-dir={bed.scratch}/chromium", url],
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=bed.scratch, start_new_session=True)
+             "--enable-logging=stderr", "--remote-debugging-port=0", f"--user-data-dir={bed.scratch}/chromium", url],
+            stdout=subprocess.DEVNULL, stderr=self.log.open("wb"), cwd=bed.scratch, start_new_session=True)
 
     def kill(self):
         os.killpg(self.process.pid, signal.SIGKILL)
@@ -87,9 +89,10 @@ class Browser:
 def sell(bed):
     """Opens the page, and kills servers and the browser under it."""
     options = ["--http-loopback", "token", "--content-open", "true"]
-    first = bed.server("first", "shop", "--central", options=options + ["--http-urls", f"http://127.0.0.1:{bed.port + 1}"])
+    ports = free_port(), free_port()
+    first = bed.server("first", "shop", "--central", port=ports[0], options=options + ["--http-urls", f"http://127.0.0.1:{ports[0]}"])
     namespaces(first)
-    second = bed.server("second", "shop", seed=first.ports[0], options=options + ["--http-urls", f"http://127.0.0.1:{bed.port + 1}"])
+    second = bed.server("second", "shop", seed=first.ports[0], port=ports[1], options=options + ["--http-urls", f"http://127.0.0.1:{ports[1]}"])
     folder, secret = bed.scratch / "till", bed.scratch / "token"
     folder.mkdir()
     (folder / "index.html").write_text(PAGE.replace("SALES", str(SALES)))
@@ -120,7 +123,7 @@ def sell(bed):
         second.process.kill()
         second.process.wait()
         # Some sales are made that no server hears of, and wait in the browser.
-        time.sleep(4)
+        expect(until(lambda: b"sales wait" in browser.log.read_bytes()), "no sales wait in the browser")
         browser.kill()
         for server in (first, second):
             server.start()
