@@ -134,7 +134,7 @@ def transfer(scratch):
     log = STATE / "s1-2.log"
     began = time.time()
     lab.run("start", "s1-2")
-    while "A release is complete" not in log.read_text():
+    while "release_complete" not in log.read_text():
         if time.time() - began > 120:
             sys.exit("the LAN transfer did not end")
         time.sleep(0.02)

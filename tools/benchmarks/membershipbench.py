@@ -38,8 +38,8 @@ class Holdfast:
         return ["ip", "netns", "exec", f"{PREFIX}-{host}", "env", f"MESH_DATA={STATE / host}", str(BIN / "meshd")]
 
     def parse(self, line):
-        match = re.search(rb"NOTICE member ([0-9a-f]{8}) is (alive|away)", line)
-        name = match and self.names.get(match[1].decode())
+        match = re.search(rb"member_changed: (?:\S+/)?(\S+) is (alive|away)", line)
+        name = match and self.names.get(match[1].decode(), match[1].decode())
         return name and ("join" if match[2] == b"alive" else "fail", name)
 
 
@@ -222,8 +222,9 @@ def thirty():
     time.sleep(10)
     names = {peer["id"][:8]: peer["node"] for peer in peers("s1-1")}
     took = []
+    # The thirty joins have used up this minute's log lines about members.
+    time.sleep(61 - time.time() % 60)
     for victim in ("s1-7", "s1-13", "s1-29"):
-        ident = next(i for i, n in names.items() if n == victim)
         others = [n for n in names.values() if n.startswith("s1-") and n != victim]
         offsets = {n: (STATE / f"{n}.log").stat().st_size for n in others}
         began = time.monotonic()
@@ -233,9 +234,11 @@ def thirty():
             for node in list(waiting):
                 with open(STATE / f"{node}.log") as log:
                     log.seek(offsets[node])
-                    if f"member {ident} is away" in log.read():
+                    if re.search(rf"member_changed: (\S+/)?{victim} is away", log.read()):
                         waiting.discard(node)
             time.sleep(0.05)
+        if waiting:
+            sys.exit(f"{sorted(waiting)} did not report {victim} within a minute")
         took.append(time.monotonic() - began)
         lab.run("start", victim)
         time.sleep(5)
