@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Write data directories with a release's own programs, and record what that release serves from them.
 
-Usage: PYTHONPATH=tools:Tests/Compatibility python3 -m compat.fixture BUILD Tests/Compatibility/Releases/COMMIT
+compat.features calls this, and records the other kinds of data too.
 """
 
 import json
 import signal
-import sys
 import tarfile
 from pathlib import Path
 
@@ -104,7 +103,3 @@ def main(build: Path, output: Path) -> None:
         with tarfile.open(output / "data.tar.xz", "w:xz") as archive:
             for name in ("expected.json", "keys", "till.token", "centre", "shop", "sealed"):
                 archive.add(sandbox.path / name, name)
-
-
-if __name__ == "__main__":
-    main(*map(Path, sys.argv[1:]))

@@ -37,8 +37,8 @@ class Recording(Mesh):
         self.archive = archive
         self.central_flags: list[str] = []
 
-    def join(self, name: str, site: str = "hq", sealed: bool = False) -> Server:
-        server = RecordedServer(self.sandbox, super().join(name, site, sealed).name)
+    def join(self, name: str, site: str = "hq", sealed: bool = False, central: bool | None = None) -> Server:
+        server = RecordedServer(self.sandbox, super().join(name, site, sealed, central).name)
         if site == "hq":
             server.more_flags = self.central_flags
         return server
