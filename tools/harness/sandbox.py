@@ -54,7 +54,7 @@ class Sandbox:
     """Runs programs isolated from the user's contexts, settings and development meshes."""
 
     def __init__(self, programs: Path = BIN) -> None:
-        self.programs = programs
+        self.programs = programs.resolve()
         # /tmp may be a tmpfs, which meshd refuses.
         self.path = Path(tempfile.mkdtemp(prefix="holdfast-", dir="/var/tmp"))
         self.env = {name: value for name, value in os.environ.items() if not name.startswith("MESH_")}

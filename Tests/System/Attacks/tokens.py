@@ -212,6 +212,7 @@ def join_twice_with_one_ticket(bed):
     expect(until(lambda: "revoked" in late.ctl("peers").stdout), f"a box that joined with the revoked ticket says {late.ctl('peers').stdout}")
     for server in (till, thief, late):
         expect(until(lambda: not is_linked(server), 4), f"{server.site} is linked: {server.peers()}")
+    expect(not until(lambda: any(map(is_linked, (till, thief, late))), 4), "a revoked server links again")
 
 
 def is_linked(server):

@@ -5,7 +5,7 @@
 The page is published as content and opened at the first of two servers. It sells a hundred times, an order and a piece of stock in one, and
 shows all orders as they come. Meanwhile the server that it is from is killed, then the other one, then the browser too, while sales wait
 in it. Once all are back every sale must be there once, and the page must show all orders. A write that no server was there to refuse must stay
-with the page that was told that it is kept. Needs a debug build; API_BIN names another folder.
+with the page that was told that it is kept. Needs a debug build; HOLDFAST_BIN names another folder.
 """
 import json
 import os

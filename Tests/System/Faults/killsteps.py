@@ -167,6 +167,8 @@ def main():
                     steps, deaths = steps + 1, deaths + died
                     number += every
                 print(f"{call}: killed {deaths - before} times", flush=True)
+            bed.centre.stop_seconds = PATIENCE
+            bed.centre.stop()
         finally:
             kill(bed.victim)
     if deaths == 0:

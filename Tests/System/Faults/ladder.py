@@ -89,6 +89,7 @@ def routed_multicast():
         print("  left out: this machine's kernel does not route multicast", flush=True)
         return
     lab.up(2, 1, seeds=False, settings="MESH_DISCOVERY_TTL=4")
+    # Nothing signals that an announcement was lost, so only elapsed time shows that the sites stay apart.
     time.sleep(3)
     if peers("s1-1").keys() - {"s1-1"}:
         sys.exit("sites found each other before anything was routed: this shows nothing")

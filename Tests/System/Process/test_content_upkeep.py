@@ -274,9 +274,8 @@ class OldReleases(Content):
         script = 'mount -t tmpfs -o size=2m content "$0" && exec "$@"'
         if subprocess.run([*UNSHARE, "sh", "-c", script, disk, "true"], capture_output=True).returncode != 0:
             self.skipTest("needs a mount namespace")
-        command = [server.programs / "meshd", *server.flags, f"--content-directory={disk}", "--content-reserve=0"]
-        server.process = self.sandbox.spawn(*UNSHARE, "sh", "-c", script, disk, *command, *flags, log=server.log)
-        server.wait_for_log("meshd: ready")
+        server.wrapper = [*UNSHARE, "sh", "-c", script, str(disk)]
+        server.start(f"--content-directory={disk}", "--content-reserve=0", *flags)
 
     def test_old_releases_make_room_unless_that_would_not_help(self):
         servers = [self.centre, self.mesh.join("shop", "s1")]

@@ -19,6 +19,7 @@ import Testing
                 try Programs.ctl(centre, "check", "--fleet").output.contains("CRITICAL - s1 dark")
             })
         #expect(try Programs.ctl(centre, "put", "menu", "soup", "hot").code == 0)
+        // Reports are saved on a timer, and no route shows when that has run.
         sleep(6)
         centre.kill()
         try centre.start()

@@ -82,12 +82,17 @@ import Testing
                     seen.append(change["key"])
             site.urls.insert(0, "http://127.0.0.1:9")
             threading.Thread(target=follow, daemon=True).start()
-            time.sleep(1.5)
+            # The feed starts at the present, so it is open once a write appears in it.
+            markers = 0
+            while not seen:
+                markers += 1
+                site.ask("PUT", f"/v1/records/orders/marker{markers}", json={})
+                time.sleep(0.1)
             for number in range(3):
                 site.ask("PUT", f"/v1/records/orders/{number}", json={"soup": number})
-            while len(seen) < 3:
+            while "2" not in seen:
                 time.sleep(0.05)
-            print(seen, site.ask("GET", "/v1/records/orders/2").json())
+            print([key for key in seen if "marker" not in key], site.ask("GET", "/v1/records/orders/2").json())
             """
         let result = try Programs.run(
             "/usr/bin/python3", ["-c", try #require(program) + use, node.base])

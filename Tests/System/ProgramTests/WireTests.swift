@@ -148,7 +148,12 @@ import Testing
             try:
                 for _ in range(20000): s.sendall(sys.argv[1].encode())
             except OSError: pass
-            time.sleep(5)
+            # The server has read all that it will once it uses almost no processor time.
+            def ticks(): return sum(map(int, open("/proc/\(node.pid)/stat").read().split()[13:15]))
+            before = -100
+            while ticks() - before > 5:
+                before = ticks()
+                time.sleep(1)
             print([l.split()[1] for l in open("/proc/\(node.pid)/status") if l.startswith("VmHWM")][0])
             """
         let most = try Programs.run(

@@ -11,7 +11,7 @@ from pathlib import Path
 from harness import Sandbox, eventually, free_port
 
 USER, PASSWORD = "bridge", "correct horse"
-NATS_SERVER = Path(os.environ.get("NATS_SERVER", "/usr/sbin/nats-server"))
+NATS_SERVER = Path(os.environ.get("NATS_SERVER", "/usr/sbin/nats-server")).resolve()
 
 
 def nats_accepts(configuration: str) -> bool:

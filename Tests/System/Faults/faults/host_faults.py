@@ -190,10 +190,16 @@ def clock_ahead(it: Scene) -> Iterator[Proof]:
         responses = (host.fetch("/content/season/") for host in it.bed.hosts)
         return all(response is not None and response.body == b"current" for response in responses)
 
+    def has_scheduled_release() -> bool:
+        response = it.host.fetch("/v1/content", admin=True)
+        channels = response.json()["channels"] if response and response.status == 200 else []
+        seasons = (channel for channel in channels if channel["channel"] == "season")
+        return any(sum(one["is_here"] for one in season["releases"]) == 2 for season in seasons)
+
     publish("current")
     assert it.bed.wait(serves_current, 60), "the release before the scheduled one did not arrive"
     publish("future", time.strftime("--activate-at=%Y-%m-%dT06:00", time.localtime(time.time() + 90 * DAY)))
-    it.bed.idle(3)
+    assert it.bed.wait(has_scheduled_release, 60), "the scheduled release did not arrive"
     _set_clock(it.host, 400)
     yield lambda: _clock_is_off_by(it.host, 400)
     if not serves_current():
