@@ -7,13 +7,23 @@ import PackageDescription
 
 typealias Needs = [Target.Dependency]
 
-let settings: [SwiftSetting] = [
+// tools/build sets this in the release build. The tests then run on the programs that are packaged,
+// and need no build of their own.
+let isTestable: Bool = Context.environment["HOLDFAST_TESTABLE"] == "1"
+// A change of traits recompiles every module. This variable has the effect of the trait Postgres
+// and recompiles only meshd, so tools/build makes both packages from one build.
+let addsPostgres: Bool = Context.environment["HOLDFAST_POSTGRES"] == "1"
+
+let features: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
     .treatAllWarnings(as: .error),
 ]
+let settings: [SwiftSetting] = features + (isTestable ? [.unsafeFlags(["-enable-testing"])] : [])
+let unoptimised: [SwiftSetting] = isTestable ? [.unsafeFlags(["-Onone"])] : []
+let postgresDefine: [SwiftSetting] = addsPostgres ? [.define("Postgres")] : []
 
 /// Declares the targets in the subfolders of one folder.
 struct Layer {
@@ -29,17 +39,19 @@ struct Layer {
     }
 
     /// A program binds its symbols at the start, so their addresses are read-only (full RELRO).
-    func program(_ name: String, _ needs: Needs, defines: [String] = []) -> Target {
+    func program(_ name: String, _ needs: Needs, with more: [SwiftSetting] = []) -> Target {
         .executableTarget(
             name: name, dependencies: needs, path: "\(folder)/\(name)",
-            swiftSettings: settings + defines.map { .define($0) },
+            swiftSettings: settings + more,
             linkerSettings: [.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "now"])])
     }
 
-    func tests(_ name: String, _ needs: Needs, exclude: [String] = []) -> Target {
+    func tests(
+        _ name: String, _ needs: Needs, exclude: [String] = [], with more: [SwiftSetting] = []
+    ) -> Target {
         .testTarget(
             name: name, dependencies: needs, path: "\(folder)/\(name)", exclude: exclude,
-            swiftSettings: settings)
+            swiftSettings: settings + unoptimised + more)
     }
 
     func shim(_ name: String, links: [String] = []) -> Target {
@@ -64,7 +76,9 @@ let signals: Needs = [.product(name: "UnixSignals", package: "swift-service-life
 let ssl: Needs = [
     .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"]))
 ]
-let postgres: Needs = [.target(name: "MeshPostgres", condition: .when(traits: ["Postgres"]))]
+let postgres: Needs = [
+    .target(name: "MeshPostgres", condition: addsPostgres ? nil : .when(traits: ["Postgres"]))
+]
 
 // Each group of our own modules includes the one before it.
 let crypto: Needs = ["MeshCore", "MeshCrypto"]
@@ -138,9 +152,6 @@ let consoleAssets: [String] = [
     "format.js", "issues.js", "main.js", "page.js", "record.js", "session.js", "site.js", "sql.js",
     "summary.js", "topology.js", "values.js", "widgets.js",
 ]
-// A change of traits recompiles every module. This variable has the effect of the trait Postgres
-// and recompiles only meshd, so tools/build makes both packages from one build.
-let addsPostgres: Bool = Context.environment["HOLDFAST_POSTGRES"] == "1"
 
 let server = Layer(folder: "Sources/Server")
 targets += [
@@ -164,9 +175,7 @@ targets += [
         list(
             store, ["Mesh", "MeshHTTP", "MeshClient", "MeshSQLite", "MeshIdentity", "MeshSetup"],
             ["MeshTLS", "MeshProcess", "CDispatchGuard"],
-            addsPostgres ? ["MeshPostgres"] : postgres,
-            arguments, logging, signals, yaml, nio("Core")),
-        defines: addsPostgres ? ["Postgres"] : []),
+            postgres, arguments, logging, signals, yaml, nio("Core")), with: postgresDefine),
 ]
 
 let cli = Layer(folder: "Sources/CLI")
@@ -224,7 +233,9 @@ targets += [
     unit.tests("MeshContentTests", list(fixtures, ["MeshContent"])),
     unit.tests("MeshLinkTests", list(fixtures, ["MeshLink"]), exclude: ["Vectors"]),
     unit.tests("MeshStoreTests", list(fixtures, ["MeshSQLite", "MeshContentStore"])),
-    unit.tests("MeshRulesTests", list(fixtures, ["MeshSQLite", "MeshOracle"], postgres)),
+    unit.tests(
+        "MeshRulesTests", list(fixtures, ["MeshSQLite", "MeshOracle"], postgres),
+        with: postgresDefine),
     unit.tests("MeshEngineTests", list(fixtures, protocols, ["MeshEngine", "MeshHealth"])),
     unit.tests("MeshSimulatorTests", list(crypto, ["MeshOracle", "MeshSimulator"])),
     unit.tests(
