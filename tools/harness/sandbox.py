@@ -18,9 +18,9 @@ BIN: Path = Path(os.environ.get("HOLDFAST_BIN", TOP / ".build/debug")).resolve()
 T = TypeVar("T")
 
 # Below the kernel's ephemeral range, so an outgoing connection cannot take the port of a stopped server.
-# Suites that run at the same time have different slots, from 0 to 3, and share no port.
+# Suites that run at the same time have different slots, from 0 to 7, and share no port.
 _slot: str | None = os.environ.get("TEST_SLOT")
-_range: range = range(10_000, 20_000) if _slot is None else range(10_000 + int(_slot), 20_000, 4)
+_range: range = range(10_000, 30_000) if _slot is None else range(10_000 + int(_slot), 30_000, 8)
 _ports: list[int] = random.SystemRandom().sample(_range, len(_range))
 
 

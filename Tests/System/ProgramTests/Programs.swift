@@ -104,7 +104,8 @@ final class Scratch {
 /// They lie below those that the system deals out to whoever dials: one of these could be any
 /// client's the moment before a server binds it.
 enum Ports {
-    private static let range = 10_000..<32_000
+    /// The Python harness has the ports below these.
+    private static let range = 30_000..<32_000
     private static let last = Mutex(Int.random(in: range))
 
     /// The next port that is free for TCP and UDP, on every address.
