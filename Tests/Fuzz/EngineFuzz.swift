@@ -14,7 +14,7 @@ import MeshTrust
 ///
 /// The bytes choose what happens and in which order, so that a coverage-guided fuzzer finds its way
 /// through the machines. Nothing may trap, no limit may be broken, and time goes on.
-struct EngineScript: ~Copyable {
+struct EngineScript {
     private var script: ArraySlice<UInt8>
     private var engine: Engine
     private var now = Instant(nanoseconds: 0)

@@ -11,7 +11,10 @@ package import MeshTrust
 ///
 /// It owns no socket, clock, disk or chance of its own, so the same seed and the same inputs give
 /// the same effects: the real node and a simulator run this very code. One owner, never re-entered.
-package struct Engine: ~Copyable {
+///
+/// It is copyable only because checking a noncopyable type with this many fields takes the compiler
+/// three minutes.
+package struct Engine {
     /// With the current groups, as the certificates of `links` are.
     var own: Certificate
     var fleet = FleetState()

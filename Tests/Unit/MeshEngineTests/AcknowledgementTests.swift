@@ -55,7 +55,7 @@ extension [Effect] {
 
     private func want(
         _ level: AckLevel, _ number: UInt64 = 1, within: Duration = .seconds(1),
-        at bench: borrowing Bench
+        at bench: Bench
     ) -> Input {
         .acknowledge(
             Acknowledgements.Want(

@@ -30,7 +30,7 @@ import Testing
         return bench
     }
 
-    private func behind(_ bench: borrowing Bench) -> UInt64? {
+    private func behind(_ bench: Bench) -> UInt64? {
         bench.engine.allExchanges[peer.node]?.behind
     }
 

@@ -10,7 +10,7 @@ import MeshTesting
 import MeshTrust
 
 /// An engine with a hand on its inputs and an eye on its effects.
-struct Bench: ~Copyable {
+struct Bench {
     var engine: Engine
     var now = Instant(nanoseconds: 0)
     private var nextLink: UInt64 = 1

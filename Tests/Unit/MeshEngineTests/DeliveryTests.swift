@@ -30,7 +30,7 @@ import Testing
         Instant(nanoseconds: Int64(seconds) * 1_000_000_000)
     }
 
-    private func count(_ bench: borrowing Bench) -> UInt64? {
+    private func count(_ bench: Bench) -> UInt64? {
         bench.engine.unsent(now: bench.now).map { PendingRecords(sum: $0.values).count }
     }
 

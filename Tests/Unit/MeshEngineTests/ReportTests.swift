@@ -55,7 +55,7 @@ import Testing
         return .looked(holdings)
     }
 
-    private func standing(_ bench: borrowing Bench) -> ServerStanding {
+    private func standing(_ bench: Bench) -> ServerStanding {
         let node = neighbour.certificate.node
         return ServerStanding(
             name: "b", site: "s1", bench.engine.membership.member(node),

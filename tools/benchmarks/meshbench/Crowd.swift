@@ -40,7 +40,7 @@ final class Crowd: Sendable {
         let port: LinkPort
         var orders: OrderLog
 
-        init(engine: consuming Engine, port: LinkPort, orders: OrderLog) {
+        init(engine: Engine, port: LinkPort, orders: OrderLog) {
             self.orders = orders
             self.engine = engine
             self.port = port
