@@ -58,7 +58,8 @@ class Server(harness.Server):
 
     def start(self):
         self.start_locked()
-        if not until(lambda: self.http("GET", "/healthz")[0] == 200):
+        # The ports and the admin socket open in any order.
+        if not until(lambda: self.http("GET", "/healthz")[0] == 200 and (self.data / "admin.sock").exists()):
             raise Failed(f"{self.name} does not start: {self.log.read_text()[-600:]}")
         return self
 

@@ -15,6 +15,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools"))
 from harness import TOP, Lab
 
 TYPE = "_holdfast._tcp.local."
+STATE = TOP / ".build/find-lab"
 
 
 def browse():
@@ -38,10 +39,14 @@ def browse():
 
 
 def main():
-    with Lab("hffind", TOP / ".build/find-lab") as lab:
+    with Lab("hffind", STATE) as lab:
         lab.up("shop", 2, settings="MESH_HTTP_LISTEN=0.0.0.0:7373 MESH_HTTP_PLAINTEXT=true")
         browser = lab.spawn("shop-1", "/usr/bin/python3", __file__, "browse")
-        found = sorted(json.loads(browser.stdout.readline().split(" ", 1)[1]) for _ in range(2))
+        lines = [browser.stdout.readline() for _ in range(2)]
+        if not all(line.startswith("found ") for line in lines):
+            logs = "".join(f"{log.name}:\n{log.read_text()}" for log in STATE.glob("shop-*.log"))
+            sys.exit(f"the browser printed {lines} and has status {browser.poll()}\n{logs}")
+        found = sorted(json.loads(line.split(" ", 1)[1]) for line in lines)
         wanted = [["shop-1", ["10.77.1.1"], 7373], ["shop-2", ["10.77.1.2"], 7373]]
         if [one[:3] for one in found] != wanted:
             sys.exit(f"found {found}, not {wanted}")
