@@ -35,9 +35,8 @@ final class DatagramSocket: Sendable {
         descriptor = Mutex(opened)
         // What waits for the hardware address of a neighbour that is gone takes room from the rest.
         set(SOL_SOCKET, SO_SNDBUF, value: Self.bufferBytes)
-        if isShared {
-            for option in [SO_REUSEADDR, SO_REUSEPORT] { set(SOL_SOCKET, option, value: CInt(1)) }
-        }
+        // With SO_REUSEPORT, some kernels would give this socket multicast that only another has joined.
+        if isShared { set(SOL_SOCKET, SO_REUSEADDR, value: CInt(1)) }
         let isReady = family == .inet || set(CInt(IPPROTO_IPV6), IPV6_V6ONLY, value: CInt(1))
         guard isReady, address.withSockaddr({ bind(opened, $0, $1) }) == 0 else {
             let error = IOError(errnoCode: errno, reason: "bind \(address)")

@@ -20,14 +20,14 @@ def query(name):
     return bytes([0, 7, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]) + labels + bytes([0, 0, 12, 0, 1])
 
 
-def ask(source, names):
+def ask(source, names, seconds=1):
     """Send one-shot queries from an address. Return the reply's addresses and host name, if one arrives."""
     with socket.socket(type=socket.SOCK_DGRAM) as client:
         client.bind((source, 0))
         client.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton(source))
         for name in names:
             client.sendto(query(name), ("224.0.0.251", 5353))
-        if not select.select([client], [], [], 1)[0]:
+        if not select.select([client], [], [], seconds)[0]:
             return None
         reply = client.recv(9000)
     addresses = re.findall(rb"\0\x01\0\x01\0\0\0\x0a\0\x04(....)", reply, re.DOTALL)
@@ -51,9 +51,12 @@ def observe():
         # Queries for other services must not use up the budget of 20 replies per second.
         names = ["_printer._tcp.local"] * 30 + ["_holdfast._tcp.local"]
         found = {name: eventually(lambda a=a: ask(a[0], names), name, 20) for name, a in INTERFACES.items()}
+        # Each query has a new source port, by which the kernel may choose among sockets that share a port.
+        answers_all = all(ask("10.9.1.1", names[-1:], seconds=10) for _ in range(12))
         server.ctl("site", "certificate", "hq", "--host=10.9.1.1", "--keys=keys")
         check = sandbox.run("/usr/bin/openssl", "x509", "-in", "hq.crt", "-noout", "-checkhost", found["lan"][1])
-    print(json.dumps({"addresses": {name: one[0] for name, one in found.items()}, "certificate": check.stdout}))
+    addresses = {name: one[0] for name, one in found.items()}
+    print(json.dumps({"addresses": addresses, "certificate": check.stdout, "answers_all": answers_all}))
 
 
 class ServiceDiscovery(unittest.TestCase):
@@ -65,6 +68,7 @@ class ServiceDiscovery(unittest.TestCase):
         self.assertEqual(result.returncode, 0, result.stderr)
         observed = json.loads(result.stdout)
         self.assertEqual(observed["addresses"], INTERFACES)
+        self.assertTrue(observed["answers_all"])
         self.assertIn("does match", observed["certificate"])
 
 
