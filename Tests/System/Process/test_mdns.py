@@ -6,9 +6,11 @@ import os
 import re
 import select
 import socket
+import struct
 import subprocess
 import sys
 import unittest
+from pathlib import Path
 
 from harness import Mesh, Sandbox, eventually
 
@@ -20,11 +22,13 @@ def query(name):
     return bytes([0, 7, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]) + labels + bytes([0, 0, 12, 0, 1])
 
 
-def ask(source, names, seconds=1):
-    """Send one-shot queries from an address. Return the reply's addresses and host name, if one arrives."""
+def ask(interface, names, seconds=1):
+    """Send one-shot queries to an interface. Return the reply's addresses and host name, if one arrives."""
     with socket.socket(type=socket.SOCK_DGRAM) as client:
-        client.bind((source, 0))
-        client.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton(source))
+        client.bind((INTERFACES[interface][0], 0))
+        # The kernel delivers looped-back multicast by other code, so the queries enter through the cable's other end.
+        far_end = struct.pack("8xi", socket.if_nametoindex(f"{interface}-end"))
+        client.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, far_end)
         for name in names:
             client.sendto(query(name), ("224.0.0.251", 5353))
         if not select.select([client], [], [], seconds)[0]:
@@ -45,14 +49,17 @@ def observe():
         ]
         commands += [f"address add {one}/24 dev {name} label {name}{':1' * n}" for n, one in enumerate(addresses)]
     subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
+    Path("/proc/sys/net/ipv4/conf/all/accept_local").write_text("1")
+    for setting in Path("/proc/sys/net/ipv4/conf").glob("*/rp_filter"):
+        setting.write_text("0")
     with Sandbox() as sandbox:
         server = Mesh(sandbox).join("centre")
         server.start("--discovery-enabled=true", "--http-listen=0.0.0.0:7373", "--http-plaintext")
         # Queries for other services must not use up the budget of 20 replies per second.
         names = ["_printer._tcp.local"] * 30 + ["_holdfast._tcp.local"]
-        found = {name: eventually(lambda a=a: ask(a[0], names), name, 20) for name, a in INTERFACES.items()}
+        found = {name: eventually(lambda name=name: ask(name, names), name, 20) for name in INTERFACES}
         # Each query has a new source port, by which the kernel may choose among sockets that share a port.
-        answers_all = all(ask("10.9.1.1", names[-1:], seconds=10) for _ in range(12))
+        answers_all = all(ask("lan", names[-1:], seconds=10) for _ in range(12))
         server.ctl("site", "certificate", "hq", "--host=10.9.1.1", "--keys=keys")
         check = sandbox.run("/usr/bin/openssl", "x509", "-in", "hq.crt", "-noout", "-checkhost", found["lan"][1])
     addresses = {name: one[0] for name, one in found.items()}
