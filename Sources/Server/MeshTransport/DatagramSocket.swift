@@ -35,7 +35,7 @@ final class DatagramSocket: Sendable {
         descriptor = Mutex(opened)
         // What waits for the hardware address of a neighbour that is gone takes room from the rest.
         set(SOL_SOCKET, SO_SNDBUF, value: Self.bufferBytes)
-        // With SO_REUSEPORT, some kernels would give this socket multicast that only another has joined.
+        // With SO_REUSEPORT, some kernels would give this socket the multicast of another.
         if isShared { set(SOL_SOCKET, SO_REUSEADDR, value: CInt(1)) }
         let isReady = family == .inet || set(CInt(IPPROTO_IPV6), IPV6_V6ONLY, value: CInt(1))
         guard isReady, address.withSockaddr({ bind(opened, $0, $1) }) == 0 else {
