@@ -69,10 +69,16 @@ def slow_cpu(it: Scene) -> Iterator[Proof]:
                 ended.wait(debt())
                 process.send_signal(signal.SIGCONT)
 
+    def is_throttled() -> bool:
+        # An idle server needs less than its share, so it is given work until the limit applies.
+        if not stopped.is_set():
+            it.host.fetch("/content/kiosk/video.mp4")
+        return stopped.is_set() and thread.is_alive() and debt() < 10
+
     thread = threading.Thread(target=throttle, daemon=True)
     thread.start()
     try:
-        yield lambda: stopped.is_set() and thread.is_alive() and debt() < 10
+        yield is_throttled
     finally:
         ended.set()
         thread.join()
