@@ -58,8 +58,8 @@ class Server(harness.Server):
 
     def start(self):
         self.start_locked()
-        # The ports and the admin socket open in any order.
-        if not until(lambda: self.http("GET", "/healthz")[0] == 200 and (self.data / "admin.sock").exists()):
+        # The ports and the admin socket open in any order, and this line follows the last.
+        if not until(lambda: "meshd: ready" in self.log.read_text() and self.http("GET", "/healthz")[0] == 200):
             raise Failed(f"{self.name} does not start: {self.log.read_text()[-600:]}")
         return self
 

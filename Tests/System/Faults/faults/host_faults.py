@@ -71,7 +71,9 @@ def slow_cpu(it: Scene) -> Iterator[Proof]:
 
     def is_throttled() -> bool:
         # An idle server needs less than its share, so it is given work until the limit applies.
-        if not stopped.is_set():
+        for _ in range(200):
+            if stopped.is_set():
+                break
             it.host.fetch("/content/kiosk/video.mp4")
         return stopped.is_set() and thread.is_alive() and debt() < 10
 
