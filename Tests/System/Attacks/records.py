@@ -17,6 +17,7 @@ def write_an_entry_that_is_there(bed):
     for till in tills:
         expect(until(lambda: till.http("GET", path)[0] == 404 and b"receipts" in till.http("GET", "/v1/namespaces")[2]),
                "the namespace does not come")
+        till.wait_until_caught_up()
     centre.stop()
     for till in tills:
         till.stop()
