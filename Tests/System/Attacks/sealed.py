@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A server whose records are sealed is carried off, with its disk and its keys."""
+import contextlib
 import hashlib
 import os
 import shutil
@@ -9,6 +10,7 @@ from nacl.public import PrivateKey
 from nacl.signing import SigningKey
 
 from bed import expect, until
+from harness import find_bytes
 from peer import Closed, Identity, Link, Ticket
 from rotation import serves
 
@@ -22,7 +24,16 @@ def name_of(key):
 
 def holds(server, text):
     """Which files of a server hold a text."""
-    return [path.name for path in server.data.rglob("*") if path.is_file() and text in path.read_bytes()]
+    return [os.path.basename(path) for path in find_bytes(server.data, [text])]
+
+
+def notes(server):
+    """The bytes of a running server's notes, whose journal comes and goes."""
+    content = b""
+    for path in server.data.glob("mesh.sqlite-notes*"):
+        with contextlib.suppress(FileNotFoundError):
+            content += path.read_bytes()
+    return content
 
 
 def sealed(bed, ticket, centre):
@@ -72,7 +83,7 @@ def carry_a_sealed_server_off(bed):
     # A superseded one lies there too.
     expect(safe.http("PUT", "/v1/records/books/secret", SECRET + b" no more", TEXT)[0] == 200, "it cannot replace")
     expect(until(lambda: len(list((plain.data).glob("mesh.sqlite-notes*"))) > 0 and safe.peers() and b"deposit" in
-                 b"".join(one.read_bytes() for one in plain.data.glob("mesh.sqlite-notes*"))), "the neighbour keeps no key")
+                 notes(plain)), "the neighbour keeps no key")
     expect(holds(plain, SECRET), "the search finds nothing where it lies in the clear")
     expect(not holds(safe, SECRET), f"{holds(safe, SECRET)} holds it while the server runs")
     safe.stop()
@@ -163,7 +174,7 @@ def have_a_key_kept_that_is_not_ones_own(bed):
             link.send(48, os.urandom(32))
         expect(link.is_up(), "the link ended")
         link.close()
-    size = sum(path.stat().st_size for path in centre.data.glob("mesh.sqlite-notes*"))
+    size = len(notes(centre))
     expect(size < 400_000, f"{size} bytes are kept")
     link, key = Link(identity, till.ports[0]), os.urandom(32)
     link.send(48, key)

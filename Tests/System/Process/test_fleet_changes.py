@@ -7,7 +7,7 @@ import shutil
 import unittest
 from pathlib import Path
 
-from harness import Mesh, Sandbox, Server, eventually
+from harness import Mesh, Sandbox, Server, eventually, find_bytes
 from harness.sandbox import free_port
 
 OLD = os.environ.get("HOLDFAST_OLD_BIN")
@@ -70,7 +70,7 @@ class Fleet(unittest.TestCase):
         eventually(lambda: rows() == {"centre": "applied", **expected}, f"the seeds {expected}")
 
     def on_disk(self, server, text):
-        return any(text.encode() in path.read_bytes() for path in server.data.rglob("*") if path.is_file())
+        return bool(find_bytes(server.data, [text]))
 
     def assert_no_protocol_errors(self, *servers):
         for server in servers:
