@@ -162,7 +162,8 @@ class FailedDiskTests(unittest.TestCase):
                 # A digest that got a thread before they were all taken needs no write.
                 self.assertLessEqual({query.result().status for query in queries[1::2]}, {200, 503})
                 self.wait_until_unready("does not respond")
-                self.assertEqual(self.shop.http("POST", "/v1/sync", headers=self.operator).status, 202)
+                response = self.shop.http("POST", "/v1/sync", headers=self.operator)
+                self.assertEqual(response.status, 202, response.body)
                 self.assert_serves()
                 self.assert_refused(self.shop.admin("DELETE", "/v1/tokens/operator"), "does not respond")
 

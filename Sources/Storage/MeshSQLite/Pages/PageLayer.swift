@@ -226,12 +226,15 @@ private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
             out?.pointee = handle.index.region(Int(index), size: Int(size))
             return SQLITE_OK
         }
-        return handle.below { $0.xShmMap?($1, index, size, extends, out) } ?? SQLITE_IOERR
+        let code: Int32? = handle.below { $0.xShmMap?($1, index, size, extends, out) }
+        if index == 0, code == SQLITE_OK { handle.index.header = UnsafeRawPointer(out?.pointee) }
+        return code ?? SQLITE_IOERR
     }
     methods.pointee.xShmLock = { file, offset, count, flags in
         guard let handle = handle(file) else { return SQLITE_IOERR }
-        if let code = handle.index.lock(at: offset, flags: flags) { return code }
-        return handle.below { $0.xShmLock?($1, offset, count, flags) } ?? SQLITE_IOERR
+        return handle.index.lock(offset..<offset + count, flags: flags) {
+            handle.below { $0.xShmLock?($1, offset, count, flags) } ?? SQLITE_IOERR
+        }
     }
     methods.pointee.xShmBarrier = { file in
         _ = handle(file)?.below { methods, inner in

@@ -16,23 +16,47 @@ final class WALIndex {
     }
 
     private static let readMarkLocks: ClosedRange<Int32> = 4...7
+    private static let checkpointLock: Int32 = 1
+    /// The byte at which the marks of `readMarkLocks` begin.
+    private static let marksOffset: Int = 104
+    private static let unusedMark: UInt32 = .max
 
     let mode: Mode
+    /// The first region of the shared mapping, while it is mapped.
+    var header: UnsafeRawPointer?
+    /// Recovery holds the checkpoint lock too.
+    private var isCheckpointing: Bool = false
     private var regions: [UnsafeMutableRawPointer] = []
 
     init(_ mode: Mode) { self.mode = mode }
 
     deinit { unmap() }
 
-    /// The result of `xShmLock`, or nil to ask the layer below.
-    func lock(at offset: Int32, flags: Int32) -> Int32? {
-        switch mode {
-        case .shared: nil
-        case .unshared: SQLITE_OK
-        case .sharedReadOnly:
-            flags == SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE && Self.readMarkLocks.contains(offset)
-                ? SQLITE_BUSY : nil
+    /// Implements `xShmLock`. `below` passes the call to the layer below.
+    func lock(_ locks: Range<Int32>, flags: Int32, below: () -> Int32) -> Int32 {
+        if mode == .unshared { return SQLITE_OK }
+        let isExclusive: Bool = flags == SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE
+        if isExclusive, !mayLockExclusively(locks) { return SQLITE_BUSY }
+        let code: Int32 = below()
+        if code == SQLITE_OK, locks.contains(Self.checkpointLock) { isCheckpointing = isExclusive }
+        return code
+    }
+
+    /// A store can block while its mark is locked, so the writer moves a mark that readers do not
+    /// choose. A checkpoint and a restart of the log have to move them all.
+    private func mayLockExclusively(_ locks: Range<Int32>) -> Bool {
+        guard Self.readMarkLocks.contains(locks.lowerBound) else { return true }
+        if mode == .sharedReadOnly { return false }
+        return isCheckpointing || locks.count > 1 || locks.lowerBound != lockOfNewestMark
+    }
+
+    /// Readers choose the highest mark, and the last of equal ones.
+    private var lockOfNewestMark: Int32? {
+        guard let header else { return nil }
+        let marks: [(mark: UInt32, lock: Int32)] = Self.readMarkLocks.enumerated().map {
+            (header.load(fromByteOffset: Self.marksOffset + 4 * $0, as: UInt32.self), $1)
         }
+        return marks.filter { $0.mark != Self.unusedMark }.max { $0 < $1 }?.lock
     }
 
     /// A zeroed region of the copy in memory.
@@ -46,6 +70,7 @@ final class WALIndex {
     }
 
     func unmap() {
+        header = nil
         for region in exchange(&regions, with: []) { region.deallocate() }
     }
 }

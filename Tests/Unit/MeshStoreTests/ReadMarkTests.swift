@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshCore
+import MeshStore
+import MeshTesting
+import Testing
+
+@Suite struct ReadMarkTests {
+    private let menu = Scope("menu@all")!
+
+    /// On a frozen file system the writer blocks in the store to a mark, and keeps that mark locked.
+    @Test func `a commit leaves the newest read mark as it is`() async throws {
+        let mesh = try TestMesh()
+        let store = try await mesh.centre(["menu": .menu])
+        defer { store.close() }
+        // This stays open, because closing any descriptor of a file drops the locks of the process.
+        let index = try FileHandle(
+            forReadingFrom: URL(filePath: mesh.path(store.identity) + "-shm"))
+        func marks() throws -> [UInt32] {
+            try index.seek(toOffset: 104)
+            let bytes = try #require(try index.read(upToCount: 16))
+            return bytes.withUnsafeBytes { Array($0.bindMemory(to: UInt32.self)) }
+                .filter { $0 != .max }
+        }
+        for number in 0..<8 {
+            let newest = try #require(try marks().max())
+            try await store.put(menu, "k\(number)", "value")
+            store.settle()
+            let after = try marks()
+            #expect(after.contains(newest))
+            #expect(after.contains { $0 > newest })
+        }
+    }
+}
