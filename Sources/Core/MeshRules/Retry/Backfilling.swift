@@ -29,6 +29,16 @@ extension RecordTransaction {
         outcome.needsBackfill = true
     }
 
+    /// Gives up the gaps of a backup. This server may have closed them since, and would then cancel
+    /// the same duplicate again.
+    mutating func dropRestoredGaps() {
+        let count: Int = conclusion.historyGaps.ranges.count
+        guard input.isNewOrRestored, count > 0 else { return }
+        conclusion.counts.retriesUnverified += count
+        conclusion.historyGaps = HistoryGaps()
+        work.change(.mark(HistoryGaps.mark, conclusion.historyGaps.encoded))
+    }
+
     /// Looks for retries in the commits of an author's run that lie in a gap. None is stored.
     ///
     /// - Returns: Whether the run reached into a gap.
