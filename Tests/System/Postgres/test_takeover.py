@@ -69,6 +69,40 @@ class Takeover(StoreTest):
         proxy.reconnect()
         first.wait_for_log("waiting as a standby")
 
+    def test_content_and_health_follow_an_outage_and_a_takeover(self):
+        centre, first = self.serve(standbys=1)
+        shop, folder = self.shop(centre), self.sandbox.path / "web"
+        folder.mkdir()
+
+        def publish(server, text):
+            (folder / "index.html").write_text(text)
+            server.ctl("content", "publish", "web", folder, f"--keys={self.mesh.keys}")
+            eventually(lambda: page(shop) == text, f"the release '{text}'")
+
+        def page(server):
+            return server.http("GET", "/content/web/index.html").body.decode()
+
+        def verdicts(server):
+            commands = ("check --fleet", "check", "sites", "peers", "content status")
+            return {command: server.ctl(*command.split(), check=False).returncode == 0 for command in commands}
+
+        publish(first, "one")
+        eventually(lambda: all(verdicts(first).values()), "a healthy fleet")
+        self.database.stop()
+        try:
+            eventually(lambda: shop.ctl("check", check=False).returncode == 1, "the shop to miss the centre")
+            self.assertEqual([command for command, is_green in verdicts(first).items() if is_green], [])
+            self.assertEqual(page(shop), "one")
+        finally:
+            self.database.start()
+        holder = centre.holder()
+        eventually(lambda: all(verdicts(holder).values()), "the recovery")
+        holder.stop(signal.SIGKILL)
+        successor = centre.holder(besides=holder)
+        eventually(lambda: page(successor) == "one", "the successor to fetch the release from the shop")
+        publish(successor, "two")
+        eventually(lambda: all(verdicts(successor).values()) and all(verdicts(shop).values()), "a healthy fleet")
+
     def test_the_standby_gets_rotated_keys_and_escrowed_keys(self):
         centre = self.centre(standbys=1)
         first, second = centre.hosts

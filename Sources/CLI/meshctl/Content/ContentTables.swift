@@ -129,7 +129,7 @@ struct ContentStatus: AsyncParsableCommand {
             }
             for server in [channel.own] + others {
                 if let reason = server.reason {
-                    notes.append("! \(channel.channel) on \(server.node): \(reason)")
+                    notes.append("! \(channel.channel) on \(server.site)/\(server.node): \(reason)")
                 } else if let issue = server.issue {
                     notes.append("! \(issue.message)")
                 }
