@@ -8,6 +8,7 @@ import MeshRules
 import MeshSQLite
 import MeshStore
 import MeshTesting
+import MeshTrust
 import Testing
 
 @Suite struct RecoveryTests {
@@ -144,6 +145,20 @@ import Testing
         defer { storage.store.close() }
         #expect(isRebuilt && storage.journal.warnings.isEmpty)
         #expect(try storage.store.root(of: menu) == peer.root(of: menu))
+    }
+
+    @Test func `a certificate whose key column is corrupt is found again`() throws {
+        let certificate = peer.identity.certificate
+        let store = try mesh.store(identity)
+        try store.keep(certificate)
+        store.close()
+        var bytes = try Data(contentsOf: URL(filePath: mesh.path(identity)))
+        let key = certificate.node.array + Blake2b.hash(certificate.encoded).array
+        bytes[try #require(bytes.range(of: Data(key))).lowerBound] ^= 3
+        let (storage, isRebuilt) = try open(bytes)
+        defer { storage.store.close() }
+        #expect(isRebuilt)
+        #expect(try storage.store.certificates(of: certificate.node).count == 1)
     }
 
     /// What a server with no other source receives from `store`.

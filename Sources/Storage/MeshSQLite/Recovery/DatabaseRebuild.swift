@@ -52,7 +52,7 @@ struct DatabaseRebuild {
         let history = SchemaHistory.released
         try history.create(version: history.latest, in: db)
         let rows = try RowSalvage(
-            from: image, into: db, mesh: identity.root.meshID, seal: RowSeal(seal))
+            from: image, into: db, root: identity.root, seal: RowSeal(seal))
         if let text = try Meta.get(db, "schema"),
             let version = Int(String(decoding: text, as: UTF8.self))
         {

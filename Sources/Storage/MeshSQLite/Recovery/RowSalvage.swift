@@ -6,6 +6,7 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
+internal import MeshTrust
 
 /// Copies the verifiable rows of a corrupt database into an empty one.
 ///
@@ -13,7 +14,7 @@ internal import MeshStore
 /// B-tree needs to be intact. Indexes, digests and feed state are derived and are not copied.
 struct RowSalvage {
     private let db: Database
-    private let mesh: MeshID
+    private let root: RootDocument
     private let seal: RowSeal
     /// Records whose identity is intact but whose content is not. The identity still proves the
     /// other records of the same commit.
@@ -21,8 +22,8 @@ struct RowSalvage {
     /// Whether older versions of some pages were read.
     private(set) var usedFallback = false
 
-    init(from image: DatabaseImage, into db: Database, mesh: MeshID, seal: RowSeal) throws {
-        (self.db, self.mesh, self.seal) = (db, mesh, seal)
+    init(from image: DatabaseImage, into db: Database, root: RootDocument, seal: RowSeal) throws {
+        (self.db, self.root, self.seal) = (db, root, seal)
         // The first copy of a row wins, so the most reliable pages go first.
         var corrupt: [Int] = []
         for number in image.pageNumbers where try !image.isUnused(number) {
@@ -47,7 +48,7 @@ struct RowSalvage {
         case "iiiibbbbi": try copyCommit(row)
         case "iiibbbi": try copyLogHead(row)
         case "bbb" where Blake2b.hash(row.bytes(2)).array == row.bytes(1):
-            try insert(row.values, into: "certificate")
+            try copyCertificate(row)
         case "bb" where Blake2b.hash(row.bytes(1)).array == row.bytes(0):
             try insert(row.values, into: "revocation")
         case "rti" where Sums.name(row.int(0), row.bytes(1)) == row.bits(2):
@@ -68,9 +69,19 @@ struct RowSalvage {
         "rbbb": "loser", "rbbn": "loser", "rtbb": "idempotency",
     ]
 
+    /// The hash does not cover the column by which a certificate is looked up.
+    private func copyCertificate(_ row: RawRow) throws {
+        var values: [SQLValue] = row.values
+        // A certificate that this root document does not accept keeps its stored column.
+        let certificate: Certificate? = try? Certificate(
+            decoding: row.bytes(2), root: root, mayLack: [.goodKey, .approval])
+        if let certificate { values[0] = .fixed(certificate.node) }
+        try insert(values, into: "certificate")
+    }
+
     private mutating func copyRecord(_ row: RawRow) throws {
         let bytes = seal.opened(row.bytes(6))
-        let hash = Record.id(of: bytes, in: mesh)
+        let hash = Record.id(of: bytes, in: root.meshID)
         let log = LogKey(scope: row.int(1), author: row.int(2))
         func matchesChecksum(_ id: Digest) -> Bool {
             var place = RecordPlace(
