@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import GRDBSQLite
 internal import MeshCore
 internal import MeshOracle
 internal import MeshReplication
@@ -26,6 +27,21 @@ package enum SideFile: String, CaseIterable, Sendable {
     case wal, notes
 }
 
+extension SimulatedDisk {
+    /// Corrupts rows and gives their pages valid checksums, as faulty memory does.
+    fileprivate func corruptCommits() throws {
+        let file: String = path + "mesh.sqlite"
+        let code: Int32 = try PageLayer.withChecksums(file) {
+            var db: OpaquePointer?
+            defer { sqlite3_close_v2(db) }
+            sqlite3_open_v2(file, &db, SQLITE_OPEN_READWRITE, nil)
+            let statement: String = "UPDATE batch SET sum = sum + 1 WHERE first % 20 = 10"
+            return sqlite3_exec(db, statement, nil, nil, nil)
+        }
+        guard code == SQLITE_OK else { throw StoreError.database(code: code, message: file) }
+    }
+}
+
 /// Disks that still work, but not as they should.
 extension Simulation {
     func performOnDisk(_ action: Scenario.Action) {
@@ -33,6 +49,7 @@ extension Simulation {
         case .disk(let name, let fault): named(name)?.disk.set(fault)
         case .rot(let name, let key): if let node = named(name) { rot(node, key: key) }
         case .rotBeside(let name, let file): if let node = named(name) { rot(file, of: node) }
+        case .rotCommits(let name): if let node = named(name) { rotCommits(of: node) }
         case .scrub(let name): if let node = named(name) { scrub(node) }
         default: break
         }
@@ -61,6 +78,20 @@ extension Simulation {
             if file == .wal { noteRot(of: node, at: offset) }
         }
         if wasUp { start(node) }
+    }
+
+    /// One pass of the scrub must find every corrupt row.
+    private func rotCommits(of node: SimulatedNode) {
+        stop(node)
+        do {
+            try node.disk.corruptCommits()
+            noteRot(of: node, at: 0)
+            start(node)
+            scrub(node)
+            if try node.store?.scrubber.step(after: .beginning, limit: 10_000).found != 0 {
+                fail("the scrub of \(node.name) has missed corrupt commits")
+            }
+        } catch { fail("\(node.name): \(error)") }
     }
 
     private func noteRot(of node: SimulatedNode, at offset: Int) {

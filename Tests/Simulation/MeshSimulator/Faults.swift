@@ -32,7 +32,7 @@ extension Simulation {
             .leave:
             performOnMachine(action)
         case .visitors(let name, let count): if let node = named(name) { visit(node, count: count) }
-        case .disk, .rot, .rotBeside, .scrub: performOnDisk(action)
+        case .disk, .rot, .rotBeside, .rotCommits, .scrub: performOnDisk(action)
         case .lie(let name, let lie): if let node = named(name) { tell(lie, from: node) }
         case .define(let name, let namespace, let way):
             if let node = named(name) { define(namespace, Apps.definitions[way], at: node) }

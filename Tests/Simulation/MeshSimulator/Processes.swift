@@ -71,6 +71,7 @@ extension Simulation {
             post(node, .tick(wall: node.clock.wall))
         }
         watch(node)
+        if let fault = node.liveness.tick(node, among: nodes, at: now) { fail(fault) }
         schedule(after: random.jittered(.milliseconds(200), by: 0.1)) {
             self.tick(node, life: life)
         }
@@ -162,6 +163,7 @@ extension Simulation {
         while !node.inbox.isEmpty, node.isUp, failure == nil {
             let input = node.inbox.removeFirst()
             let effects = node.engine?.step(input, at: now) ?? []
+            if let fault = LivenessChecker.fault(of: node, after: input) { fail(fault) }
             report.steps += 1
             trace(UInt64(node.index) << 32 | UInt64(effects.count))
             for effect in effects where node.isUp { perform(node, effect) }

@@ -65,7 +65,7 @@ extension Simulation {
     func noteImpairment(by action: Scenario.Action) {
         switch action {
         case .clock(let name, _), .sleep(let name, _), .lie(let name, _), .copy(let name),
-            .rot(let name, _), .rotBeside(let name, _):
+            .rot(let name, _), .rotBeside(let name, _), .rotCommits(let name):
             if let node = node(name) { apps.oracle.impair(node.index) }
         default: break
         }

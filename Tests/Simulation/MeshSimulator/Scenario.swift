@@ -53,6 +53,8 @@ package struct Scenario: Sendable {
         case rot(String, key: String? = nil)
         /// A bit flips in a file beside the database.
         case rotBeside(String, SideFile)
+        /// Rows of commits are corrupt although their pages have valid checksums.
+        case rotCommits(String)
         /// So many further servers each write one key of `notes`, hand it to a node, and are off.
         case visitors(String, count: Int)
         /// The store looks through all that it holds.
@@ -205,6 +207,7 @@ package struct Scenario: Sendable {
             return DiskFault(rawValue: rest[1]).map { .disk(rest[0], $0) }
         case ("visitors", 2):
             return range(rest[1], most: 1000).map { .visitors(rest[0], count: $0.lowerBound) }
+        case ("rot", 2) where rest[1] == "commits": return .rotCommits(rest[0])
         case ("rot", 2):
             let file = SideFile(rawValue: rest[1])
             return file.map { .rotBeside(rest[0], $0) } ?? .rot(rest[0], key: rest[1])

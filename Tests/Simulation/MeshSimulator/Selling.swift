@@ -42,6 +42,12 @@ struct Sales {
     /// Something went for good that a site had written.
     mutating func spoil(_ site: String) { shops[site, default: Shop()].isSpoilt = true }
 
+    /// How many more were sold than can have come in. A later delivery hides that from `judge`.
+    func oversold(_ site: String) -> Int64 {
+        guard let shop = shops[site], !shop.isSpoilt else { return 0 }
+        return max(0, -(shop.sum + shop.unknown.added))
+    }
+
     /// What is wrong with what a server of a site shows; nil if nothing is.
     func judge(_ site: String, shows value: Int64) -> String? {
         guard let shop = shops[site], !shop.isSpoilt else { return nil }
@@ -78,7 +84,10 @@ extension Simulation {
             node, request,
             then: { result in
                 switch result {
-                case .success: self.apps.sales.answer(node.site, amount, isDone: true)
+                case .success:
+                    self.apps.sales.answer(node.site, amount, isDone: true)
+                    let excess: Int64 = self.apps.sales.oversold(node.site)
+                    if excess > 0 { self.fail("\(node.name) sold \(excess) that were not there") }
                 case .failure(.floor(let shortage)):
                     self.seek(node, shortage) { holder in
                         guard holder != nil, tries > 1 else {

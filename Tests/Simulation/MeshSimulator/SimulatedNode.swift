@@ -43,6 +43,7 @@ final class SimulatedNode {
     var opens = Instant(nanoseconds: 0)
     var lastGateway: NodeID?
     var absent: Set<NodeID> = []
+    var liveness = LivenessChecker()
     /// Who follows its feed.
     var follower = Apps.Follower()
     /// Another server of the same identity: this one's disk was copied from it.

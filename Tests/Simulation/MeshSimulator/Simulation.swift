@@ -99,7 +99,7 @@ package final class Simulation {
         } catch {
             failure = failure ?? "\(error)"
         }
-        report.diskHash = hashDisks()
+        report.diskHash = nodes.hashDisks()
         for node in nodes where failure != nil {
             for (name, bytes) in node.disk.contents { report.disks["\(node.name)-\(name)"] = bytes }
         }
@@ -127,18 +127,6 @@ package final class Simulation {
             node.ends = [:]
             node.disk.wipe()
         }
-    }
-
-    /// Of a WAL only the length counts: SQLite salts it from a generator that all threads share.
-    private func hashDisks() -> String {
-        var writer = WireWriter()
-        for node in nodes {
-            for (name, bytes) in node.disk.contents.sorted(by: { $0.key < $1.key }) {
-                writer.count(bytes.count)
-                if !name.hasSuffix("-wal") { writer.append(Blake2b.hash(bytes)) }
-            }
-        }
-        return Hex.encode(Blake2b.hash(writer.bytes).array.prefix(8))
     }
 
     /// Everything that the scenario has, then peace, and what the judge says.
@@ -297,7 +285,7 @@ package final class Simulation {
                 continue
             }
             if difference == nil,
-                members.allSatisfy({ unseen(by: $0) == nil })
+                members.allSatisfy({ members.unseen(by: $0) == nil })
             {
                 // What has lost its proof for good is written anew once all were in step.
                 let isDamaged = members.contains { (try? $0.store?.damageCount()) ?? 0 > 0 }
@@ -317,16 +305,31 @@ package final class Simulation {
         let what =
             try Apps.difference(members)
             ?? members.lazy.compactMap { node in
-                self.unseen(by: node).map { "\(node.name) does not see \($0.name) alive" }
+                self.members.unseen(by: node).map { "\(node.name) does not see \($0.name) alive" }
             }.first
         throw Failed(reason: "no agreement \(4 * rounds) rounds after the heal: \(what ?? "")")
     }
 
+}
+
+extension [SimulatedNode] {
+    /// Of a WAL only the length counts: SQLite salts it from a generator that all threads share.
+    fileprivate func hashDisks() -> String {
+        var writer = WireWriter()
+        for node in self {
+            for (name, bytes) in node.disk.contents.sorted(by: { $0.key < $1.key }) {
+                writer.count(bytes.count)
+                if !name.hasSuffix("-wal") { writer.append(Blake2b.hash(bytes)) }
+            }
+        }
+        return Hex.encode(Blake2b.hash(writer.bytes).array.prefix(8))
+    }
+
     /// A member that a node should take for alive and does not.
-    private func unseen(by node: SimulatedNode) -> SimulatedNode? {
+    fileprivate func unseen(by node: SimulatedNode) -> SimulatedNode? {
         let members = node.engine?.membership.members ?? []
         let alive = Set(members.filter { $0.state == .alive }.map(\.node))
-        return self.members.first { other in
+        return first { other in
             other !== node && !alive.contains(other.id)
                 && (other.site == node.site || node.site == "centre" || other.site == "centre")
         }

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Finds delays of one server that end before a run is judged, so that the oracle cannot see them.
+///
+/// Each method returns what is wrong, or nil.
+struct LivenessChecker {
+    /// This is about a minute.
+    private static let ghostTicksMax: Int = 300
+
+    /// For how many ticks the server has taken each dead neighbour for alive.
+    private var ghostTicks: [NodeID: Int] = [:]
+
+    /// No log may go on waiting for a record that the store has just taken.
+    static func fault(of node: SimulatedNode, after input: Input) -> String? {
+        guard case .ingested(_, let ticket, let outcome) = input, outcome.hasAdvanced else {
+            return nil
+        }
+        for entry in (node.engine?.waits.all ?? [:]).values {
+            if case .waits(.place(ticket.message.log, let sequence)) = entry.cause,
+                sequence <= outcome.frontier
+            {
+                return "\(node.name) still waits for a record that has arrived"
+            }
+        }
+        return nil
+    }
+
+    mutating func tick(_ node: SimulatedNode, among nodes: [SimulatedNode], at now: Instant)
+        -> String?
+    {
+        countGhosts(of: node, among: nodes)
+        if ghostTicks.values.contains(where: { $0 > Self.ghostTicksMax }) {
+            return "\(node.name) has taken a dead neighbour for alive for a minute"
+        }
+        // The pause for a held log starts at a second and doubles, so each try needs that time.
+        let isOvercounted: Bool = (node.engine?.waits.all ?? [:]).values.contains {
+            now.since($0.since) < .seconds((1 << (min($0.tries, 9) - 1)) - 1)
+        }
+        return isOvercounted ? "\(node.name) backs off for tries that it has not made" : nil
+    }
+
+    /// In a wide site a server relies on others to probe most of its neighbours.
+    private mutating func countGhosts(of node: SimulatedNode, among nodes: [SimulatedNode]) {
+        guard let membership = node.engine?.membership, !membership.isWide, !node.isPaused else {
+            return ghostTicks = [:]
+        }
+        let ghosts: [NodeID] = membership.members
+            .filter { $0.state == .alive && $0.site == node.site }.map(\.node)
+            .filter { id in !nodes.contains { $0.id == id && $0.isUp } }
+        ghostTicks = Dictionary(
+            uniqueKeysWithValues: ghosts.map { ($0, ghostTicks[$0, default: 0] + 1) })
+    }
+}
