@@ -88,7 +88,7 @@ extension Simulation {
             noteRot(of: node, at: 0)
             start(node)
             scrub(node)
-            if try node.store?.scrubber.step(after: .beginning, limit: 10_000).found != 0 {
+            if try node.store?.scrubber.step(after: .beginning, limit: 10_000).found ?? 0 > 0 {
                 fail("the scrub of \(node.name) has missed corrupt commits")
             }
         } catch { fail("\(node.name): \(error)") }

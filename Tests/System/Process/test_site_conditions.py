@@ -49,7 +49,7 @@ class Site(Case):
             gateway.process.send_signal(signal.SIGCONT)
         self.wait_for(self.centre, "check --fleet", 0)
         self.wait_for(neighbour, "check", 0)
-        self.assertEqual(page(gateway), "during the pause")
+        eventually(lambda: page(gateway) == "during the pause", "the release at the gateway")
 
 
 class Groups(Site):

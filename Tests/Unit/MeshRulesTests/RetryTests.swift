@@ -4,6 +4,7 @@ import MeshCore
 import MeshCrypto
 import MeshReplication
 import MeshRules
+import MeshSQLite
 import MeshStore
 import MeshTesting
 import MeshTrust
@@ -255,7 +256,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         #expect(shop.servers.allSatisfy { $0.statistics.counts.retriesUnverified == 0 })
     }
 
-    @Test func `is reported when a backup holds a gap`() async throws {
+    @Test func `is not looked for again in the gaps of a backup`() async throws {
         var shop = try await Shop()
         for server in [0, 1] {
             try await shop.sell(["both"] + keys("own\(server)-", 70), at: server)
@@ -263,16 +264,12 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         for server in [0, 1, 0] {
             #expect(try await shop.centre.reconcile(with: shop.servers[server]) != nil)
         }
+        #expect(shop.servers[1].historyGaps.count == 1)
         let identity = shop.servers[1].identity
         shop.servers[1].close()
+        try SQLiteRestore.endWriterGeneration(shop.mesh.path(identity))
         shop.servers[1] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
-        #expect(shop.servers[1].historyGaps.count == 1)
-        shop.servers[1].accessScopes.start(isNewOrRestored: true, isEmpty: false)
-        try await shop.sell(["later"], at: 0)
-        #expect(try await shop.centre.reconcile(with: shop.servers[0]) != nil)
-        #expect(try await shop.centre.reconcile(with: shop.servers[1]) != nil)
         #expect(shop.servers[1].historyGaps.isEmpty)
-        #expect(shop.servers[1].statistics.counts.retriesUnverified == 1)
     }
 
     @Test(arguments: [carts, stock])

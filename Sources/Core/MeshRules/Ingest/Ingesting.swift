@@ -71,7 +71,6 @@ extension RecordTransaction {
         // Of a former group, only the site's own writes still pass through, to the centre.
         if context.isWithdrawn(message.scope), !isOfOwnSite(outcome) { throw .wrongAudience }
         try refuseRevoked(message)
-        if input.isNewOrRestored { conclusion.dropRestoredGaps(in: &work) }
         let isBackfill: Bool = try examineGap(received, records, certificates: certificates)
         let head = work.head(message.log)
         if message.isRun, message.through <= head.frontier, !isOffer(message) {

@@ -17,7 +17,10 @@ extension RecordTransaction {
             run.contains(where: { $0.merge == .counter })
         else { return }
         let (after, through) = (outcome.before, work.head(log).frontier)
-        let seen: [UInt64] = received.examinedSequences(of: run)
+        // Not even the author sends a cell that a later one of the same commit supersedes.
+        let seen: [UInt64] = run.filter { !$0.records.isEmpty }.flatMap {
+            received.sender == .neighbour ? Array($0.commit.header.range) : $0.commit.sequences
+        }
         guard after + UInt64(seen.count { $0 > after && $0 <= through }) < through else { return }
         if conclusion.historyGaps.open(log, after: after, through: through) {
             conclusion.counts.retriesUnverified += 1
@@ -64,26 +67,5 @@ extension RecordTransaction {
         conclusion.historyGaps = gaps
         work.change(.mark(HistoryGaps.mark, gaps.encoded))
         return true
-    }
-}
-
-extension ReceivedCommits {
-    /// Not even the author sends a cell that a later one of the same commit supersedes.
-    fileprivate func examinedSequences(of run: [Admitted]) -> [UInt64] {
-        run.filter { !$0.records.isEmpty }.flatMap {
-            sender == .neighbour ? Array($0.commit.header.range) : $0.commit.sequences
-        }
-    }
-}
-
-extension Conclusion {
-    /// Gives up the gaps of a backup. The server may have closed them since, and would then cancel
-    /// the same duplicate again.
-    mutating func dropRestoredGaps(in work: inout Workspace) {
-        let count: Int = historyGaps.ranges.count
-        guard count > 0 else { return }
-        counts.retriesUnverified += count
-        historyGaps = HistoryGaps()
-        work.change(.mark(HistoryGaps.mark, historyGaps.encoded))
     }
 }

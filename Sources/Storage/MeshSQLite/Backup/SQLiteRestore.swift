@@ -43,7 +43,11 @@ package enum SQLiteRestore {
     /// - Throws: also if this program does not support the schema.
     package static func endWriterGeneration(_ path: String) throws {
         try SchemaProbe.check(path)
-        try open(path) { try Meta.remove($0, "epoch") }
+        try open(path) { db in
+            try Meta.remove(db, "epoch")
+            // The original may have closed them, and a duplicate must not be cancelled twice.
+            try Meta.remove(db, "mark/" + HistoryGaps.mark)
+        }
     }
 
     /// Makes the server distrust the tokens and policies in a database until a peer confirms them.
