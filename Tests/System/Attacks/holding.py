@@ -53,6 +53,12 @@ def say_that_others_hold_a_write(bed):
         status, _, body = till.http("PUT", f"/v1/records/notes/a?ack={ack}&wait=1s", b"2", TEXT)
         return status, json.loads(body)["durable_on"]
 
+    def unmet(ack, *others):
+        """A word that misses the wait is ignored, so callers repeat this. No attempt may count another holder."""
+        status, holders = put(ack)
+        expect(status == 202 and holders in (["s1/till"], ["s1/till", *others]), f"ack={ack} gives {status} {holders}")
+        return holders
+
     def word(holder, commit, signer, log, through):
         body = holder + log + bytes(8) + through + commit
         return body + signer.sign(labelled(b"MESH1 holding", thief.mesh, body)).signature
@@ -61,26 +67,22 @@ def say_that_others_hold_a_write(bed):
     link.reply = lambda log, through, commit, whose: [word(thief.id, commit, thief.node, log, through)]
     expect(until(lambda: put("site:2")[0] == 200), "an honest word does not count")
     # What it counts for is in its certificate.
-    expect(put("central") == (202, ["s1/till", "s1/enemy"]), f"it passes for the centre: {put('central')}")
+    expect(until(lambda: "s1/enemy" in unmet("central", "s1/enemy")), "it is not asked")
     expect(put("site:3")[0] == 202, "it counts twice")
     # In the centre's name.
     link.reply = lambda log, through, commit, whose: [word(centre_name, commit, thief.node, log, through)]
     before = counted(till, "holding_forged")
-    status, holders = put("central")
-    expect(status == 202 and holders == ["s1/till"], f"a word that the centre did not sign counts: {status} {holders}")
-    expect(counted(till, "holding_forged") > before, "it was not seen")
+    expect(until(lambda: unmet("central") and counted(till, "holding_forged") > before), "it was not seen")
     expect(link.wanted >= 4, "it was not asked")
     # Three such, and the link is closed.
-    put("central")
-    put("central")
-    expect(until(lambda: link.error == "closed"), "the link stands")
+    expect(until(lambda: unmet("central") and link.error == "closed"), "the link stands")
+    expect(counted(till, "holding_forged") == before + 3, "the link was not closed for the third forgery")
     # Of something else in that place.
     link = Neighbour(thief, till.ports[0])
     link.ends = {}
     link.attend()
     link.reply = lambda log, through, commit, whose: [word(thief.id, bytes(32), thief.node, log, through)]
-    expect(put("site:2") == (202, ["s1/till"]), "a word about another commit counts")
-    expect(until(lambda: counted(till, "holding_other") > 0), "it was not seen")
+    expect(until(lambda: unmet("site:2") and counted(till, "holding_other") > 0), "it was not seen")
     link.close()
 
 
