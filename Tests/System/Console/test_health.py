@@ -141,6 +141,12 @@ class Health(ConsoleTest):
         kitchen = self.shop[2]
         publish(self.centre, "board", {"index.html": "Monday"})
         eventually(lambda: kitchen.http("GET", "/content/board/").body == b"Monday", "the first release")
+
+        def is_reported():
+            channels = {one["channel"]: one for one in self.centre.admin("GET", "/v1/content").json()["channels"]}
+            return any(one["node"] == "kitchen" and one.get("active") for one in channels["board"]["servers"])
+
+        eventually(is_reported, "the centre to learn that the kitchen serves it")
         kitchen.stop(signal.SIGKILL)
         publish(self.centre, "board", {"index.html": "Tuesday"}, "--stage=site:soho")
         self.open(self.centre, self.operator)
