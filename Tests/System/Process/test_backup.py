@@ -253,7 +253,7 @@ class OneServer(Fixture):
         changed = fill(server, "small", 20, 20)
         wait_for_checkpoint(server)
         self.assertRaises(http.client.IncompleteRead, response.read)
-        self.assertIn("the disk is full", server.log.read_text())
+        server.wait_for_log("the disk is full")
         self.assertEqual(menu(server), self.values | changed)
         self.download(server)
         self.assertEqual(server.stop(), 0)

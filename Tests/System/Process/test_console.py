@@ -111,6 +111,7 @@ class Console(unittest.TestCase):
             self.centre.http("PUT", f"/v1/records/menu/audit-{number}", b"1", self.callers["actor"])
         self.centre.http("PUT", "/v1/records/menu/audit-refused", b"1", self.callers["actor"] | {"If-Match": "*"})
         self.centre.http("PUT", "/v1/records/menu/audit-app", b"1", self.callers["app"])
+        self.centre.wait_for_log("operator_action: PUT /v1/records/menu/audit-39 ")
         logged = re.findall(r"operator_action: PUT /v1/records/menu/audit-(\w+) by=(\S+)", self.centre.log.read_text())
         self.assertEqual(logged, [(str(number), "token/actor") for number in range(40)])
         newest = self.get("/v1/events", "viewer").json()["events"][0]

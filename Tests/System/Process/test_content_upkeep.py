@@ -369,7 +369,7 @@ class Clocks(Content):
         self.schedule([gateway, neighbour], minutes=-1)
         for server in (gateway, neighbour):
             self.await_status(server, active="1.4")
-            self.assertTrue(self.is_blamed(server))
+            eventually(lambda server=server: self.is_blamed(server), f"the alarm of {server.name}")
 
     def test_an_early_activation_is_undone_also_after_a_restart(self):
         self.start(self.centre, "+0")
@@ -383,4 +383,4 @@ class Clocks(Content):
             self.set_clock(self.centre, "+0")
             self.await_status(self.centre, active="1.2", target="1.4")
             self.assertEqual(self.get(self.centre, "").body, b"today")
-            self.assertIn("release_early", self.centre.log.read_text())
+            self.centre.wait_for_log("release_early")

@@ -93,6 +93,9 @@ class ErasingKeys(Fleet):
         for server in (self.shop, self.centre):
             self.await_bytes(server, needles)
         self.await_bytes(self.shop, ["alice-value-0", "alice-deleted-value"])
+        # A record's bytes are in the files before its commit ends, and an erasure needs a committed match.
+        for path in ("register/alice-key", "fields/alice-profile", "counter/alice-points", "log/bob-order"):
+            eventually(lambda path=path: status(self.centre, f"{path}?site=s1") == 200, f"{path} at the centre")
 
         self.submit("register", "alice-key", "alice-deleted")
         self.submit("fields", "alice-profile")
@@ -245,7 +248,7 @@ class AbsentServers(Fleet):
         self.await_states(erasure, {"hq/centre": "done", "s1/shop": "backup_remains"})
         old_backup.unlink()
         self.centre.ctl("erasures", erasure, "--wait=60")
-        self.assertEqual(status(self.centre, "orders/grace/1?site=s1"), 200)
+        eventually(lambda: status(self.centre, "orders/grace/1?site=s1") == 200, "the order that was not erased")
         self.assert_gone([self.centre, self.shop], ["frank"])
 
         self.shop.stop()
@@ -282,6 +285,7 @@ class WrongClocks(Fleet):
         self.link(self.shop)
         put(self.shop, "visits/heidi", "heidi-second")
         self.await_bytes(self.centre, ["heidi-second", "heidi-live"])
+        eventually(lambda: status(self.centre, "visits/heidi?site=s1") == 200, "the centre's commit")
         self.erase("visits", "--prefix=heidi", "--yes", "--wait=60")
         self.assert_gone([self.centre, self.shop], ["heidi"])
 

@@ -108,6 +108,7 @@ class Groups(Fleet):
         self.centre.ctl("group", "add", "north", "s1")
         self.receives(shop, "offers/first")
         self.serves(shop, b"spring")
+        self.serves(other, b"spring")
         self.serves(shop, b"regional", "mixed")
         self.put(shop, "offers/from-shop")
         self.receives(other, "offers/from-shop")
@@ -248,7 +249,8 @@ class Groups(Fleet):
 
         eventually(converged, "both operators' changes")
         self.centre.ctl("keys", "rotate", "enrol", "--confirm=test")
-        shop.wait_for_log("meshd: ready", count=2)
+        for server in (self.centre, shop):
+            server.wait_for_log("meshd: ready", count=2)
         eventually(converged, "the changes after the rotation")
         stale = self.centre.ctl("group", "add", "north", "s1", "--keys=copy", check=False)
         self.assertIn("retired key", stale.stderr)
