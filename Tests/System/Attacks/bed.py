@@ -108,6 +108,12 @@ class Server(harness.Server):
     def state(self, name):
         return sorted(peer["state"] for peer in self.peers() if peer["node"] == name)
 
+    def wait_for_certificate(self, other):
+        """A link is shown before the peer's certificate is stored, and meshctl reads the stored ones."""
+        identity = next(peer["id"] for peer in other.peers() if peer["state"] == "self").encode()
+        stored = until(lambda: identity in self.admin("GET", "/v1/certificates")[2])
+        expect(stored, f"{self.name} does not store the certificate of {other.name}")
+
 
 class Bed:
     def __init__(self):

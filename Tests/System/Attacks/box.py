@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Another user of the box, and a box that is taken apart."""
+import contextlib
 import os
 import pathlib
 import pty
@@ -23,8 +24,10 @@ def read_the_files_of_a_server(bed):
     centre = bed.server("centre", "hq", "--central")
     centre.http("GET", "/healthz")
     for path in sorted(centre.data.iterdir()):
-        if stat.S_ISREG(os.lstat(path).st_mode):
-            expect(bits(path) & 0o077 == 0, f"{path.name} is made with mode {bits(path):o}")
+        # The journal of the notes comes and goes while the server runs.
+        with contextlib.suppress(FileNotFoundError):
+            mode = os.lstat(path).st_mode
+            expect(not stat.S_ISREG(mode) or mode & 0o077 == 0, f"{path.name} is made with mode {stat.S_IMODE(mode):o}")
     centre.stop()
     for name in ("mesh.sqlite", "mesh.sqlite-ballast", "certificate"):
         os.chmod(centre.data / name, 0o666)

@@ -9,7 +9,7 @@ import threading
 import urllib.parse
 
 from bed import expect, until
-from harness import free_port
+from harness import eventually, free_port
 from web import namespace, token
 
 CHROMIUM = shutil.which("chromium")
@@ -75,9 +75,13 @@ class Home:
             [CHROMIUM, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
              f"--user-data-dir={bed.scratch}/chromium-{name}", "--remote-debugging-port=0", url],
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=bed.scratch, start_new_session=True)
-        until(lambda: "end" in self.reports.get(name, {}), seconds)
-        os.killpg(browser.pid, signal.SIGKILL)
-        browser.wait()
+        try:
+            # The page's time begins when Chromium has started, which it shows by writing this file.
+            eventually((bed.scratch / f"chromium-{name}/DevToolsActivePort").exists, "Chromium to start")
+            until(lambda: "end" in self.reports.get(name, {}), seconds)
+        finally:
+            os.killpg(browser.pid, signal.SIGKILL)
+            browser.wait()
         return self.reports.get(name, {})
 
 

@@ -139,6 +139,7 @@ def forge_a_ticket_of_a_known_serial(bed):
     honest, bed.keys = bed.keys, stolen
     thief = bed.server("thief", "s2", seed=centre.ports[0])
     expect(until(lambda: centre.state("thief") == ["alive"]), "the thief is no member")
+    centre.wait_for_certificate(thief)
     minted = (stolen / "tickets").read_text().splitlines()[-1].split()
     bed.keys = honest
     # Under one serial the note has the honest ticket's hash, and the thief's certificate another.

@@ -67,6 +67,13 @@ def ask(identity, port, name, source="127.0.0.1"):
         return None, b""
 
 
+def ask_until_told(*asked):
+    """Of two links with one identity a server keeps the newer, so the box's own call can end a thief's before the answer."""
+    answers = []
+    until(lambda: answers.append(ask(*asked)) or answers[-1][0])
+    return answers[-1]
+
+
 def carry_a_sealed_server_off(bed):
     """Its disk tells nothing, a copy of it gets no key from afar, nor does a thief who has its keys; a neighbour unlocks it."""
     centre = bed.server("centre", "hq", "--central")
@@ -80,6 +87,8 @@ def carry_a_sealed_server_off(bed):
     put = safe.http("PUT", "/v1/records/books/secret", SECRET, TEXT)
     expect(until(lambda: safe.http("PUT", "/v1/records/books/secret", SECRET, TEXT)[0] in (200, 201)), f"it cannot write: {put}")
     expect(until(lambda: plain.http("GET", "/v1/records/books/secret")[2] == SECRET), "its neighbour does not get it")
+    # The revocation at the end is refused if the centre holds none of the box's writes.
+    expect(until(lambda: centre.http("GET", "/v1/records/books/secret")[2] == SECRET), "the centre does not get it")
     # A superseded one lies there too.
     expect(safe.http("PUT", "/v1/records/books/secret", SECRET + b" no more", TEXT)[0] == 200, "it cannot replace")
     expect(until(lambda: len(list((plain.data).glob("mesh.sqlite-notes*"))) > 0 and safe.peers() and b"deposit" in
@@ -118,10 +127,9 @@ def carry_a_sealed_server_off(bed):
     done = centre.ctl("unlock", "s1/safe", "--confirm", "safe")
     expect(done.returncode == 0, done.stderr)
     expect(until(lambda: safe.http("GET", "/v1/records/books/secret")[2] == SECRET + b" no more", 40), "it stays locked")
-    # The word held once. The box is linked under the same name, so the thief's link may end first: he asks until he is told.
-    answers = []
-    until(lambda: answers.append(ask(thief, centre.ports[0], name)) or answers[-1][0], 20)
-    expect(answers[-1] == (56, b"\2"), f"the word holds for a second time, or nobody answers: message {answers[-1][0]}")
+    # The word held once.
+    answer = ask_until_told(thief, centre.ports[0], name)
+    expect(answer == (56, b"\2"), f"the word holds for a second time, or nobody answers: message {answer[0]}")
     safe.stop()
     done = centre.ctl("revoke", "s1/safe", "--keys", bed.keys, "--confirm", "safe")
     expect(done.returncode == 0, done.stderr)
@@ -138,14 +146,14 @@ def copy_a_sealed_server_and_ask_first(bed):
     name = bytes.fromhex((safe.data / "sealed").read_text().strip())
     thief = as_the_box(safe, ticket)
     safe.stop()
-    expect(ask(thief, centre.ports[0], name, "127.0.0.77") == (56, b"\2"), "the copy gets the key")
+    expect(ask_until_told(thief, centre.ports[0], name, "127.0.0.77") == (56, b"\2"), "the copy gets the key")
     locked = safe.start_locked()
     expect(until(lambda: centre.ctl("peers").stdout.count("s1/safe is locked") == 2), "not both callers are shown")
     done = centre.ctl("unlock", "s1/safe", "--confirm", "safe")
     expect(done.returncode != 0 and "--from" in done.stderr, done.stdout + done.stderr)
     done = centre.ctl("unlock", "s1/safe", "--from", "127.0.0.1", "--confirm", "safe")
     expect(done.returncode == 0, done.stderr)
-    expect(ask(thief, centre.ports[0], name, "127.0.0.77") == (56, b"\2"), "the copy gets the key by the word for the other")
+    expect(ask_until_told(thief, centre.ports[0], name, "127.0.0.77") == (56, b"\2"), "the copy gets the key by the word for the other")
     expect(until(lambda: safe.http("GET", "/healthz")[0] == 200, 60) and locked.poll() is None, "the box gets no key")
 
 

@@ -43,6 +43,8 @@ def make_a_token_for_other_servers(bed):
     """Boxes of two sites write tokens that allow everything, for the centre's site: one stands in it, and is not of the centre."""
     centre = bed.server("centre", "hq", "--central")
     desk = bed.server("desk", "hq", seed=centre.ports[0])
+    # Until then the desk accepts a token that it knows, but answers 503 to one that it does not.
+    desk.wait_until_caught_up()
 
     def write(site):
         """The secret of a token that a box of a site has written, by the article SiteRecords."""
@@ -193,6 +195,7 @@ def join_twice_with_one_ticket(bed):
     expect(until(lambda: "joined with the ticket of s1/till" in centre.ctl("peers").stdout), "the centre does not say so")
     expect(until(lambda: "joined with the ticket of s1/till" in thief.ctl("peers").stdout), "the second does not say so")
     # The copy can be revoked by its identity, and the till stays.
+    centre.wait_for_certificate(thief)
     ids = {peer["id"] for peer in thief.peers() if peer["state"] == "self"}
     done = centre.ctl("revoke", ids.pop(), "--keys", bed.keys, "--erase", "--keep-ticket", "--confirm", "till")
     expect(done.returncode == 0, done.stderr)
@@ -200,6 +203,8 @@ def join_twice_with_one_ticket(bed):
     centre.stop()
     centre.start()
     expect(until(lambda: "alive" in centre.state("till")), f"after a restart the centre sees {centre.state('till')}")
+    # Until a server knows of its revocation it dials, and shows each link as alive until the centre has closed it.
+    thief.wait_for_log("This server was revoked")
     # A server that knows of its revocation does not dial, so only elapsed time shows that it stays away.
     time.sleep(4)
     expect("alive" in centre.state("till"), f"the till does not stay: {centre.state('till')}")
@@ -211,6 +216,7 @@ def join_twice_with_one_ticket(bed):
     # It can learn this only by dialling the centre.
     expect(until(lambda: "revoked" in late.ctl("peers").stdout), f"a box that joined with the revoked ticket says {late.ctl('peers').stdout}")
     for server in (till, thief, late):
+        server.wait_for_log("This server was revoked")
         expect(until(lambda: not is_linked(server), 4), f"{server.site} is linked: {server.peers()}")
     expect(not until(lambda: any(map(is_linked, (till, thief, late))), 4), "a revoked server links again")
 
@@ -229,6 +235,7 @@ def join_with_a_ticket_that_was_cancelled(bed):
     till = bed.server("till", "s1", seed=centre.ports[0])
     bed.ticket("spare", "s1")
     expect(until(lambda: alive(centre, "till")), "the till does not link")
+    centre.wait_for_certificate(till)
     asked = ("--keys", bed.keys, "--data", centre.data)
     listed = {line.split()[1]: line.split() for line in meshctl("ticket", "list", *asked, "--no-headers").stdout.splitlines()}
     expect(listed["s1/spare"][3] == "unused" and listed["s1/till"][3] == "used", f"{listed}")

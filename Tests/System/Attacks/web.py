@@ -6,7 +6,7 @@ import socket
 import threading
 import time
 
-from bed import expect, until
+from bed import PATIENCE, expect, until
 from harness import free_port
 
 TEXT = {"Content-Type": "text/plain"}
@@ -183,7 +183,8 @@ def withhold_bodies(bed):
     answers = b""
     left = {line: head.encode() + b" " * 3_800_000 for line in lines}
     end, most = time.monotonic() + 8, before
-    while left and time.monotonic() < end:
+    # A slow server may not have read enough to refuse a body when the 8 s are over, or when the kernel has taken all.
+    while (left and time.monotonic() < end) or (b"Retry-After" not in answers and time.monotonic() < end + PATIENCE):
         for line in list(left):
             try:
                 left[line] = left[line][line.send(left[line][:262_144]):]
@@ -196,11 +197,11 @@ def withhold_bodies(bed):
         most = max(most, rss_mib(centre))
         status = centre.http("PUT", "/v1/records/notes/a", b"1", TEXT | app)[0]
         expect(status in (200, 201), f"an app with a token is answered {status}")
-    for line in lines:
-        try:
-            answers += line.recv(65_536)
-        except OSError:
-            pass
+        for line in lines:
+            try:
+                answers += line.recv(65_536)
+            except OSError:
+                pass
     expect(b" 503 " in answers and b"Retry-After" in answers, f"nobody was turned away: {answers[:200]}")
     expect(len(lines) - answers.count(b"HTTP/1.1 503") >= 5, "no body was taken at all")
     expect(most - before < 192, f"{most - before:.0f} MiB more for bodies that never ended")
@@ -245,13 +246,18 @@ def keep_all_threads_busy(bed):
     for client in clients:
         client.start()
     seen, end = set(), time.monotonic() + float(os.environ.get("ENEMY_BUSY_SECONDS", "15"))
-    while time.monotonic() < end:
+
+    def was_busy():
+        return 200 in done and cpu_seconds(centre) - begin > 5
+
+    # A server that shares its cores needs longer to do that much work, so the load goes on until it has.
+    while time.monotonic() < end + (0 if was_busy() else 60):
         seen.update(till.state("centre"))
         time.sleep(0.2)
     stop.set()
     for client in clients:
         client.join(30)
-    expect(done.count(200) > 0 and cpu_seconds(centre) - begin > 5, f"the server was not busy: {done[:20]}")
+    expect(was_busy(), f"the server was not busy: {done[:20]}")
     expect(seen == {"alive"}, f"its neighbour took it for {sorted(seen)}")
     told = till.admin("GET", "/metrics")[2].decode() + centre.admin("GET", "/metrics")[2].decode()
     lines = [line for line in told.splitlines() if "refuted" in line and not line.endswith(" 0")]

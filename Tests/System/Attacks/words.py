@@ -46,6 +46,7 @@ def write_to_the_terminal(bed):
     # A program gets the bytes as they are.
     expect(centre.ctl("get", "notes", "a").stdout == POISON, "a pipe gets other bytes")
     expect(until(lambda: centre.state("till") == ["alive"]), "the till is not there")
+    centre.wait_for_certificate(till)
     done = centre.ctl("revoke", "s1/till", "--keys", bed.keys, "--confirm", "till", "--erase", "--reason", POISON)
     expect(done.returncode == 0, done.stderr)
     liar = Liar(centre)
