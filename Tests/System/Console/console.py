@@ -54,6 +54,10 @@ class ConsoleTest(unittest.TestCase):
         self.assertEqual([entry["message"] for entry in entries if entry["source"] != "network"], [])
 
     def open(self, server, secret=None, host="127.0.0.1"):
+        if secret:
+            # A new server responds 503 until it has all revocations, and the console signs in only once.
+            bearer = {"Authorization": f"Bearer {secret}"}
+            eventually(lambda: server.http("GET", "/v1/whoami", headers=bearer).status != 503, "tokens to be accepted")
         self.browser.get("about:blank")
         self.browser.get(f"{origin(server, host)}/ui" + (f"#token={secret}" if secret else ""))
         self.find("//h1")

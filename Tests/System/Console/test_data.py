@@ -95,6 +95,8 @@ class Data(ConsoleTest):
         self.save()
         self.assertEqual(self.value(path), f'{{"id":{BIG},"price":1.10,"x":1}}'.encode())
         self.centre.wait_for_log("operator_action: PUT /v1/records/notes/a%20b%2Bc", count=2)
+        # The page loads the saved record again, and must not get the next write instead.
+        self.see("42 B")
         self.look("record")
         self.centre.http("PUT", f"/v1/records/{path}", b"2", JSON)
         self.click("Save")
@@ -147,6 +149,7 @@ class Data(ConsoleTest):
         shop = self.mesh.join("office", "soho")
         shop.start(f"--mesh-seeds={self.centre.address}")
         eventually(lambda: shop.http("GET", "/v1/records/products").status == 200, "the namespaces")
+        shop.wait_until_caught_up()
         shop.stop()
         loser = f'{{"name":"Leek soup","id":{BIG},"cents":450}}'.encode()
         self.centre.http("PUT", "/v1/records/notes/leek", loser, JSON)

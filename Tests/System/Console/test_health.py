@@ -2,6 +2,7 @@
 """The site, fleet and content views, on a centre, a shop with three servers and a pilot site."""
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -9,7 +10,7 @@ import time
 import unittest
 from contextlib import contextmanager
 
-from console import OPERATOR, ConsoleTest, publish, token
+from console import OPERATOR, ConsoleTest, origin, publish, token
 from harness import eventually
 from selenium.webdriver.common.keys import Keys
 
@@ -43,8 +44,10 @@ class Health(ConsoleTest):
             cls.pilot.data = shutil.copytree(cls.pilot.data, cls.disk / "data")
         for server in cls.shop:
             cls.start(server)
-        probe = f"grep -q Soup {cls.pilot.data}/content/kiosk/active/index.html"
+        probe = f"test $MESH_CHANNEL != kiosk || grep -q Soup {cls.pilot.data}/content/kiosk/active/index.html"
         cls.pilot.start(f"--mesh-seeds={cls.centre.address}", f"--content-probe={probe}")
+        for server in (*cls.shop, cls.pilot):
+            server.wait_until_caught_up()
         cls.operator = token(cls.centre, "ops", OPERATOR)
         cls.manager = token(cls.shop[0], "manager", ["_operator:r"])
 
@@ -59,15 +62,22 @@ class Health(ConsoleTest):
         self.open(self.shop[0], self.manager)
         self.see("Everything is working.", "3 servers are running, and every record has reached the centre.")
 
+    def wait_for_healthy_fleet(self):
+        eventually(lambda: self.centre.ctl("check", "--fleet", check=False).returncode == 0, "a healthy fleet")
+
     def test_a_healthy_site(self):
         self.open_healthy_shop()
         self.see("office", "counter", "kitchen", "centre", within="[aria-label=Servers]")
         drawing = self.find("//*[@class='topology']")
         self.assertIn("Centre: Connected", drawing.get_attribute("aria-label"))
-        self.see("Replication lag", "Writes to this server", "Free disk space", "Connected to counter")
+        self.see("Replication lag", "Writes to this server", "Free disk space")
+        self.find("//*[@aria-label='Recent events']//li")
         self.assertNotIn("Sync now", self.text())
         self.assertNotIn("Fleet", self.text("nav"))
         self.look("site-healthy")
+        # A server that was slow for a moment adds events, which push the first ones off the short list.
+        self.visit("/site?events=all")
+        self.see("Connected to counter")
 
     def test_fleet_search_connectors_and_diagnosis(self):
         def report(name, age, **fields):
@@ -78,6 +88,8 @@ class Health(ConsoleTest):
             eventually(lambda: self.shop[0].http("PUT", path, status).status < 300, "the namespace")
             eventually(lambda: self.centre.http("GET", f"{path}?site=soho").status == 200, "the report")
 
+        # A report is stale after a minute, so the recovery from an earlier test must come first.
+        self.wait_for_healthy_fleet()
         report("sales", 0)
         self.open(self.centre, self.operator)
         self.see("is working.", "2 sites")
@@ -152,11 +164,12 @@ class Health(ConsoleTest):
         self.open(self.centre, self.operator)
         self.visit("#/content/board")
         self.see("Stage 1 of board 1.4 is waiting for soho/kitchen")
-        self.assertRegex(self.text("[aria-label='Progress by site'] tbody"), r"^soho kitchen\s+Unreachable")
+        rows = "[aria-label='Progress by site'] tbody"
+        eventually(lambda: re.match(r"soho kitchen\s+Unreachable", self.text(rows)), "an unreachable kitchen on top")
         self.assertIn("stage 1 is waiting for soho/kitchen", self.centre.ctl("content", "status", check=False).stdout)
         self.look("channel-blocked")
         self.start(kitchen)
-        eventually(lambda: self.centre.ctl("check", "--fleet", check=False).returncode == 0, "the site to recover")
+        self.wait_for_healthy_fleet()
 
     def test_wan_cut(self):
         self.open_healthy_shop()
@@ -170,7 +183,11 @@ class Health(ConsoleTest):
 
     def test_dead_server_offline_site_and_own_server_killed(self):
         office, _, kitchen = self.shop
+        # The console asks only once for the other servers' addresses.
+        eventually(lambda: f':{office.http_port}"'.encode() in kitchen.http("GET", "/v1/servers").body, "the address")
         self.open(kitchen)
+        loaded = "return performance.getEntriesByName(arguments[0]).length"
+        eventually(lambda: self.browser.execute_script(loaded, f"{origin(kitchen)}/v1/servers"), "the list of servers")
         self.see("Everything is working.", "3 servers")
         kitchen.stop(signal.SIGKILL)
         with frozen(self.pilot):
