@@ -12,7 +12,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tools"))
-from harness import TOP, Lab
+from harness import TOP, Lab, eventually
 
 TYPE = "_holdfast._tcp.local."
 STATE = TOP / ".build/find-lab"
@@ -24,7 +24,8 @@ def browse():
 
     class Listener:
         def add_service(self, browser, kind, name):
-            found = browser.get_service_info(kind, name, 3000)
+            while not (found := browser.get_service_info(kind, name, 3000)):
+                pass
             where = [socket.inet_ntoa(one) for one in found.addresses if len(one) == 4]
             print("found", json.dumps([found.properties[b"server"].decode(), where, found.port, found.server.rstrip(".")]), flush=True)
 
@@ -56,7 +57,13 @@ def main():
                               f"{name}:{port}:{where[0]}", f"http://{name}:{port}/v1/servers", check=False).stdout
             if status != "200":
                 sys.exit(f"{name} answers {status} under the name by which it was found")
-        told = lab.exec("shop-1", "curl", "-s", "http://10.77.1.2:7373/v1/servers", check=False).stdout
+
+        # A server answers DNS-SD before its addresses have replicated to the other one.
+        def with_both():
+            text = lab.exec("shop-1", "curl", "-s", "http://10.77.1.2:7373/v1/servers", check=False).stdout
+            return text if sum(bool(server["urls"]) for server in json.loads(text)["servers"]) >= 2 else None
+
+        told = eventually(with_both, "shop-2 to list the addresses of both servers")
         urls = sorted(url for server in json.loads(told)["servers"] for url in server["urls"])
         if urls != ["http://10.77.1.1:7373", "http://10.77.1.2:7373"]:
             sys.exit(f"shop-2 tells of {told}")

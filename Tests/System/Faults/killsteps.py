@@ -8,6 +8,7 @@ release, whole; the server must then start, reach the last release, and find not
 Nth step is tried. Needs the debug build, strace, and loopback. Exit 1 names the step.
 """
 import argparse
+import fcntl
 import filecmp
 import os
 import pathlib
@@ -42,6 +43,9 @@ def kill(server):
     if hasattr(server, "process") and server.process.poll() is None:
         os.killpg(server.process.pid, signal.SIGKILL)
         server.process.wait(20)
+        # That was strace. The server may outlive it in a system call, and holds its directory until it has ended.
+        with open(server.data / "lock", "a") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
 
 
 def served(data):
