@@ -58,14 +58,16 @@ def names(node, *words):
 
 
 def within(seconds, what, holds):
-    began = time.monotonic()
+    began = asked = time.monotonic()
     while not holds():
-        if time.monotonic() - began > seconds:
+        # A slow probe reports an old state, so only one that began after the limit shows that the limit was missed.
+        if asked - began > seconds:
             for node in lab.nodes():
                 print(f"-- {node}", lab.ctl(node, "peers").stdout,
                       lab.ctl(node, "discovery").stdout, sep="\n")
             sys.exit(f"not within {seconds} s: {what}")
         time.sleep(0.2)
+        asked = time.monotonic()
     print(f"  {time.monotonic() - began:5.1f} s  {what}", flush=True)
 
 
