@@ -276,13 +276,26 @@ class SinkSuite(Fixture):
         self.assert_becomes(lambda: bridge.metric("events_total", "out"), 1)
 
         def progress():
-            records = self.first.http("GET", f"/v1/records/meshbridge?prefix=progress/{self.name}/").json()["records"]
-            return [record["etag"] for record in records]
+            return self.first.http("GET", f"/v1/records/meshbridge?prefix=progress/{self.name}/").json()["records"]
 
-        time.sleep(10)
-        before = progress()
+        def is_stored():
+            """Whether the feed has nothing to add to the journal in the mesh."""
+            scopes = collections.defaultdict(dict)
+            for record in progress():
+                checkpoint = json.loads(record["text"].partition("\n")[2])
+                for scope, entries in (checkpoint.get("snapshot") or checkpoint["update"])["scopes"].items():
+                    scopes[scope] |= entries
+            entries = {name: value for name, value in scopes[f"{menu}@all"].items() if value is not None}
+            request = {"namespaces": [menu], "follow": False, "progress": {"scopes": {f"{menu}@all": entries}}}
+            pages = self.first.http("POST", "/v1/changes", request).body.splitlines() if entries else []
+            return pages and not any(json.loads(page)["progress"]["scopes"] for page in pages)
+
+        # The other sinks keep their progress in the target.
+        if self.allows_duplicates:
+            eventually(is_stored, "the stored progress")
+        before = [record["etag"] for record in progress()]
         time.sleep(90)  # Longer than every heartbeat timeout.
-        self.assertEqual(progress(), before)
+        self.assertEqual([record["etag"] for record in progress()], before)
         for connector in ["out", *sources]:
             self.assertEqual(bridge.metric("failures_total", connector), 0)
             self.assertLess(time.time() - self.status(connector)["updated_ms"] / 1000, 60)

@@ -43,7 +43,12 @@ class Store(StoreTest):
             self.assertEqual(hq.admin("GET", path).status, 200, path)
         self.assertEqual(hq.admin("PUT", "/v1/indexes/menu", {"fields": ["cents:number"]}).status, 200)
         put(hq, "menu/tea", {"cents": 200})
-        found = hq.http("GET", "/v1/records/menu?cents=lt.300").json()["records"]
+
+        def query():
+            result = hq.http("GET", "/v1/records/menu?cents=lt.300").json()
+            return result.get("code") != "index_incomplete" and result
+
+        found = eventually(query, "the index")["records"]
         self.assertEqual([record["key"] for record in found], ["tea"])
         self.assertFalse(list(hq.data.glob("mesh.sqlite")))
 

@@ -110,6 +110,9 @@ class Takeover(StoreTest):
         self.define(centre.holder())
         shop = self.shop(centre, sealed=True)
         put(shop, "orders/1", "soup", "?ack=central")
+        # The shop's key is stored apart from its records, so their acknowledgement does not cover it.
+        deposits = f"SELECT count(*) FROM holdfast.note WHERE store = {centre.number} AND kind = 'deposit'"
+        eventually(lambda: self.database.sql(deposits) != "0", "the shop's key at the centre")
         shop.stop()
         for starts, role in enumerate(["revoke", "secret"], 2):
             first.ctl("keys", "rotate", role, f"--keys={self.mesh.keys}", "--confirm=test")
