@@ -113,6 +113,10 @@ private func namespace(_ name: String, at node: Node) throws {
         #expect(why.code == 3)
         #expect(why.output.contains("Connection refused"))
         // Who was dialled can tell as well who it was that came to nothing.
+        #expect(
+            try eventually {
+                try Programs.ctl(stranger, "discovery").output.contains("(wrong_mesh, ")
+            })
         let told = try Programs.ctl(stranger, "discovery")
         #expect(told.code == 2)
         #expect(told.output.contains("! 127.0.0.1: ") && told.output.contains("(wrong_mesh, "))

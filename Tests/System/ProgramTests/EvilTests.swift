@@ -89,6 +89,6 @@ private struct Siege {
         #expect(lost == 0 && flaps == 0)
         #expect(siege.first.isRunning && siege.second.isRunning)
         #expect(try siege.peakMebibytes(siege.first) < 256)
-        #expect(try siege.first.count(counter) > 0)
+        #expect(try eventually { try siege.first.count(counter) > 0 })
     }
 }

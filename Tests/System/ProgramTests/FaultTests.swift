@@ -39,7 +39,7 @@ import Testing
     {
         let node = try Node()
         let many =
-            "for i in $(seq 40); do (exec 4<>/dev/tcp/127.0.0.1/\(node.link); sleep 2) & done; wait"
+            "for i in $(seq 40); do exec {fd}<>/dev/tcp/127.0.0.1/\(node.link); done; timeout 20 cat <&$fd"
         _ = try Programs.run("/bin/bash", ["-c", many])
         let metrics = try node.curl("/metrics").body
         let line = metrics.split(separator: "\n").first { $0.contains("half_open_refused") }
@@ -68,7 +68,7 @@ import Testing
             #expect(try node.curl("/v1/records/menu/\(key)", "-X", "PUT", "-d", "x").status == 201)
         }
         func cursor() throws -> String {
-            let body = try node.curl("/v1/changes", "-m", "1").body
+            let body = try node.curl("/v1/changes?follow=false").body
             let line = body.split(separator: "\n").last { $0.hasPrefix("id: ") }
             return String((try #require(line)).dropFirst(4))
         }
@@ -85,9 +85,9 @@ import Testing
         try node.start()
         // As many changes come as were lost: by number alone the old cursor would fit.
         for index in 1...30 { try write("new/\(index)") }
-        let gone = try node.curl("/v1/changes?since=\(lost)", "-m", "2")
+        let gone = try node.curl("/v1/changes?since=\(lost)&follow=false")
         #expect(gone.status == 410 && gone.body.contains("cursor_gone"))
-        let feed = try node.curl("/v1/changes?since=\(kept)", "-m", "2").body
+        let feed = try node.curl("/v1/changes?since=\(kept)&follow=false").body
         for index in 1...30 { #expect(feed.contains("\"new/\(index)\"")) }
     }
 }
@@ -212,7 +212,7 @@ import Testing
                 time.sleep(0.01)
             """
         #expect(try Programs.run("/usr/bin/python3", ["-c", flood, "\(port)"]).code == 0)
-        #expect(try first.count("beacon_reading_paused") >= 5)
+        #expect(try eventually { try first.count("beacon_reading_paused") >= 5 })
         #expect((1..<3000).contains(try first.count("beacon_foreign")))
         let second = try Node("b", site: "s1", joining: first, multicast: port)
         #expect(try eventually { try alive(first) == 1 && alive(second) == 1 })

@@ -19,8 +19,14 @@ import Testing
                 try Programs.ctl(centre, "check", "--fleet").output.contains("CRITICAL - s1 dark")
             })
         #expect(try Programs.ctl(centre, "put", "menu", "soup", "hot").code == 0)
-        // Reports are saved on a timer, and no route shows when that has run.
-        sleep(6)
+        // Only the notes show that the report is saved. A reader's lock could make the save fail,
+        // so this reads a copy, which is valid if no commit was in progress.
+        let (notes, copy) = ("\(centre.data)/mesh.sqlite-notes", "\(centre.scratch.path)/notes")
+        let findReport = """
+            cp \(notes) \(copy) && [ ! -e \(notes)-journal ] &&
+            sqlite3 \(copy) "SELECT 'saved' FROM note WHERE kind = 'report'"
+            """
+        #expect(try eventually { try Programs.run("/bin/sh", ["-c", findReport]).output != "" })
         centre.kill()
         try centre.start()
         var site = ""
@@ -40,7 +46,8 @@ import Testing
     @Test func `hears from a server of another site how it is, by its own words`() throws {
         let centre = try Node()
         let shop = try Node("till", site: "s1", joining: centre)
-        #expect(try eventually { try Programs.ctl(centre, "sites").code == 0 })
+        #expect(
+            try eventually { try Programs.ctl(centre, "sites").output == "2 sites are healthy\n" })
         let status = try Programs.ctl(centre, "ask", "s1/till", "status")
         #expect(status.output.contains("till (edge) at s1"), "\(status.output) \(status.errors)")
         #expect(try Programs.ctl(centre, "ask", "till", "why").output.contains("in_step"))
@@ -77,7 +84,8 @@ import Testing
             centre, "namespace", "create", "--keys", keys, "menu", "--audience", "all", "--writers",
             "any", "--merge", "register")
         let shop = try Node("till", site: "s1", joining: centre)
-        #expect(try eventually { try Programs.ctl(centre, "sites").code == 0 })
+        #expect(
+            try eventually { try Programs.ctl(centre, "sites").output == "2 sites are healthy\n" })
         func close(_ site: String, _ more: String...) throws -> Programs.Result {
             let words = ["site", "close", site, "--keys", keys, "--data", centre.data] + more
             return try Programs.run("meshctl", words)
@@ -91,6 +99,7 @@ import Testing
         #expect(try close("s1", "--confirm", "s1").errors.contains("--erase"))
         try shop.start()
         #expect(try eventually { try Programs.ctl(centre, "sites").code == 0 })
+        #expect(try eventually { try shop.curl("/v1/records/menu").status == 200 })
         #expect(
             try shop.curl("/v1/records/menu/own", "-X", "PUT", "-d", "1").status == 201)
         #expect(try eventually { try centre.curl("/v1/records/menu/own").status == 200 })

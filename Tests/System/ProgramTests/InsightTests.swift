@@ -150,12 +150,18 @@ import Testing
         _ = try Programs.ctl(node, "index", "create", "menu", "cents:number")
         let put = "curl -s -o /dev/null \(node.base)/v1/records/menu"
         let question = #"{"selector":{"cents":{"$lt":800}},"sort":["cents"]}"#
-        // Another app writes while the screen looks.
+        let file = try node.scratch.file("events", "")
+        // Another app makes each write once the screen has received the previous change.
         let script = """
+            received() { for _ in $(seq 200); do
+            [ "$(grep -cE '^event: (answer|told)$' \(file))" -ge $1 ] && return; sleep 0.1; done; }
             \(put)/soup -X PUT --json '{"cents":450}'
-            (for write in salad:300 salad:500 soup:900; do sleep 1
-            \(put)/${write%:*} -X PUT --json "{\\"cents\\":${write#*:}}"; done) &
-            curl -s -N --max-time 5 \(node.base)/v1/query/menu -H 'Accept: text/event-stream' --json '\(question)'
+            curl -s -N \(node.base)/v1/query/menu -H 'Accept: text/event-stream' --json '\(question)' >>\(file) &
+            screen=$!; count=1; received 1
+            for write in salad:300 salad:500 soup:900; do
+            \(put)/${write%:*} -X PUT --json "{\\"cents\\":${write#*:}}"
+            count=$((count + 1)); received $count; done
+            kill $screen; cat \(file)
             """
         let told = try Programs.run("/bin/sh", ["-c", script]).output
         let events = told.split(separator: "\n").filter { $0.hasPrefix("event: ") }.map {

@@ -137,10 +137,14 @@ import Testing
         let stage = try PublishingStage()
         let other = try Node(
             "b", site: "s1", joining: stage.node,
-            options: ["--content-probe", "! grep -q bad $TEST_DATA/content/menu/active/index.html"])
+            options: [
+                "--content-probe",
+                "! grep -q bad $TEST_DATA/content/menu/active/index.html && touch $TEST_DATA.probed",
+            ])
         try stage.write("index.html", "good")
         #expect(try stage.publish().code == 0)
         #expect(try eventually { try other.curl("/content/menu/").body == "good" })
+        #expect(eventually { FileManager.default.fileExists(atPath: other.data + ".probed") })
         try stage.write("index.html", "bad")
         #expect(try stage.publish().code == 0)
         #expect(

@@ -116,7 +116,7 @@ private func revoke(
         try FileManager.default.copyItem(atPath: "\(keys)/enrol.key", toPath: "\(keys)/revoke.key")
         let wrong = try revoke("one", at: centre)
         #expect(wrong.code == 1 && wrong.errors.contains("is not a current key"))
-        #expect(try state(of: "one", at: two).isEmpty == false)
+        #expect(try eventually { try !state(of: "one", at: two).isEmpty })
         #expect(try state(of: "one", at: centre) == ["alive"])
     }
 
