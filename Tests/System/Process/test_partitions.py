@@ -155,7 +155,7 @@ class OneFleet(unittest.TestCase):
         for site, seed in ((HIGH[2], self.p1), (HIGH[3], self.low)):
             shop = self.join(site, "a", seed)
             self.order(shop, "new")
-            self.assertEqual(linked_centres(shop), {"p2"})
+            eventually(lambda shop=shop: linked_centres(shop) == {"p2"}, "the shop to be linked with p2 only")
             shop.ctl("leave")
             self.assertNotIn(f"orders@site/{site}", self.p1.http("GET", "/v1/status").body.decode())
 

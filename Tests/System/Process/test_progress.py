@@ -126,7 +126,8 @@ class Progress(unittest.TestCase):
         eventually(lambda: site(self.centre)["state"] == "behind", "the site's report")
         stored = self.centre.admin("GET", "/v1/digest").json()["digests"]
         arrived = sum(one["records"] for one in stored if one["scope"] == "orders@site/s1")
-        self.assertEqual(site(self.centre)["unsent"], 100 - arrived)
+        # The first report of the stall may be older than the last order.
+        eventually(lambda: site(self.centre)["unsent"] == 100 - arrived, f"a report of {100 - arrived} unsent orders")
         self.assertGreaterEqual(site(self.centre)["unsent_seconds"], 15)
         self.assert_unhealthy(self.centre, "peers", "sites s1", "check --fleet", "why second")
 
@@ -139,8 +140,10 @@ class Progress(unittest.TestCase):
         arrived = time.monotonic()
 
         def has_new_report():
+            # The clock is read first, because a slow response would make an older report look new.
+            elapsed = time.monotonic() - arrived
             peers = self.centre.admin("GET", "/v1/peers?site=s1").json()["peers"]
-            return peers[0].get("report_seconds", 1e9) < time.monotonic() - arrived
+            return peers[0].get("report_seconds", 1e9) < elapsed
 
         eventually(has_new_report, "a report that includes the record")
         self.centre.stop()

@@ -44,7 +44,8 @@ class QueryCase(unittest.TestCase):
         for start in range(0, len(writes), 1000):
             batch = {"namespace": self.name, "writes": writes[start : start + 1000]}
             self.assertLess(self.server.http("POST", "/v1/batch", batch).status, 300)
-        return self.index(*index) if index else None
+        if index:
+            self.index(*index)
 
     def index(self, *words):
         return self.server.ctl("index", "create", self.name, *words).stderr
@@ -111,9 +112,10 @@ class Values(QueryCase):
         self.assertIn(b'"rows":[[true]]', self.server.http("GET", "/v1/statements/paid?p=true").body)
 
     def test_invalid_values_are_null_and_reported(self):
-        created = self.load(column("price", "1,299.00", "$4.50", " 2.50", "3.00 ", ""), "price:number")
-        self.assertRegex(created, "2 records .*'price' is not a number")
+        self.load(column("price", "1,299.00", "$4.50", " 2.50", "3.00 ", ""), "price:number")
         self.assertEqual(self.warnings("price=gt.0"), [("invalid_value", "price", 2)])
+        # The command warns only if the index is complete within a second, which it now is.
+        self.assertRegex(self.index("price:number"), "2 records .*'price' is not a number")
         self.assertEqual(self.keys("price=is.invalid"), ["0", "1"])
         self.assertEqual(self.keys("price=is.null"), ["0", "1", "4"])
         self.assertEqual(self.rows("SELECT avg(price), max(price) FROM $N"), [[2.75, 3]])

@@ -116,7 +116,7 @@ class ReleasedRemovals(ReleaseTest):
         eventually(has_caught_up, "the absent server to catch up")
 
         # Today's purge lists continue those of the release.
-        self.assertEqual(shop.http("PUT", "/v1/records/orders/expired-1?ack=central", 5).status, 201)
+        self.assertEqual(shop.http("PUT", "/v1/records/orders/expired-1?ack=central&wait=30s", 5).status, 201)
         for server in servers:
             eventually(lambda server=server: values(server, "orders") == {}, f"the next expiry at {server.name}")
 
@@ -168,5 +168,6 @@ class ReleasedPartitions(ReleaseTest):
         for shop in shops:
             eventually(lambda shop=shop: values(shop, "prices") == {"soup": 500}, f"the new price at {shop.name}")
             self.assertEqual(linked_partition(shop), expected["sites"][shop.name])
-            self.assertEqual(shop.http("PUT", "/v1/records/orders/new?ack=central", f"new of {shop.name}").status, 201)
+            order = shop.http("PUT", "/v1/records/orders/new?ack=central&wait=30s", f"new of {shop.name}")
+            self.assertEqual(order.status, 201)
         await_orders("before-split", "after-split", "unsent", "new")

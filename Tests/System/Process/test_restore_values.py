@@ -126,6 +126,8 @@ class RestoreValues(unittest.TestCase):
         self.put("prices/tea?site=s1", 2)
         self.put("carts/7", 3, self.shop)
         eventually(lambda: self.values("carts?site=s1"), "replication")
+        # The shop must have the price now, so that its absence later shows that the deletion has arrived.
+        eventually(lambda: self.values("prices?site=s1", self.shop), "the price")
         self.centre.ctl("backup", self.backup)
         self.delete("prices/tea")
         self.delete("prices/tea?site=s1")

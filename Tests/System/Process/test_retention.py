@@ -92,7 +92,8 @@ class Expiry(Site):
         eventually(lambda: age() > 6, "two periods to pass")
         self.assertEqual(keys(self.shop, "orders"), ["a"])
         self.centre.start()
-        self.wait_for_keys("orders", ["a"], self.centre)
+        # The centre lists the order for only three seconds, but its feed shows the order or else its expiry.
+        eventually(lambda: any(e.get("key") == "a" for e in archive.read(self.centre)), "the order at the centre")
         self.wait_for_rows("orders", [], self.centre, self.shop)
         self.wait_for_equal_digests(self.shop, self.centre)
 
@@ -219,6 +220,8 @@ class Drop(Site):
             put_all(self.shop, kind, ["k"], value={"n": 1})
         put_all(self.shop, "register", ["k"], value=2)
         self.shop.ctl("increment", "counter", "k", 1)
+        # The centre would keep the second version as a late write if it arrived after the drop.
+        eventually(lambda: self.centre.http("GET", "/v1/records/register/k?site=s1").body == b"2", "the second version")
         drop = ["namespace", "drop", f"--keys={self.mesh.keys}"]
         self.assertNotEqual(self.centre.ctl(*drop, "log", "--confirm=wrong", check=False).returncode, 0)
         for kind in kinds:

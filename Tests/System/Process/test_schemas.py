@@ -4,7 +4,7 @@
 import json
 import unittest
 
-from harness import TOP, Mesh, Sandbox
+from harness import TOP, Mesh, Sandbox, eventually
 
 JSON = {"Content-Type": "application/json"}
 PATCH = {"Content-Type": "application/merge-patch+json"}
@@ -130,6 +130,7 @@ class Schemas(unittest.TestCase):
     def test_queries_use_the_same_expressions(self):
         self.define(True)
         self.server.ctl("index", "create", "values", "name")
+        eventually(lambda: self.server.http("GET", "/v1/indexes/values").status == 200, "the index")
         for name in ("tea", "Coffee", "milk"):
             self.server.http("PUT", f"/v1/records/values/{name}", {"name": name})
         found = self.server.http("GET", "/v1/records/values?name=match.(?i)%5E(tea%7Ccoffee)$").json()

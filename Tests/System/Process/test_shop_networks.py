@@ -95,6 +95,12 @@ class Names(Shop):
         self.centre.start()
         self.shop.start("--mesh-seeds", self.seed)
         self.shop.wait_for_log("Link up")
+        self.wait_until_address_is_saved()
+
+    def wait_until_address_is_saved(self):
+        """The shop saves the address independently of logging the link."""
+        file = self.shop.data / "addresses"
+        eventually(lambda: file.exists() and self.centre.address in file.read_text(), "the saved address")
 
     def restart(self, answer, wait=True):
         self.shop.stop()
@@ -117,6 +123,7 @@ class Names(Shop):
         self.centre.address = f"127.0.0.4:{self.port}"
         self.centre.start()
         self.shop.wait_for_log("Link up", 2)
+        self.wait_until_address_is_saved()
         self.restart(None)
         self.shop.wait_for_log("Link up")
 
@@ -135,6 +142,7 @@ class Names(Shop):
     @isolated
     def test_an_encrypted_server_asks_for_its_key_without_dns(self):
         self.link_by_name(sealed=True)
+        eventually((self.shop.data / "keepers").exists, "the centre to hold the key")
         self.shop.stop()
         (self.shop.data / "keepers").unlink(missing_ok=True)
         self.restart(None, wait=False)
