@@ -52,7 +52,12 @@ class Site:
         """Asks now and then which servers there are."""
         if time.monotonic() - self.looked > 30:
             self.looked = time.monotonic()
-            found = [url for one in self.ask("/v1/servers")["servers"] for url in one["urls"]]
+            try:
+                found = [url for one in self.ask("/v1/servers")["servers"] for url in one["urls"]]
+            except OSError:
+                # The next request that succeeds asks again.
+                self.looked = 0
+                return
             self.servers += [url for url in found if url not in self.servers]
 
 

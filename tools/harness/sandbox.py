@@ -38,13 +38,13 @@ def free_port() -> int:
 
 
 def eventually(probe: Callable[[], T | None], what: str, seconds: float = 60) -> T:
-    """Poll until the probe returns a true value. A connection error counts as false."""
+    """Poll until the probe returns a true value. A connection error or a missing socket counts as false."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         try:
             if result := probe():
                 return result
-        except ConnectionError:
+        except (ConnectionError, FileNotFoundError):
             pass
         time.sleep(0.1)
     raise AssertionError(f"timed out after {seconds} s waiting for {what}")

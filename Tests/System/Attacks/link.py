@@ -82,7 +82,7 @@ def link_as_somebody_else(bed):
         stranger.ticket.secret, stranger.mesh = identity.ticket.secret, identity.mesh
         expect(is_refused(stranger, port), "a member of another mesh")
     finally:
-        other.close()
+        other.end()
     expect(centre.state("centre") == ["self"] and till.process.poll() is None, "a server ended")
 
 
