@@ -62,7 +62,7 @@ def fill(bed, name, server, records):
     while client.poll() is None:
         try:
             most = max(most, memory_mib(client.pid, "VmHWM"))
-        except (OSError, AttributeError):
+        except (OSError, IndexError):
             pass  # It has just ended.
         time.sleep(0.2)
     if client.returncode != 0:

@@ -152,7 +152,7 @@ def imports(bed, figures, rows, turn):
     while ctl.poll() is None:
         try:
             most = max(most, memory_mib(ctl.pid, "VmHWM"))
-        except (OSError, AttributeError):
+        except (OSError, IndexError):
             pass
         time.sleep(0.02)
     if ctl.returncode != 0:

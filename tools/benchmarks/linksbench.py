@@ -55,7 +55,7 @@ def main():
         before, began = cpu_seconds(one.pid), time.monotonic()
         listed = subprocess.run([str(BIN / "meshctl"), "peers", "-o", "json", "--data", str(bed.folder / "one")],
                                 capture_output=True, text=True)
-        peers = json.loads(listed.stdout) if listed.returncode == 0 else []
+        peers = json.loads(listed.stdout) if listed.stdout else []
         rows = peers if isinstance(peers, list) else next(value for value in peers.values() if isinstance(value, list))
         listed_s, listed_cpu, rss = time.monotonic() - began, cpu_seconds(one.pid) - before, memory_mib(one.pid)
         bed.end(crowd)

@@ -26,7 +26,7 @@ lab = Lab(PREFIX, STATE, BIN)
 
 def peers(node):
     answer = lab.ctl(node, "peers", "-o", "json")
-    return json.loads(answer.stdout)["peers"] if answer.returncode == 0 else []
+    return json.loads(answer.stdout)["peers"] if answer.stdout else []
 
 
 class Holdfast:
