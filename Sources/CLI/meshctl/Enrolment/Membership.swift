@@ -21,7 +21,8 @@ struct MeshCommand: ParsableCommand {
             discussion: """
                 Move the root keys out of the directory and store them offline, with different \
                 people in different places. The enrol key signs tickets and stays with the \
-                operator. The revoke key removes servers; give a copy to a second person.
+                operator. The revoke key removes servers; give a second person copies of it and of \
+                the file root.
 
                 The key files are encrypted with a passphrase, which every command that uses them \
                 prompts for. In scripts, set $MESH_PASSPHRASE_FILE to a file whose first line is \
