@@ -165,5 +165,10 @@ class Progress(unittest.TestCase):
         self.sandbox.env |= {"LD_PRELOAD": str(FAKETIME), "FAKETIME": "+3h", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
         self.second.start()
         self.addCleanup(self.second.stop)
-        found = eventually(lambda: issue(self.second, "clock_wrong"), "the clock error")
-        self.assertEqual(found["message"], "the clock of s1/second is 3 h ahead of its peers")
+
+        def clock_errors():
+            return [one["message"] for one in status(self.second)["issues"] if one["code"] == "clock_wrong"]
+
+        # Until it hears the centre, the server knows only that its neighbour's clock differs, and names that one.
+        eventually(lambda: any("s1/second" in error for error in clock_errors()), "the server's own clock error")
+        self.assertEqual(clock_errors(), ["the clock of s1/second is 3 h ahead of its peers"])
