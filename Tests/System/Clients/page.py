@@ -49,8 +49,8 @@ const note = (name, value) => new Promise(done => {
 // These requests have no timeout, so a slow server does not count as a dead one.
 const areAllDown = async () => (await Promise.allSettled(site.servers.map(server => fetch(`${server}/v1/servers`, { cache: 'no-store' }))))
   .every(result => result.status === 'rejected');
-// The first browser sells until it is killed, so the faults cannot come too late.
-const first = await note('next'), end = first ? first + SALES : Infinity;
+// The first browser is killed long before its last sale, so the faults cannot come too late.
+const first = await note('next'), end = first ? first + SALES : 900;
 let unanswered = 0;
 for (let number; (number = await note('next')) < end;) {
   console.log(`sale ${number}`);

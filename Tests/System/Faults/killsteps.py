@@ -8,12 +8,12 @@ release, whole; the server must then start, reach the last release, and find not
 Nth step is tried. Needs the debug build, strace, and loopback. Exit 1 names the step.
 """
 import argparse
-import fcntl
 import filecmp
 import os
 import pathlib
 import shutil
 import signal
+import subprocess
 import sys
 import time
 
@@ -44,8 +44,7 @@ def kill(server):
         os.killpg(server.process.pid, signal.SIGKILL)
         server.process.wait(20)
         # That was strace. The server may outlive it in a system call, and holds its directory until it has ended.
-        with open(server.data / "lock", "a") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        subprocess.run(["flock", "--wait", str(PATIENCE), server.data / "lock", "true"], check=True)
 
 
 def served(data):

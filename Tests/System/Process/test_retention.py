@@ -92,7 +92,7 @@ class Expiry(Site):
         eventually(lambda: age() > 6, "two periods to pass")
         self.assertEqual(keys(self.shop, "orders"), ["a"])
         self.centre.start()
-        # The centre lists the order for only three seconds, but its feed shows the order or else its expiry.
+        # The centre lists the order for only three seconds, so its expiry counts as evidence too.
         eventually(lambda: any(e.get("key") == "a" for e in archive.read(self.centre)), "the order at the centre")
         self.wait_for_rows("orders", [], self.centre, self.shop)
         self.wait_for_equal_digests(self.shop, self.centre)
