@@ -26,6 +26,18 @@ package struct Assessment: Sendable {
 
     /// The assessment of any server. One that is no member any more has no issues.
     package func health(of server: ServerFacts) -> ServerHealth {
+        let health: ServerHealth = findings(about: server)
+        // A linked neighbour would lend this server its path to the centre, if it had one.
+        guard server.isMember, server.isLinked, facts.isNeighbour(server), !server.isCentral,
+            let partition = local.partition(isStrict: false, of: server.name)
+        else { return health }
+        return ServerHealth(
+            standing: health.standing, issues: health.issues + [partition],
+            channels: health.channels, unproven: health.unproven)
+    }
+
+    /// The assessment of a server without the partition that it shares with this one.
+    func findings(about server: ServerFacts) -> ServerHealth {
         server.id == facts.own.id ? own : remote.health(of: server)
     }
 

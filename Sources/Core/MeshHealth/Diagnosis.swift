@@ -29,7 +29,7 @@ package struct Diagnosis {
         case .left: return HealthIssue(.left, server.name)
         case .alive, .suspect, .away: break
         }
-        let health = assessment.health(of: server)
+        let health = assessment.findings(about: server)
         let first = health.issues.first { !(server.isLinked && $0.code == .notObserved) }
         if server.path == .absent || health.standing.state == .away {
             if let first, first.code == .locked { return first }
@@ -62,7 +62,9 @@ package struct Diagnosis {
 
     private func records(_ name: String, at replicas: [ServerFacts]) -> HealthIssue {
         let others = replicas.filter { $0.isMember && ($0.isLinked || facts.observes($0)) }
-        let issues = others.lazy.filter(facts.observes).flatMap { assessment.health(of: $0).issues }
+        let issues = others.lazy.filter(facts.observes).flatMap {
+            assessment.findings(about: $0).issues
+        }
         let linked = others.filter(\.isLinked)
         guard !linked.isEmpty else {
             return issues.first { $0.code == .locked || $0.code == .linkBlocked }

@@ -62,8 +62,10 @@ struct LocalRules: Sendable {
 
     /// The partition of this server's site from the centre, if there is one.
     ///
-    /// - Parameter isStrict: whether a centre that has only just stopped responding counts.
-    func partition(isStrict: Bool) -> HealthIssue? {
+    /// - Parameters:
+    ///   - isStrict: whether a centre that has only just stopped responding counts.
+    ///   - subject: the server of this site that the issue names; this one by default.
+    func partition(isStrict: Bool, of subject: String? = nil) -> HealthIssue? {
         guard !facts.own.isCentral else { return nil }
         let id: NodeID
         switch facts.centre {
@@ -75,7 +77,7 @@ struct LocalRules: Sendable {
         let age = centre?.standing.state == .away ? centre?.standing.inStateFor : nil
         let unsent = facts.unsent.map { PendingRecords(sum: $0.values).count }
         return HealthIssue(
-            .centreUnreachable, name,
+            .centreUnreachable, subject ?? name,
             with: [
                 .servers: centre.map { .text($0.name) }, .seconds: age.map { .seconds($0) },
                 .count: unsent.map { .count($0) },

@@ -154,6 +154,20 @@ class Progress(unittest.TestCase):
         self.assertEqual((offline["state"], offline["behind"]), ("dark", 0))
         self.assertLess(offline["state_seconds"], time.monotonic() - arrived + 1)
 
+    def test_an_idle_neighbour_shares_the_partition(self):
+        self.start()
+        self.centre.stop(signal.SIGKILL)
+        for server, neighbour in ((self.first, "second"), (self.second, "first")):
+
+            def is_shown(server=server, neighbour=neighbour):
+                rows = server.admin("GET", "/v1/peers").json()["peers"]
+                health = next(row["health"] for row in rows if row["node"] == neighbour)
+                subjects = [one["subject"] for one in health["issues"] if one["code"] == "centre_unreachable"]
+                return subjects == [f"s1/{neighbour}"]
+
+            eventually(is_shown, f"the partition in the health of {neighbour}")
+            self.assertEqual([one["code"] for one in status(server)["issues"]].count("centre_unreachable"), 1)
+
     @unittest.skipUnless(FAKETIME, "needs libfaketime")
     def test_a_fast_clock_is_reported_as_ahead(self):
         self.centre.start()

@@ -36,7 +36,11 @@ function condition({ state, health }) {
   if (state === "left" || state === "revoked") return ["idle", state === "left" ? "Left" : "Revoked"];
   if (health?.state === "ok") return ["ok", "Running"];
   if (health?.state !== "issues") return ["unknown", "Unknown"];
-  const failing = Object.keys(FAULTS).find((check) => health.checks[check] === "issues");
+  // The line to the centre shows a partition, which must not hide a server's own fault.
+  const isCutOff = health.issues.some(({ code }) => code === "centre_unreachable");
+  if (isCutOff && health.issues.length === 1) return ["warn", "Running"];
+  const checks = Object.keys(FAULTS).filter((check) => !isCutOff || check !== "link");
+  const failing = checks.find((check) => health.checks[check] === "issues");
   return [explain(issue).tone, issue.code === "disk_full" ? "Disk full" : FAULTS[failing ?? "link"]];
 }
 
