@@ -156,13 +156,15 @@ let consoleAssets: [String] = [
 let server = Layer(folder: "Sources/Server")
 targets += [
     server.library("MeshTransport", list(trust, ["MeshLink"], nio("Core", "Posix"))),
+    server.library("MeshRuntime", list(store, protocols, ["MeshEngine"])),
     server.library(
         "Mesh",
         list(
             store, protocols,
             ["MeshEngine", "MeshHealth", "MeshContent", "MeshQuery", "MeshBackup"],
             ["MeshSQLite", "MeshIndex", "MeshContentStore", "MeshIdentity"],
-            ["MeshAPI", "MeshTransport", "MeshProcess"], logging, nio("Core", "Posix"))),
+            ["MeshAPI", "MeshRuntime", "MeshTransport", "MeshProcess"], logging,
+            nio("Core", "Posix"))),
     server.library(
         "MeshConsole", exclude: ["Assets/types.d.ts"], embed: consoleAssets.map { "Assets/" + $0 }),
     server.library(
@@ -205,7 +207,7 @@ targets += [
 
 let simulation = Layer(folder: "Tests/Simulation")
 let support = Layer(folder: "Tests/Support")
-let node: Needs = list(store, protocols, ["MeshEngine", "MeshContent", "MeshSQLite", "Mesh"])
+let node: Needs = list(store, protocols, ["MeshEngine", "MeshContent", "MeshSQLite", "MeshRuntime"])
 targets += [
     simulation.library("MeshOracle"),
     simulation.library("MeshSimulator", list(node, ["MeshOracle"], sqlite)),
@@ -213,7 +215,7 @@ targets += [
     support.library("MeshTesting", list(store, ["MeshSQLite"], sqlite)),
     support.program("evilpeer", list(store, protocols, ["MeshTransport"], nio("Core", "Posix"))),
     Layer(folder: "tools/benchmarks").program(
-        "meshbench", list(node, ["MeshTransport"], grdb, nio("Core", "Posix"))),
+        "meshbench", list(node, ["Mesh", "MeshTransport"], grdb, nio("Core", "Posix"))),
     Layer(folder: "Tests/System").tests(
         "ProgramTests", list(["meshd", "meshctl", "evilpeer", "Mesh", "MeshClient"], logging)),
 ]

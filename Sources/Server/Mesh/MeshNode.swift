@@ -8,6 +8,7 @@ internal import MeshEngine
 internal import MeshLink
 internal import MeshMembership
 internal import MeshReplication
+internal import MeshRuntime
 package import MeshStore
 internal import MeshTransport
 package import MeshTrust

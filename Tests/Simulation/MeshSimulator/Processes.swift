@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Dispatch
-internal import Mesh
 internal import MeshCore
 internal import MeshEngine
 internal import MeshLink
 internal import MeshMembership
 internal import MeshReplication
 internal import MeshRules
+internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -59,7 +59,7 @@ extension Simulation {
         let revocations = (try? store.revocations()) ?? []
         connectFollower(node)
         post(node, .revoked(revocations))
-        post(node, .known(MeshNode.knownNodes(store)))
+        post(node, .known(KnownNode.all(in: store)))
         post(node, .keepsLosers(of: (try? store.nodesWithLosers()) ?? []))
         tick(node, life: node.life)
     }

@@ -9,6 +9,7 @@ import MeshEngine
 import MeshLink
 import MeshMembership
 import MeshReplication
+import MeshRuntime
 import MeshSQLite
 import MeshStore
 import MeshTransport

@@ -4,6 +4,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
+internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
@@ -102,7 +103,7 @@ struct PartitionHandOver {
 
     /// An heir learns of offline and former servers only this way, and takes over their keys.
     private func transferMembers(to heirs: [PartitionMap.Partition]) async throws {
-        let known = MeshNode.knownNodes(node.store)
+        let known = KnownNode.all(in: node.store)
         for heir in heirs {
             var rest = known.filter {
                 let ticket = $0.certificate.ticket

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Mesh
 internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
 internal import MeshRules
+internal import MeshRuntime
 internal import MeshSQLite
 internal import MeshStore
 internal import MeshTrust
