@@ -194,7 +194,7 @@ package final class Store: Sendable {
     package func refuseWrites(_ isLeaving: Bool) {
         queue.withLock { $0.isLeaving = isLeaving }
         // One that was lost meanwhile could not be written again.
-        if !isLeaving { bringBackRevocations() }
+        if !isLeaving { attempt("republish revocations", bringBackRevocations) }
     }
 
     /// Verifies and stores what a peer sent.
@@ -308,7 +308,7 @@ package final class Store: Sendable {
         if !conclusion.revoked.isEmpty { observers.revoked(conclusion.revoked) }
         if hasFleetChanges { observers.fleetChanged(fleet.state) }
         if conclusion.counts.damaged > 0 { observers.damaged() }
-        if conclusion.hasLostRevocations { bringBackRevocations() }
+        if conclusion.hasLostRevocations { attempt("republish revocations", bringBackRevocations) }
         if committed.hasChanged { observers.changed(news) }
         quarantine(committed.damage)
         if conclusion.wantsTrim { submit(.trim) }

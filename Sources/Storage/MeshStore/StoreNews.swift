@@ -22,11 +22,30 @@ extension Store {
         package var damaged: @Sendable () -> Void = {}
         /// The disk failed; no further write will be acknowledged.
         package var failed: @Sendable (StoreError) -> Void = { _ in }
+        /// An operation failed that has no caller to return its error to. The store keeps running.
+        package var operationFailed: @Sendable (_ operation: String, any Error) -> Void = { _, _ in
+        }
         /// Whether the present thread may wait for the disk. Debug builds ask at each read.
         package var mayWait: @Sendable () -> Bool = { true }
 
         /// Hears nothing until set.
         package init() {}
+    }
+
+    /// Runs work that has no caller to return an error to, and reports its failure.
+    ///
+    /// - Parameter operation: completes the phrase "cannot …" in the log.
+    @discardableResult
+    package func attempt<Value>(_ operation: String, _ work: () throws -> Value) -> Value? {
+        do { return try work() } catch {
+            observers.operationFailed(operation, error)
+            return nil
+        }
+    }
+
+    /// Reports the failure of a job whose result nobody waits for.
+    package func report<Value>(_ result: Result<Value, StoreError>, of operation: String) {
+        attempt(operation) { try result.get() }
     }
 
     /// Another holder of the lease has committed. Anything may have changed.

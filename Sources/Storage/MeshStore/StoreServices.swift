@@ -141,15 +141,15 @@ extension Store {
         _ revocation: Revocation, done: @escaping @Sendable (Result<Bool, StoreError>) -> Void
     ) { revoking.revoke(revocation, done: done) }
 
-    package func bringBackRevocations() { revoking.bringBackRevocations() }
+    package func bringBackRevocations() throws { try revoking.bringBackRevocations() }
 
     package func isRevoked(_ node: NodeID) -> Bool { revoking.isRevoked(node) }
 
     package func isRevoked(_ card: Certificate) -> Bool { revoking.isRevoked(card) }
 
-    package func judgeAnew() { revoking.judgeAnew() }
+    package func judgeAnew() throws { try revoking.judgeAnew() }
 
-    package func reapplyRevocations() { revoking.reapplyRevocations() }
+    package func reapplyRevocations() throws { try revoking.reapplyRevocations() }
 
     package func logs(of node: NodeID, before since: UInt64?) throws -> [(
         cut: Revocation.Cut, frontier: UInt64

@@ -53,7 +53,7 @@ private let prices = Scope("prices@site/s1")!
                     decoding: identity.certificate.encoded, root: root, mayLack: .goodKey),
                 nodeKey: identity.nodeKey, linkKey: identity.linkKey, secrets: identity.secrets,
                 seeds: []))
-        store.judgeAnew()
+        try store.judgeAnew()
         store.settle()
         return store
     }

@@ -69,10 +69,10 @@ struct Revocations {
 
     /// Writes anew what is known of revocations and is no live record any more, so that it goes on
     /// to others.
-    func bringBackRevocations() {
-        for revocation in (try? revocations()) ?? [] {
-            let isLive = (try? store.get(revocation.key, in: Revocation.scope)) ?? nil
-            if isLive == nil { revoke(revocation) { _ in } }
+    func bringBackRevocations() throws {
+        for revocation in try revocations()
+        where try store.get(revocation.key, in: Revocation.scope) == nil {
+            revoke(revocation) { store.report($0, of: "republish a revocation") }
         }
     }
 
@@ -94,44 +94,45 @@ struct Revocations {
     /// What nodes wrote goes whose enrol keys were retired; what stands by its own signatures is
     /// brought anew. Revocations that are held and count, cut. This node's own records stay: where
     /// it is out itself it takes no more writes, and an operator may let it stand after all.
-    func judgeAnew() {
+    func judgeAnew() throws {
         guard store.identity.root.version > 1, store.identity.root.isWhole else { return }
-        let nodes = (try? store.read { try $0.retired() }) ?? []
+        let nodes = try store.read { try $0.retired() }
         let retired = Set(nodes).subtracting([store.identity.certificate.node])
-        let revocations = replicatedRevocations()
-        let documents = ((try? store.scopes()) ?? []).filter {
+        let revocations = try replicatedRevocations()
+        let documents = try store.scopes().filter {
             [ContentSpecification.namespace, Inventory.namespace, Erasure.namespace].contains(
                 $0.namespace)
         }.flatMap { scope in
-            self.documents(in: scope).filter { retired.contains($0.dot.author.node) }.map {
+            try self.documents(in: scope).filter { retired.contains($0.dot.author.node) }.map {
                 (scope, $0.record)
             }
         }
         store.submit(.judgeAnew(retired: retired, revocations: revocations))
         store.settle()
-        bringBackRevocations()
+        try bringBackRevocations()
         for (scope, record) in documents {
             let write = Write(
                 .put, record.key, contentType: record.contentType, body: record.body)
-            store.write(WriteRequest(scope: scope, writes: [write])) { _ in }
+            store.write(WriteRequest(scope: scope, writes: [write])) {
+                store.report($0, of: "republish a document of a retired server")
+            }
         }
     }
 
     /// Applies the revocations among the replicated records again, after a rebuild.
-    func reapplyRevocations() {
-        store.submit(.judgeAnew(retired: [], revocations: replicatedRevocations()))
+    func reapplyRevocations() throws {
+        store.submit(.judgeAnew(retired: [], revocations: try replicatedRevocations()))
     }
 
     /// The valid revocations among the replicated records.
-    private func replicatedRevocations() -> [Revocation] {
-        documents(in: Revocation.scope).compactMap { record in
+    private func replicatedRevocations() throws -> [Revocation] {
+        try documents(in: Revocation.scope).compactMap { record in
             try? Revocation(decoding: record.record.body, root: store.identity.root)
         }.filter(\.stands)
     }
 
-    private func documents(in scope: Scope) -> [StoredVersion] {
-        let states = (try? store.list(scope, prefix: [], after: nil, limit: 10_000)) ?? []
-        return states.flatMap(\.versions)
+    private func documents(in scope: Scope) throws -> [StoredVersion] {
+        try store.list(scope, prefix: [], after: nil, limit: .max).flatMap(\.versions)
     }
 
     /// What a revocation would let stand of a node's logs, and how far each goes. See `CutPlan`.
