@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-package import MeshCrypto
+internal import MeshCrypto
 package import MeshEngine
 package import MeshReplication
 package import MeshStore
