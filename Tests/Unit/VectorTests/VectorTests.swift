@@ -27,19 +27,7 @@ struct Vector {
         try FileManager.default.contentsOfDirectory(atPath: folder.path).filter {
             $0.hasSuffix(".txt")
         }
-        .sorted().map { name in
-            let text = try String(contentsOf: folder.appendingPathComponent(name), encoding: .utf8)
-            var fields: [String: String] = [:]
-            for line in text.split(separator: "\n") where !line.hasPrefix("#") {
-                let parts = line.split(
-                    separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-                fields[String(parts[0])] = parts.last?.trimmingCharacters(in: .whitespaces)
-            }
-            let (format, expect) = (fields["format"], fields["expect"])
-            return Vector(
-                name: name, format: try #require(format), expect: try #require(expect),
-                bytes: try #require(Hex.decode(fields["bytes"] ?? "")))
-        }
+        .sorted().map(Vector.init(file:))
     }
 
     func write(_ comment: String) throws {
@@ -47,6 +35,22 @@ struct Vector {
             "# \(comment)\nformat: \(format)\nexpect: \(expect)\nbytes: \(Hex.encode(bytes))\n"
         try text.write(
             to: Self.folder.appendingPathComponent(name), atomically: true, encoding: .utf8)
+    }
+}
+
+extension Vector {
+    /// Reads a file of `folder`.
+    init(file name: String) throws {
+        let text = try String(contentsOf: Self.folder.appendingPathComponent(name), encoding: .utf8)
+        var fields: [String: String] = [:]
+        for line in text.split(separator: "\n") where !line.hasPrefix("#") {
+            let parts = line.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+            fields[String(parts[0])] = parts.last?.trimmingCharacters(in: .whitespaces)
+        }
+        let (format, expect) = (fields["format"], fields["expect"])
+        self.init(
+            name: name, format: try #require(format), expect: try #require(expect),
+            bytes: try #require(Hex.decode(fields["bytes"] ?? "")))
     }
 }
 
@@ -107,13 +111,16 @@ struct Vector {
         case "release": return try SignedRelease(decoding: bytes, root: mesh.root).encoded
         case "content-message": return try ContentMessage(decoding: bytes).encoded
         case "cursor": return try FailureVectors.cursorAgain(bytes)
+        case "feed-cursor": return try FeedVectors.reencodeCursor(bytes)
+        case "feed-progress": return try FeedVectors.reencodeProgress(bytes)
+        case "purge-list": return try PurgeList(decoding: bytes).encoded
         default: throw WireError.invalid("format")
         }
     }
 
     @Test func `are accepted and written again as the same bytes, or refused as they say`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
-        #expect(Set(vectors.map(\.format)).count == 35)
+        #expect(Set(vectors.map(\.format)).count == 38)
         for vector in vectors {
             do {
                 let bytes = try again(vector)

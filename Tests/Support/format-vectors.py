@@ -1,0 +1,222 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Writes the vectors of `delivered`, record extensions, policy extensions, purge lists and feed progress.
+
+It follows the specifications and shares no code with the servers, so the vectors test both.
+"""
+
+from hashlib import blake2b
+from pathlib import Path
+from struct import pack
+
+from nacl.signing import SigningKey
+
+VECTORS = Path(__file__).resolve().parents[2] / "Tests/Unit/VectorTests/Vectors"
+NODE, OTHER_NODE = bytes(range(32)), bytes(range(32, 64))
+TIME = 1_700_000_000_000
+TIMESTAMP = TIME << 16
+
+
+def digest(data: bytes) -> bytes:
+    return blake2b(data, digest_size=32).digest()
+
+
+def varint(number: int) -> bytes:
+    return bytes([number]) if number < 0x80 else bytes([number & 0x7F | 0x80]) + varint(number >> 7)
+
+
+def svarint(number: int) -> bytes:
+    return varint(2 * number if number >= 0 else -2 * number - 1)
+
+
+def u64(number: int) -> bytes:
+    return pack("<Q", number)
+
+
+def bytes8(data: bytes) -> bytes:
+    return pack("<B", len(data)) + data
+
+
+def bytes16(data: bytes) -> bytes:
+    return pack("<H", len(data)) + data
+
+
+def bytes32(data: bytes) -> bytes:
+    return pack("<I", len(data)) + data
+
+
+def prefix64(data: bytes) -> int:
+    return int.from_bytes(data[:8], "big")
+
+
+def signing_input(label: str, mesh: bytes, body: bytes) -> bytes:
+    return label.encode().ljust(32, b"\0") + mesh + u64(len(body)) + body
+
+
+def extensions(fields: dict[int, bytes]) -> bytes:
+    return bytes([len(fields)]) + b"".join(bytes([tag]) + bytes16(fields[tag]) for tag in sorted(fields))
+
+
+def record(fields: dict[int, bytes], media_type: bytes = b"text/plain", body: bytes = b"hot") -> bytes:
+    """A put of the key `soup`, without a field name or a context."""
+    front = b"\1" + u64(TIMESTAMP) + bytes16(b"soup") + bytes8(b"") + varint(0)
+    return front + bytes8(media_type) + bytes32(body) + extensions(fields)
+
+
+def write(kind: str, name: str, comment: str, data: bytes, refusal: str | None = None) -> None:
+    expect = f"refused {refusal}" if refusal else "ok"
+    text = f"# {comment}\nformat: {kind}\nexpect: {expect}\nbytes: {data.hex()}\n"
+    (VECTORS / f"{kind}-{name}.txt").write_text(text)
+
+
+MENU, ORDERS = bytes8(b"menu") + b"\0", bytes8(b"orders") + b"\1" + bytes8(b"s1")
+AUTHOR, OTHER_AUTHOR = NODE + u64(7), OTHER_NODE + u64(9)
+REQUEST_ID = digest(b"token/pos order-1")[:16]
+REQUEST = REQUEST_ID + pack("<HHB", 1, 3, 1)
+
+
+def write_delivered() -> None:
+    def delivered(name: str, comment: str, fields: bytes, refusal: str | None = None) -> None:
+        write("link-message", f"delivered-{name}", comment, bytes([74]) + fields, refusal)
+
+    menu, orders = MENU + OTHER_AUTHOR + u64(2), ORDERS + AUTHOR + u64(300)
+    delivered(
+        "ok", "The centre stores a log of menu@all to 2, and one of orders@site/s1 to 300.", b"\2" + menu + orders
+    )
+    delivered("empty-ok", "No logs: the WAN link is saturated.", b"\0")
+    delivered("order", "The logs descend.", b"\2" + orders + menu, 'unordered("logs")')
+    delivered("twice", "One log twice.", b"\2" + menu + menu, 'unordered("logs")')
+    delivered("count", "257 logs.", varint(257), 'tooLong("logs", 257, limit: 256)')
+    delivered("truncated", "The sequence number lacks a byte.", b"\1" + menu[:-1], "truncated(wanted: 8, left: 7)")
+    delivered("trailing", "A byte follows the list.", b"\0\0", "trailing(1)")
+
+
+def write_record_extensions() -> None:
+    def counter(cancellations: bytes) -> bytes:
+        # Generation 7 has applied two increments that add up to 0, and lists neither.
+        cell = varint(1) + u64(7) + varint(2) + svarint(0) + varint(0) * 3
+        return record({132: cancellations}, b"", cell)
+
+    fingerprint = digest(b"PUT menu@all soup\0hot")[:8]
+    original, overruled = AUTHOR + u64(5) + u64(TIMESTAMP), OTHER_AUTHOR + u64(6) + u64(TIMESTAMP + 1)
+    cancellation = u64(prefix64(OTHER_NODE)) + u64(9) + varint(300) + svarint(-2)
+    for name, comment, data in (
+        ("request", "Tag 129: the second of three writes of `order-1` by the token `pos`.", record({129: REQUEST})),
+        ("fingerprint", "Tag 130, of a PUT of `hot` to `soup` in menu@all.", record({130: fingerprint})),
+        (
+            "reassertion",
+            "Tag 131: repeats one write and overrules another, at depth 1.",
+            record({131: original + b"\1" + varint(1) + overruled}),
+        ),
+        ("cancellations", "Tag 132: a cell that has cancelled an increment of -2.", counter(b"\1" + cancellation)),
+        ("origin", "Tag 133: written by the connector `erp`.", record({133: b"erp"})),
+    ):
+        write("record", f"{name}-ok", comment, data)
+    for name, fault, data in (
+        ("request", "The index equals the count.", record({129: REQUEST_ID + pack("<HHB", 3, 3, 1)})),
+        ("fingerprint", "The fingerprint has nine bytes.", record({130: fingerprint + b"\0"})),
+        ("reassertion", "17 overruled writes.", record({131: original + b"\1" + varint(17) + overruled * 17})),
+        ("cancellations", "Nine cancellations.", counter(varint(9) + cancellation * 9)),
+        ("origin", "The origin is not a name.", record({133: b"e p"})),
+    ):
+        write("record", f"{name}-ignored-ok", f"{fault} The record is valid, and the extension counts as absent.", data)
+
+
+def write_policy_extensions() -> None:
+    # The mesh of `root-ok` and its enrol key, whose seed is public: see TestMesh.swift.
+    root = bytes.fromhex((VECTORS / "root-ok.txt").read_text().split("bytes:")[1])
+    mesh = digest(signing_input("MESH1 root", bytes(32), root[2 : 2 + int.from_bytes(root[:2], "little")]))
+    key = SigningKey(digest(bytes([200, 0])))
+
+    def document(name: str, comment: str, fields: dict[int, bytes], refusal: str | None = None) -> None:
+        body = b"\1" + bytes8(b"orders") + u64(TIME) + bytes16(bytes([1, 2, 2, 0])) + extensions(fields)
+        signature = key.sign(signing_input("MESH1 define", mesh, body)).signature
+        write("policy-document", name, comment, bytes16(body) + bytes(key.verify_key) + signature, refusal)
+
+    period = pack("<I", 400 * 86_400)
+    document("retention-ok", "Tag 129: a retention period of 400 days.", {129: period})
+    document("dropped-ok", "Tag 130: the namespace is dropped.", {130: b""})
+    document("ack-retention-ok", "Tags 128 and 129: `central`, and 400 days.", {128: b"central", 129: period})
+    document("dropped-retention-ok", "Tag 130 takes precedence over tag 129.", {129: period, 130: b""})
+    document("retention-zero-ok", "A period of 0 counts as none.", {129: bytes(4)})
+    document("retention-long-ok", "A period of five bytes counts as none.", {129: period + b"\0"})
+    document("ack-unknown-ok", "An unknown acknowledgement level counts as `local`.", {128: b"region"})
+    refusal = 'the policy document is malformed: invalid("extension")'
+    document("critical", "An unknown tag below 128.", {127: b""}, refusal)
+
+
+def write_purge_lists() -> None:
+    def generation(number: int, *ranges: tuple[int, int]) -> bytes:
+        data, start = u64(number) + varint(len(ranges)), 1
+        for first, last in ranges:
+            data += varint(first - start) + varint(last - first)
+            start = last + 2
+        return data
+
+    def body(*generations: bytes) -> bytes:
+        return b"\1" + varint(300) + varint(len(generations)) + b"".join(generations)
+
+    kind, seven, other = "purge-list", generation(7, (1, 3), (10, 12)), generation(263, (200, 200), (202, 16_384))
+    write(kind, "ok", "1 to 3 and 10 to 12 of generation 7, with 300 known records.", body(seven))
+    write(kind, "two-ok", "The same, and 200 and 202 to 16,384 of generation 263.", body(seven, other))
+    write(kind, "order", "The generations descend.", body(other, seven), 'unordered("logs")')
+    write(kind, "twice", "One generation twice.", body(seven, seven), 'unordered("logs")')
+    write(kind, "range", "A range that ends above 2^62.", body(generation(7, (1, 2**62 + 1))), 'invalid("range")')
+    write(kind, "version", "Version 2.", b"\2" + body(seven)[1:], 'invalid("purge list version")')
+    write(kind, "truncated", "The last range has no span.", body(seven)[:-1], "truncated(wanted: 1, left: 0)")
+    write(kind, "trailing", "A byte follows the list.", body(seven) + b"\0", "trailing(1)")
+
+
+def base36(number: int) -> str:
+    return (base36(number // 36) if number >= 36 else "") + "0123456789abcdefghijklmnopqrstuvwxyz"[number % 36]
+
+
+def write_feed_progress() -> None:
+    def dotted(*numbers: int) -> str:
+        return ".".join(map(base36, numbers))
+
+    log, commit = dotted(prefix64(NODE), 7), prefix64(digest(b"commit"))
+    for name, comment, entry in (
+        ("log-ok", "NAME=VALUE: delivered through 300, and up to 305 after a gap.", f"{log}={dotted(300, commit, 5)}"),
+        ("scope-ok", "NAME=VALUE: filter 1,000, revision 40, flags 1 and 2.", f"scope={dotted(1000, 40, 3)}"),
+        ("name", "A log's name with one number.", f"{dotted(7)}={dotted(300, commit, 5)}"),
+        ("count", "A value with four numbers.", f"{log}={dotted(300, commit, 5, 0)}"),
+        ("digit", "A character that is not a digit of base 36.", f"{log}=8c._.5"),
+        ("sequence", "A sequence number above 2^62.", f"{log}={dotted(2**62 + 1, commit, 0)}"),
+        ("overflow", "A number of 65 bits.", f"scope={dotted(2**64, 0, 0)}"),
+    ):
+        write("feed-progress", name, comment, entry.encode(), None if name.endswith("ok") else 'invalid("progress")')
+    server, epoch = dotted(prefix64(NODE)), "0102030405060708"
+    for name, comment, cursor in (
+        ("ok", "Position 1,024 in an epoch of one server.", f"{server}-{epoch}-1024"),
+        ("no-server", "The cursor of a checkpoint feed, which names no server.", f"{epoch}-1024"),
+        ("position", "A position that is not decimal.", f"{server}-{epoch}-ff"),
+    ):
+        write("feed-cursor", name, comment, cursor.encode(), None if name == "ok" else 'invalid("cursor")')
+
+
+def write_event_ids() -> None:
+    key = bytes16(b"soup")
+    content = b"\1" + bytes8(b"") + bytes8(b"text/plain") + bytes32(b"hot")
+    events = (
+        ("the entry record-request-ok", key + REQUEST_ID + varint(1) + content),
+        ("the entry record-origin-ok, at sequence number 5", AUTHOR + u64(5) + record({133: b"erp"})),
+        ("the state of `soup` with the entity tag `abc`, in revision 40", key + bytes8(b"abc") + u64(40)),
+        ("the retraction after sequence number 5", AUTHOR + u64(5)),
+        ("the reset of revision 40", u64(40)),
+        ("the completion of that reset", u64(40)),
+        ("the removal of `soup` at feed position 1,024", key + bytes8(b"1024")),
+    )
+    lines = ["# The ids of feed events in orders@site/s1. The author is node 00 01 … 1f in generation 7."]
+    for kind, (comment, fields) in enumerate(events, start=1):
+        lines += [f"# Kind {kind}: {comment}.", digest(bytes([kind]) + ORDERS + fields)[:16].hex()]
+    (VECTORS / "event-ids").write_text("\n".join(lines) + "\n")
+
+
+if __name__ == "__main__":
+    write_delivered()
+    write_record_extensions()
+    write_policy_extensions()
+    write_purge_lists()
+    write_feed_progress()
+    write_event_ids()

@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshCore
+import MeshCrypto
+import MeshLink
+@testable import MeshReplication
+@testable import MeshRules
+@testable import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+/// Decodes and re-encodes the text formats of the paged feed.
+enum FeedVectors {
+    /// - Parameter bytes: One entry, as `NAME=VALUE`.
+    static func reencodeProgress(_ bytes: [UInt8]) throws -> [UInt8] {
+        let parts: [String] = String(decoding: bytes, as: UTF8.self).components(separatedBy: "=")
+        try #require(parts.count == 2)
+        if parts[0] == ScopeMarker.name, let marker = ScopeMarker(parts[1]) {
+            return Array("\(ScopeMarker.name)=\(marker.text)".utf8)
+        }
+        guard let log = LogTag(parts[0]), let progress = LogProgress(parts[1]) else {
+            throw WireError.invalid("progress")
+        }
+        return Array("\(log.text)=\(progress.text)".utf8)
+    }
+
+    static func reencodeCursor(_ bytes: [UInt8]) throws -> [UInt8] {
+        guard let cursor = PagedCursor(String(decoding: bytes, as: UTF8.self)) else {
+            throw WireError.invalid("cursor")
+        }
+        return Array(cursor.text.utf8)
+    }
+}
+
+/// Checks the decoded values of the vectors that `Tests/Support/format-vectors.py` writes.
+///
+/// A round trip alone would miss a mistake that the encoder and the decoder share. It also leaves
+/// extensions unparsed, because records and policy documents keep them as bytes.
+@Suite struct `The vectors derived from the specifications` {
+    private let mesh: TestMesh
+    private let author: Author
+    private let other: Author
+    private let orders: Scope = Scope(namespace: "orders", audience: .site("s1"))
+    private let time: UInt64 = 1_700_000_000_000
+
+    init() throws {
+        mesh = try TestMesh()
+        author = Author(node: try #require(NodeID([UInt8](0..<32))), life: Life(7))
+        other = Author(node: try #require(NodeID([UInt8](32..<64))), life: Life(9))
+    }
+
+    private func bytes(_ name: String) throws -> [UInt8] {
+        try Vector(file: "\(name).txt").bytes
+    }
+
+    private func text(_ name: String) throws -> String {
+        String(decoding: try bytes(name), as: UTF8.self)
+    }
+
+    private func record(_ name: String) throws -> Record {
+        try Record(decoding: bytes("record-\(name)-ok"))
+    }
+
+    private func policy(_ name: String) throws -> PolicyDocument {
+        try PolicyDocument(decoding: bytes("policy-document-\(name)-ok"), root: mesh.root)
+    }
+
+    @Test func `list the delivered sequence number of each log`() throws {
+        let menu = LogName(scope: Scope(namespace: "menu", audience: .all), author: other)
+        let logs: [LogName: UInt64] = [menu: 2, LogName(scope: orders, author: author): 300]
+        #expect(try LinkMessage(decoding: bytes("link-message-delivered-ok")) == .delivered(logs))
+        #expect(
+            try LinkMessage(decoding: bytes("link-message-delivered-empty-ok")) == .delivered([:]))
+    }
+
+    @Test func `identify a request in extension 129`() throws {
+        let extensions: Extensions = try record("request").extensions
+        let request = RequestName(
+            name: RequestName.name(of: "token/pos order-1"), index: 1, count: 3, isNew: true)
+        #expect(RequestName(extensions) == request)
+        #expect(extensions.fields == [request.field])
+    }
+
+    @Test func `carry a request's fingerprint in extension 130`() throws {
+        let extensions: Extensions = try record("fingerprint").extensions
+        let fingerprint = RequestFingerprint(of: Blake2b.hash(Array("PUT menu@all soup\0hot".utf8)))
+        #expect(RequestFingerprint(extensions) == fingerprint)
+        #expect(extensions.fields == [fingerprint.field])
+    }
+
+    @Test func `carry a reassertion in extension 131`() throws {
+        let extensions: Extensions = try record("reassertion").extensions
+        let original = Reassertion.Write(
+            dot: Dot(author: author, sequence: 5), origin: HybridTime(time << 16))
+        let overruled = Reassertion.Write(
+            dot: Dot(author: other, sequence: 6), origin: HybridTime(time << 16 | 1))
+        let reassertion = Reassertion(of: original, generation: 1, overruling: [overruled])
+        #expect(Reassertion(extensions) == reassertion)
+        #expect(extensions.fields == [reassertion.field])
+    }
+
+    @Test func `carry a cell's cancellations in extension 132`() throws {
+        let record: Record = try record("cancellations")
+        let cell: CounterCell = try #require(CounterCell(record))
+        var entry = CounterCell.Entry(life: other.life)
+        entry.count = 300
+        let witness = Cancellation.Witness(entry, of: other.node)
+        #expect(cell.cancellations == [Cancellation(witness: witness, amount: -2)])
+        #expect(cell.record(record.key, stamp: record.stamp) == record)
+    }
+
+    @Test func `carry an origin in extension 133`() throws {
+        let extensions: Extensions = try record("origin").extensions
+        let origin: WriteOrigin = try #require(WriteOrigin(extensions))
+        #expect(origin.name == "erp")
+        #expect(extensions.fields == [origin.field])
+    }
+
+    @Test func `treat a malformed record extension as absent`() throws {
+        #expect(RequestName(try record("request-ignored").extensions) == nil)
+        #expect(RequestFingerprint(try record("fingerprint-ignored").extensions) == nil)
+        #expect(Reassertion(try record("reassertion-ignored").extensions) == nil)
+        #expect(CounterCell(try record("cancellations-ignored"))?.cancellations == [])
+        #expect(WriteOrigin(try record("origin-ignored").extensions) == nil)
+    }
+
+    @Test func `carry the acknowledgement level and the retention in a policy's extensions`() throws
+    {
+        let period: Retention = .period(try #require(RetentionPeriod("400d")))
+        let cases: [(name: String, level: AckLevel, retention: Retention)] = [
+            ("retention", .local, period), ("dropped", .local, .dropped),
+            ("ack-retention", .central, period),
+        ]
+        for (name, level, retention) in cases {
+            let signed = PolicyDocument(
+                of: "orders", .orders, acknowledged: level, retention: retention, created: time,
+                key: mesh.enrol, mesh: mesh.root.meshID)
+            #expect(try policy(name) == signed, "\(name)")
+        }
+    }
+
+    @Test func `ignore policy extensions that are unreadable or overridden`() throws {
+        #expect(try policy("retention-zero").retention == .forever)
+        #expect(try policy("retention-long").retention == .forever)
+        #expect(try policy("dropped-retention").retention == .dropped)
+        #expect(try policy("ack-unknown").acknowledged == .local)
+    }
+
+    @Test func `list the purged ranges of each generation`() throws {
+        let list = try PurgeList(decoding: bytes("purge-list-two-ok"))
+        let ranges: [Life: [ClosedRange<UInt64>]] = [
+            Life(7): [1...3, 10...12], Life(263): [200...200, 202...16_384],
+        ]
+        #expect(list.knownCount == 300)
+        #expect(list.logs.mapValues(\.ranges) == ranges)
+    }
+
+    @Test func `restore a consumer's progress`() throws {
+        var progress = ScopeProgress(filter: 0)
+        for name in ["feed-progress-log-ok", "feed-progress-scope-ok"] {
+            let entry: [String] = try text(name).components(separatedBy: "=")
+            let isRestored: Bool = progress.restore(entry[0], entry[1])
+            #expect(isRestored, "\(name)")
+        }
+        progress.resume(with: .valid, filter: 1000)
+        #expect(progress.frontier(of: author) == 300)
+        #expect(progress.highest(of: author) == 305)
+        #expect(progress.generation == 40)
+        #expect(progress.hasStates && progress.isAttached && !progress.isResetting)
+    }
+
+    @Test func `name the server, epoch and position of a paged feed's cursor`() throws {
+        let cursor = PagedCursor(
+            server: author.node, epoch: [UInt8](1...8), position: FeedPosition(column: 1024))
+        #expect(try cursor.text == text("feed-cursor-ok"))
+    }
+
+    @Test func `give each kind of feed event its id`() throws {
+        let key = try RecordKey("soup")
+        let (dot, position) = (Dot(author: author, sequence: 5), FeedPosition(column: 1024))
+        let entries: [String] = try ["request", "origin"].map { name in
+            let entry = StoredVersion(
+                dot: dot, record: try record(name), position: position, merge: .log)
+            return EventID.entry(entry, in: orders)
+        }
+        let others: [String] = [
+            EventID.state(of: key, in: orders, etag: "abc", generation: 40),
+            EventID.retraction(after: dot, in: orders),
+            EventID.reset(of: orders, generation: 40, isComplete: false),
+            EventID.reset(of: orders, generation: 40, isComplete: true),
+            EventID.removal(of: key, in: orders, at: position),
+        ]
+        let file: URL = Vector.folder.appendingPathComponent("event-ids")
+        let expected: [String] = try String(contentsOf: file, encoding: .utf8)
+            .split(separator: "\n").filter { !$0.hasPrefix("#") }.map(String.init)
+        #expect(entries + others == expected)
+    }
+}
