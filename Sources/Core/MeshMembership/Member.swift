@@ -2,23 +2,23 @@
 
 package import MeshCore
 
-/// What is known of one node of the mesh.
+/// This node's view of one other node of the mesh.
 package struct Member: Sendable {
-    /// Where a member stands. There is no "dead": absence is a normal state, and never for ever.
+    /// SWIM's states. Its *dead* is called `away`, because absence is normal and never final.
     package enum State: String, Sendable {
-        /// It answers, or somebody who would know says so.
+        /// It responds, or a member with first-hand evidence reports so.
         case alive
-        /// It did not answer; it has time to refute that.
+        /// It failed a probe, and has time to refute that.
         case suspect
-        /// It cannot be reached; it is tried for ever.
+        /// It is unreachable, and is retried indefinitely.
         case away
-        /// It said that it left, or another has its name and place.
+        /// It announced its departure, or another node has taken its name.
         case left
-        /// The mesh's keys took it out; nothing that it says counts.
+        /// The mesh's keys expelled it, so its statements are ignored.
         case revoked
     }
 
-    /// A member's place among the partitions.
+    /// A member's position among the centre's partitions.
     package struct Slots: Sendable {
         let own: UInt16
         let served: ClosedRange<UInt16>
@@ -32,95 +32,80 @@ package struct Member: Sendable {
         }
     }
 
-    /// Whose member.
     package let node: NodeID
-    /// Where it stands.
     package let site: String
-    /// Whether it is the centre's.
     package let isCentral: Bool
-    var slots = Slots()
-    /// The newest thing it said of itself; nil if nothing was heard yet.
+    let slots: Slots
+    /// Its newest signed statement about itself; nil until one arrives.
     package internal(set) var presence: Presence?
-    /// Where it stands.
-    package internal(set) var state = State.away
-    /// Since when.
+    package internal(set) var state: State = .away
+    /// When `state` last changed.
     package internal(set) var since: Instant
-    /// Where it is away since a link fell silent: when anything came over that last.
+    /// The last traffic on the link whose loss made it away.
     var silentSince: Instant?
-    /// Where it was last met, an address without a port; nil if that is not known.
+    /// Its last known address, without a port.
     package internal(set) var host: String?
-    /// The last round trip of a probe.
+    /// The round-trip time of the last direct probe.
     package internal(set) var roundTrip: Duration?
-    /// Where it is of another site: who says that it is there, linked or a neighbour.
+    /// The last sign of life, direct or through a relay.
+    package internal(set) var lastHeard: Instant?
+    package internal(set) var isLinked: Bool = false
+    /// For a member of another site, the linked peers and neighbours that report it as reachable.
     package internal(set) var vouchers: [NodeID] = []
-    /// Linked nodes of other sites that say it is there.
-    var tellers: Set<NodeID> = []
-    /// What neighbours said of it last, where it is of another site, by who said so.
-    var vouches: [NodeID: Vouch] = [:]
-    /// What this node told its neighbours of it last.
-    var ownVouch: Vouch?
-    /// Whether it is linked with this node.
-    package internal(set) var isLinked = false
-    /// Whether it is linked, of another site, and leaves a question unanswered.
-    var isSilent = false
-    /// Where it is of another site: whether all who say that it is there wait for an answer of its.
-    package internal(set) var isDoubtful = false
+    /// For a member of another site, whether every source of evidence awaits a ping's response.
+    package internal(set) var isDoubtful: Bool = false
+    /// Whether its state is frozen, because it lost its name or was revoked.
+    var isRetired: Bool = false
+    var versionAtRetirement: Presence.Version = Presence.Version(incarnation: 0, counter: 0)
 
-    /// Whether nothing that it says changes its state.
-    var isRetired = false
-    /// What it had said last when another took its name and place.
-    var wordsAtRetirement = Presence.Version(incarnation: 0, counter: 0)
-
-    var suspicion = Suspicion()
-    var evidence = Evidence()
-    var retry: AwayRetry
-    /// When it was last told of an accusation that is unfounded here.
-    var toldAt: Instant?
-
-    init(_ node: NodeID, site: String, isCentral: Bool, now: Instant) {
-        self.node = node
-        self.site = site
-        self.isCentral = isCentral
+    init(_ node: NodeID, site: String, isCentral: Bool, slots: Slots = Slots(), now: Instant) {
+        (self.node, self.site, self.isCentral, self.slots) = (node, site, isCentral, slots)
         since = now
-        retry = AwayRetry(now)
     }
 
-    /// When this node last heard it, or of an answer of its.
-    package var lastHeard: Instant? { evidence.heard }
-
-    /// Since when it is in its state, as far as can be told: whoever is taken for away was so
-    /// before.
+    /// The best estimate of when its state began. A failure precedes its detection.
     package var inStateSince: Instant { min(silentSince ?? since, since) }
 
-    /// Where datagrams and dials reach it; nil if that is not known.
+    /// Where datagrams and dials reach it.
     package var address: Address? {
         guard let host, let port = presence?.port else { return nil }
         return Address(host: host, port: port)
     }
 
-    /// The address as another host may use it; nil if there is none, or only one of this segment.
-    var tellable: Address? { address.flatMap { $0.isOfOneSegment ? nil : $0 } }
+    /// The address to advertise to others; nil if it is valid only on this network segment.
+    var routable: Address? { address.flatMap { $0.isOfOneSegment ? nil : $0 } }
 
     var version: Presence.Version {
         presence?.version ?? Presence.Version(incarnation: 0, counter: 0)
     }
+
+    var isActive: Bool { state == .alive || state == .suspect }
+
+    /// False if the member has announced that it stopped or left.
+    var claimsAlive: Bool { presence?.status ?? .alive == .alive }
+
+    /// Only a revocation changes the state of a retired member.
+    func mayEnter(_ state: State) -> Bool { !isRetired || state == .revoked }
+
+    func wasHeard(within interval: Duration, now: Instant) -> Bool {
+        lastHeard.map { now.since($0) < interval } ?? false
+    }
 }
 
-/// What membership wants done.
+/// Work that `Membership` asks its owner to do.
 package enum MembershipEffect: Sendable {
-    /// Send a sealed datagram to an address.
+    /// Send an encrypted datagram.
     case datagram(address: Address, [UInt8])
-    /// Ask a linked member for a sign of life on its link.
+    /// Ping a member on its link.
     case ask(NodeID)
-    /// Tell a linked member.
+    /// Send rumours to a member on its link.
     case tell(NodeID, [Rumour])
     /// A member's state has changed.
     case changed(NodeID, Member.State)
-    /// A rumour names a node whose certificate is not known; ask the linked member that told it.
+    /// Request the certificate of an unknown node from the linked member that mentioned it.
     case wantCertificate(NodeID, from: NodeID)
-    /// Somebody told where a member might be reached.
+    /// A peer has advertised an address for a member.
     case told(NodeID, address: Address)
-    /// Dial a member whose suspicion ends and whom no datagram can ask; if that fails, tell
-    /// `unreachable`.
+    /// Dial a suspect that cannot be probed by datagram. Report a failure with `unreachable`.
     case reach(NodeID)
 }

@@ -3,394 +3,517 @@
 package import MeshCore
 package import MeshCrypto
 
-/// Who is there: SWIM with Lifeguard inside a site, what others vouch for elsewhere.
+/// Tracks which members of the mesh are reachable.
 ///
-/// Members of the same site are probed by datagrams, and nobody is given up on hearsay where
-/// this node can ask for itself. Members of other sites are there while a linked node says so that
-/// would know. What a member says of itself is signed; everything else is a hint. The protocol is
-/// specified in the article `MembershipProtocol`.
+/// Within a site this is SWIM with Lifeguard. Members of other sites are not probed: they are
+/// alive while a link, a linked peer or a neighbour's vouch shows it. Only a member's statements
+/// about itself and its vouches are signed; all other gossip is a hint. The article
+/// `MembershipProtocol` is the specification.
+///
+/// This type routes each input to its components and applies their decisions. Every change of a
+/// member's state goes through `transition`.
 package struct Membership: Sendable {
-    /// Who this node is.
+    /// This node's signing key and its position in the mesh.
     package struct Identity: Sendable {
-        /// What it signs with.
         package let key: SigningKey
-        /// The mesh that it is of.
         package let mesh: MeshID
         let site: String
         let isCentral: Bool
 
-        /// Joins the pieces.
         package init(key: SigningKey, mesh: MeshID, site: String, isCentral: Bool) {
-            self.key = key
-            self.mesh = mesh
-            self.site = site
-            self.isCentral = isCentral
+            (self.key, self.mesh, self.site, self.isCentral) = (key, mesh, site, isCentral)
         }
     }
 
-    /// Who this node is.
-    package let identity: Identity
-    let own: NodeID
-    let tuning: MembershipTuning
-    var entropy: SeededGenerator
-    var keys = DatagramKeys()
-    /// What this node says of itself.
-    package internal(set) var presence: Presence
-    var table: [NodeID: Member] = [:]
-    /// Of whom a linked node of another site tells: the other way round than `Member.tellers`.
-    private var told: [NodeID: Set<NodeID>] = [:]
-    var overlay: Overlay
-    /// Members that are linked, and those whom time must move: suspect or away.
-    var linkedNodes: Set<NodeID> = []
-    var unsettled: Set<NodeID> = []
-    var knownGateway: NodeID?
-    /// The neighbours that this server has found to stall as gateways.
-    var bypassed: Set<NodeID> = []
-    var named: [ShortID: NodeID] = [:]
-    var early: EarlyWords
-    var retellings: Retellings
-    var questions = Questions()
-    var requests: Requests
-    var turns = Turns()
-    var lastNumber: UInt32
-    var nextPeriod: Instant
-    var lastTick: Instant
-    var lastRefute: Instant?
-    var lastVouch: UInt64 = 0
-    var health: LocalHealth
-    /// Whether the centre has partitions.
-    package var isPartitioned = false
-    var effects: [MembershipEffect] = []
-    /// What was dropped or refused, and what else is counted.
-    package internal(set) var counters = Counters<MembershipEvent>()
+    /// The members that content distribution cares about. It is read every second.
+    package struct Roll: Sendable {
+        /// The alive and suspect members of this site, sorted.
+        package var neighbours: [NodeID] = []
+        /// The members of all sites that have left or are revoked.
+        package var gone: Set<NodeID> = []
+    }
 
-    /// Begins with nobody.
+    package let identity: Identity
+    package private(set) var counters: Counters<MembershipEvent> = Counters()
+    /// Whether the centre is sharded into partitions.
+    package var isPartitioned: Bool = false
+    var keys: DatagramKeys = DatagramKeys()
+    private var own: OwnPresence
+    private var table: MemberTable
+    private var detector: FailureDetector
+    private var remote: RemoteLiveness
+    private var gossip: Gossip
+    private var deferred: DeferredGossip
+    private var election: GatewayElection = GatewayElection()
+    private var effects: [MembershipEffect] = []
+
     package init(
         _ identity: Identity, incarnation: Incarnation, port: UInt16, priority: UInt8 = 0,
         tuning: MembershipTuning = MembershipTuning(), seed: UInt64, now: Instant
     ) {
         self.identity = identity
-        self.tuning = tuning
-        own = identity.key.publicKey.node
-        overlay = Overlay(own: own, site: identity.site)
-        entropy = SeededGenerator(seed: seed)
-        early = EarlyWords(tuning)
-        retellings = Retellings(most: tuning.rumoursWaiting)
-        requests = Requests(most: tuning.relayedMax)
-        health = LocalHealth(most: tuning.healthMax)
-        lastNumber = UInt32(truncatingIfNeeded: entropy.next())
-        nextPeriod = now
-        lastTick = now
-        presence = Presence(
-            key: identity.key, mesh: identity.mesh,
-            version: .init(incarnation: incarnation.value, counter: 1), status: .alive,
-            wan: .untried, priority: priority, port: port)
+        own = OwnPresence(
+            identity, incarnation: incarnation, port: port, priority: priority, tuning: tuning)
+        let node: NodeID = own.presence.node
+        table = MemberTable(own: node, site: identity.site, isCentral: identity.isCentral)
+        detector = FailureDetector(own: node.short, tuning: tuning, seed: seed, now: now)
+        remote = RemoteLiveness(key: identity.key, mesh: identity.mesh, tuning: tuning)
+        gossip = Gossip(tuning)
+        deferred = DeferredGossip(tuning)
     }
 
-    /// Everybody but this node, by identity.
-    package var members: [Member] { table.keys.sorted().compactMap { table[$0] } }
-
-    /// The same, in no order: what is said of 10,000 members takes no longer for it.
-    package var byNode: [NodeID: Member] { table }
-
-    /// Who of this site is there, and who of all will not be back.
-    package struct Roll: Sendable {
-        /// Members of this site that are alive or suspect.
-        package var neighbours: [NodeID] = []
-        /// Members that have left or are revoked.
-        package var gone: Set<NodeID> = []
-    }
-
-    /// What content needs of the members: asked once a second, so that nothing is put in order that
-    /// nobody shows.
-    package var roll: Roll {
-        var roll = Roll()
-        for (node, member) in table {
-            switch member.state {
-            case .alive, .suspect: if member.site == identity.site { roll.neighbours.append(node) }
-            case .left, .revoked: roll.gone.insert(node)
-            default: break
-            }
-        }
-        roll.neighbours.sort()
-        return roll
-    }
-
-    /// Where a member stands; nil for nobody known.
-    package func site(of node: NodeID) -> String? { table[node]?.site }
-
-    /// One member.
-    package func member(_ node: NodeID) -> Member? { table[node] }
-
-    /// What is to be done since this was last asked, in order.
+    /// Returns the effects of all inputs since the last call, in order.
     package mutating func takeEffects() -> [MembershipEffect] {
         defer { effects = [] }
         return effects
     }
 
-    mutating func count(_ event: MembershipEvent) { counters.add(event) }
+    // MARK: Queries
 
-    var logOfMembers: Double {
-        var digits = 1.0
-        var rest = Double(table.count + 1)
-        // A logarithm by halving of the exponent would want Foundation; this is near enough.
-        while rest >= 10 {
-            rest /= 10
-            digits += 1
-        }
-        return digits - 1 + (rest - 1) / 9
+    /// This node's newest signed statement about itself.
+    package var presence: Presence { own.presence }
+
+    /// All members except this node, sorted by identity.
+    package var members: [Member] { table.sorted }
+
+    /// All members except this node, in constant time.
+    package var byNode: [NodeID: Member] { table.members }
+
+    package var roll: Roll { table.roll }
+
+    /// Whether the site has too many members for a full mesh of links.
+    package var isWide: Bool { table.overlay.isWide }
+
+    /// The number of alive or suspect members of this site, including this node.
+    package var siteSize: Int { table.overlay.count }
+
+    package func member(_ node: NodeID) -> Member? { table[node] }
+
+    package func site(of node: NodeID) -> String? { table[node]?.site }
+
+    /// Whether this node should link with a node of its site, which need not be a member yet.
+    package func isNeighbour(_ node: NodeID) -> Bool { table.isOverlayNeighbour(node) }
+
+    /// Whether `peer` may receive gossip and reports about `subject`, which may be this node.
+    package func mayKnow(_ peer: NodeID, about subject: NodeID) -> Bool {
+        table[peer].map { table.isVisible(table[subject], to: $0) } ?? false
     }
-}
 
-// MARK: Who there is
+    // MARK: The gateway
 
-extension Membership {
-    /// A node whose certificate was verified belongs to the mesh, here or away.
+    /// The member of this site, possibly this node, that carries its links to other sites.
+    package var gateway: NodeID { election.winner(own: presence, table: table) }
+
+    /// Whether the gateway is a neighbour that claims an uplink and is not bypassed.
+    package var isRelieved: Bool {
+        let gateway: NodeID = gateway
+        return claimsUplink(gateway) && !election.isBypassed(gateway)
+    }
+
+    /// Whether this server would be the gateway if it had an uplink.
+    package var hasPriorityOverGateway: Bool {
+        table[gateway]?.presence.map { $0.priority < presence.priority } ?? false
+    }
+
+    /// Whether a neighbour is alive or suspect, and announces a link to the centre.
+    package func claimsUplink(_ node: NodeID) -> Bool {
+        table[node].map { $0.isActive && $0.presence?.wan == .linked } ?? false
+    }
+
+    /// Whether a neighbour reports that all its central servers leave a ping unanswered.
+    package func isCentreSilent(at node: NodeID) -> Bool {
+        remote.isCentreSilent(at: node, table: table)
+    }
+
+    /// Ranks these neighbours last in this server's election, whatever they claim.
+    package mutating func bypass(_ neighbours: Set<NodeID>) { election.bypass(neighbours) }
+
+    // MARK: Admission
+
+    /// Adds a node whose certificate was verified. It starts as away.
     package mutating func admit(
         _ node: NodeID, site: String, isCentral: Bool, slots: Member.Slots = .init(), now: Instant
     ) {
-        guard node != own, table[node] == nil else { return }
-        guard named[node.short] == nil, node.short != own.short else {
-            return count(.nameCollision)
-        }
-        table[node] = Member(node, site: site, isCentral: isCentral, now: now)
-        table[node]?.slots = slots
-        named[node.short] = node
-        unsettled.insert(node)
-        let (said, vouches) = early.take(node)
-        for words in said { hear(words.presence, words.address, from: words.teller, now: now) }
-        for one in vouches { hear(one.vouch, from: one.teller, now) }
+        guard node != table.own, table[node] == nil else { return }
+        let member = Member(node, site: site, isCentral: isCentral, slots: slots, now: now)
+        guard table.insert(member) else { return counters.add(.nameCollision) }
+        detector.add(node, now: now)
+        let (presences, vouches) = deferred.take(node)
+        for one in presences { receive(one.presence, at: one.address, from: one.sender, now: now) }
+        for one in vouches { receive(one.vouch, from: one.sender, now: now) }
     }
 
-    /// Another node has this member's name and place: it has left, whatever it says.
+    /// Marks a member as left, whatever it announces, because another node has taken its name.
     package mutating func retire(_ node: NodeID, now: Instant) {
-        guard let member = table[node], !member.isRetired else { return }
-        set(node, .left, now: now)
-        table[node]?.isRetired = true
-        table[node]?.wordsAtRetirement = member.version
+        guard table[node]?.isRetired == false else { return }
+        transition(node, to: .left, now: now)
+        table.retire(node)
     }
 
-    /// A member has its name and place back: what it says counts again. One that was silent since
-    /// another took them stays gone until it speaks.
+    /// Undoes `retire`. A member that was silent in between stays left until its next presence.
     package mutating func reinstate(_ node: NodeID, now: Instant) {
-        if node == own { return speak(presence.version.next, presence.status, wan: presence.wan) }
-        guard let member = table[node], member.state == .left, member.isRetired else { return }
-        table[node]?.isRetired = false
-        guard member.presence?.status ?? .alive == .alive,
-            member.isLinked || member.version > member.wordsAtRetirement
-        else { return }
-        set(node, .alive, now: now)
-        settle(node, now)
+        if node == table.own {
+            own.advance(past: presence.version)
+            return announcePresence()
+        }
+        guard table.reinstate(node) else { return }
+        transition(node, to: .alive, now: now)
+        reviewRemote(node, now: now)
     }
 
-    /// A member was taken out of the mesh: whatever it says, it is no member again.
+    /// Expels a member. Nothing that it announces changes its state afterwards.
     package mutating func revoke(_ node: NodeID, now: Instant) {
         guard let member = table[node], member.state != .revoked else { return }
-        table[node]?.isRetired = false
-        set(node, .revoked, now: now)
-        table[node]?.isRetired = true
+        transition(node, to: .revoked, now: now)
         keys.forget(node)
-        retellings.forget(node.short)
-        questions.forget(node)
-        endTelling(node, now)
+        gossip.forget(node)
+        detector.cancelProbe(of: node)
+        for subject in remote.removeReporter(node) { reviewRemote(subject, now: now) }
     }
 
-    /// A member whose ticket was revoked has shown a later one: it may be admitted anew.
+    /// Removes a revoked member that has shown a later ticket, so that it can be admitted again.
     package mutating func forgetRevoked(_ node: NodeID) {
         guard table[node]?.state == .revoked else { return }
-        table[node] = nil
-        named[node.short] = nil
+        table.remove(node)
+        detector.remove(node)
+        remote.remove(node)
     }
 
-    /// This node is no member any more: it hears no datagram, and sends none.
+    /// Stops sending and accepting datagrams, because this node was revoked.
     package mutating func withdraw() { keys = DatagramKeys() }
 
-    /// A member is linked; it is told who is there.
+    /// Announces a change of this node's status or uplink.
+    package mutating func declare(
+        status: Presence.Status? = nil, wan: Presence.WAN? = nil, now: Instant
+    ) {
+        if own.update(status: status, wan: wan) { announcePresence() }
+    }
+
+    // MARK: Links
+
+    /// Records a new link to a member, and sends it the members that it may know.
     ///
-    /// - Parameter host: where it was met, as an address without a port; nil if that can't be told.
+    /// - Parameter host: the member's address without a port; nil if it is unknown.
     package mutating func linked(_ node: NodeID, host: String?, now: Instant) {
         guard let member = table[node] else { return }
-        table[node]?.isLinked = true
-        table[node]?.isSilent = false
-        _ = table[node]?.suspicion.endDial()
-        linkedNodes.insert(node)
-        table[node]?.evidence.hear(now)
-        table[node]?.evidence.prove(now)
-        if let host { table[node]?.host = host }
-        if member.state != .left { set(node, .alive, now: now) }
-        settle(node, now)
-        for part in parts(of: everyone(for: node)) { effects.append(.tell(node, part)) }
+        table.link(node, host: host, now: now)
+        remote.setSilent(node, false)
+        detector.linked(node, now: now)
+        if member.state != .left { transition(node, to: .alive, now: now) }
+        reviewRemote(node, now: now)
+        effects += Gossip.snapshot(
+            for: member, own: presence, table: table, remote: remote, isPartitioned: isPartitioned)
     }
 
-    /// A member's last link is gone.
+    /// Records the end of a member's last link.
     ///
-    /// - Parameter isOrderly: whether it said goodbye.
+    /// - Parameter isOrderly: whether the member sent `goodbye`.
     package mutating func unlinked(_ node: NodeID, isOrderly: Bool, now: Instant) {
         guard let member = table[node] else { return }
-        table[node]?.isLinked = false
-        table[node]?.isSilent = false
-        linkedNodes.remove(node)
-        if isNear(member) {
-            if isOrderly, member.state != .left {
-                set(node, .away, now: now)
-            } else if member.state == .alive {
-                begin(.urgent, node, now: now)
-            }
-        } else {
-            settle(node, now)
+        table.unlink(node)
+        remote.setSilent(node, false)
+        if !table.isSameSite(member) {
+            reviewRemote(node, now: now)
+        } else if isOrderly, member.state != .left {
+            transition(node, to: .away, now: now)
+        } else if member.state == .alive {
+            perform(detector.probe(node, .urgent, peers: peers, now: now), now: now)
         }
-        let others = told(by: node)
-        endTelling(node, now)
-        for one in [node] + others where table[one]?.state == .away {
-            table[one]?.silentSince = member.evidence.heard
-        }
+        let subjects: [NodeID] = remote.removeReporter(node)
+        for subject in subjects { reviewRemote(subject, now: now) }
+        table.backdateAway([node] + subjects, to: member.lastHeard)
     }
 
-    /// A linked node of another site tells that a member is there, or does so no longer.
-    mutating func note(_ teller: NodeID, tellsOf node: NodeID, _ isSo: Bool) {
-        if isSo {
-            table[node]?.tellers.insert(teller)
-            told[teller, default: []].insert(node)
-        } else {
-            table[node]?.tellers.remove(teller)
-            told[teller]?.remove(node)
-        }
-    }
-
-    /// Of whom a node tells, in the order of their names.
-    func told(by teller: NodeID) -> [NodeID] { (told[teller] ?? []).sorted() }
-
-    private mutating func endTelling(_ teller: NodeID, _ now: Instant) {
-        for other in told(by: teller) {
-            table[other]?.tellers.remove(teller)
-            settle(other, now)
-        }
-        told[teller] = nil
-    }
-
-    /// A member was heard on a link.
-    package mutating func heard(_ node: NodeID, now: Instant) {
-        table[node]?.evidence.prove(now)
-        isThere(node, now)
-    }
-
-    /// A member is there: this node heard it, or one that may be believed did.
-    mutating func isThere(_ node: NodeID, _ now: Instant) {
-        guard let member = table[node] else { return }
-        table[node]?.evidence.hear(now)
-        let isBack = member.state == .suspect || member.state == .away
-        if isBack, member.presence?.status ?? .alive == .alive { set(node, .alive, now: now) }
-    }
-
-    /// Keys for datagrams were exchanged on a link.
+    /// Installs the datagram keys that were exchanged on a link.
     package mutating func keyed(_ node: NodeID, sends: Bytes32?, receives: Bytes32?) {
         guard table[node] != nil else { return }
         if let sends { keys.send(to: node, under: sends) }
         if let receives { keys.receive(from: node, under: receives) }
     }
 
-    /// Says something new of this node: that it stops or leaves, or how its path to others does.
-    package mutating func declare(
-        status: Presence.Status? = nil, wan: Presence.WAN? = nil, now: Instant
-    ) {
-        let (status, wan) = (status ?? presence.status, wan ?? presence.wan)
-        guard status != presence.status || wan != presence.wan else { return }
-        speak(presence.version.next, status, wan: wan)
+    /// Records authenticated traffic from a member itself.
+    package mutating func heard(_ node: NodeID, now: Instant) {
+        detector.recordProof(of: node, now: now)
+        recordContact(with: node, now: now)
     }
 
-    mutating func speak(
-        _ version: Presence.Version, _ status: Presence.Status, wan: Presence.WAN
-    ) {
-        presence = Presence(
-            key: identity.key, mesh: identity.mesh, version: version, status: status, wan: wan,
-            priority: presence.priority, port: presence.port)
-        knownGateway = nil
-        spread(.presence(presence, address: nil), except: nil)
+    /// Records that a linked member of another site leaves a ping unanswered, or answers again.
+    /// The members that it reports are in doubt for as long.
+    package mutating func note(_ node: NodeID, isSilent: Bool, now: Instant) {
+        guard let member = table[node], !table.isSameSite(member), remote.setSilent(node, isSilent)
+        else { return }
+        for one in [node] + remote.subjects(reportedBy: node) { reviewRemote(one, now: now) }
     }
 
-    func isNear(_ member: Member) -> Bool { member.site == identity.site }
+    // MARK: Failure detection
 
-    /// Whether what is known of a member is worth telling on: not where a third site told it.
-    func knows(_ member: Member) -> Bool {
-        isNear(member) || member.isLinked || member.vouches.values.contains(where: holds)
-            || member.tellers.contains { table[$0]?.site == member.site }
-            // Everyone passes this on, because it gives a range to another partition.
-            || (isPartitioned && member.isCentral && member.presence?.status == .left)
-    }
+    private var peers: FailureDetector.Peers { FailureDetector.Peers(table: table, keys: keys) }
 
-    /// What a site's members are doing goes to that site and to the centre; what the centre's do,
-    /// to all.
-    func mayKnow(_ peer: Member, _ subject: Member?) -> Bool {
-        guard let subject else {
-            return peer.site == identity.site || peer.isCentral || identity.isCentral
+    /// Advances the timers. Call it several times a second.
+    package mutating func tick(_ now: Instant) {
+        if detector.compensateForPause(now: now) { counters.add(.paused) }
+        election.refresh(own: presence, table: table)
+        let inDoubt: [NodeID] = table.suspectOrAway.sorted()
+        // Probes expire first, so that a suspect's next probe starts in the same tick.
+        for sequence in detector.pendingSequences {
+            perform(detector.advance(sequence, peers: peers, now: now), now: now)
         }
-        return peer.site == subject.site || subject.isCentral
-            || (peer.isCentral && peer.slots.served.contains(subject.slots.own))
+        for node in inDoubt where table[node]?.state == .suspect {
+            perform(detector.reviewSuspect(node, peers: peers, now: now), now: now)
+        }
+        perform(detector.sendDue(retrying: inDoubt, peers: peers, now: now), now: now)
     }
 
-    /// Whether a member may hear how another is, or how this node is.
-    package func mayKnow(_ peer: NodeID, about subject: NodeID) -> Bool {
-        guard let peer = table[peer] else { return false }
-        return mayKnow(peer, subject == own ? nil : table[subject])
+    /// Handles a datagram.
+    ///
+    /// - Parameter host: its source address, without the port.
+    package mutating func receive(_ datagram: [UInt8], from host: String, now: Instant) {
+        let sender: NodeID
+        let message: ProbeMessage
+        do { (sender, message) = try keys.openMessage(datagram) } catch {
+            return counters.add(MembershipEvent(error))
+        }
+        // A link to the member's previous address may hang.
+        if table.move(sender, to: host), table[sender]?.isLinked == true {
+            effects.append(.ask(sender))
+        }
+        // A member that receives nothing still sends requests, so only a response brings it back.
+        if table[sender]?.state == .away, message.kind == .ping || message.kind == .pingRequest {
+            perform(detector.probe(sender, .recovery, peers: peers, now: now), now: now)
+        } else {
+            heard(sender, now: now)
+            for rumour in message.rumours { hear(rumour, from: sender, now) }
+        }
+        perform(detector.receive(message, from: sender, peers: peers, now: now), now: now)
     }
 
-    private func everyone(for node: NodeID) -> [Rumour] {
-        guard let peer = table[node] else { return [] }
-        var rumours: [Rumour] = []
-        if mayKnow(peer, nil) { rumours.append(.presence(presence, address: nil)) }
-        for member in members where mayKnow(peer, member) || member.node == node {
-            guard let presence = member.presence, member.state != .revoked else { continue }
-            let isWorthIt = member.state != .away || presence.status != .alive
-            if member.node == node || (isWorthIt && knows(member)) {
-                rumours.append(.presence(presence, address: member.tellable))
+    /// Reports that the dial for a `reach` effect failed.
+    ///
+    /// - Parameter isHostThere: whether the host answered, but was busy or another server.
+    package mutating func unreachable(_ node: NodeID, isHostThere: Bool, now: Instant) {
+        perform(
+            detector.dialFailed(node, hostAnswered: isHostThere, peers: peers, now: now), now: now)
+    }
+
+    private mutating func perform(_ actions: [FailureDetector.Action], now: Instant) {
+        for action in actions {
+            switch action {
+            case .send(let message, let node): send(message, to: node)
+            case .broadcast(let rumour, let sender): broadcast(rumour, except: sender)
+            case .transition(let node, let state): transition(node, to: state, now: now)
+            case .acknowledged(let node, let roundTrip):
+                if let roundTrip { table.setRoundTrip(roundTrip, of: node) }
+                recordContact(with: node, now: now)
+            case .emit(let effect): effects.append(effect)
+            case .count(let event): counters.add(event)
             }
-            guard isNear(peer), !isNear(member) else { continue }
-            let vouches = member.vouches.values.sorted { $0.node < $1.node }
-            rumours += ([member.ownVouch].compactMap(\.self) + vouches).map(Rumour.vouch)
-        }
-        return rumours
-    }
-
-    private func parts(of rumours: [Rumour]) -> [[Rumour]] {
-        let size = MembershipSpecification.rumoursMax
-        return stride(from: 0, to: rumours.count, by: size).map {
-            Array(rumours[$0..<min($0 + size, rumours.count)])
         }
     }
 
-    mutating func set(_ node: NodeID, _ state: Member.State, now: Instant) {
-        guard let old = table[node], !old.isRetired else { return }
-        if state != .suspect { table[node]?.suspicion = Suspicion() }
+    private mutating func send(_ message: ProbeMessage, to node: NodeID) {
+        guard let member = table[node], let address = member.address else { return }
+        var message: ProbeMessage = message
+        if message.rumours.isEmpty { message.rumours = gossip.piggyback(for: member, table: table) }
+        guard let datagram = keys.seal(message.encoded, to: node) else { return }
+        effects.append(.datagram(address: address, datagram))
+    }
+
+    private mutating func recordContact(with node: NodeID, now: Instant) {
+        if table.recordContact(with: node, now: now) { transition(node, to: .alive, now: now) }
+    }
+
+    // MARK: Gossip
+
+    /// Handles a rumour from a datagram or a link.
+    package mutating func hear(_ rumour: Rumour, from sender: NodeID, _ now: Instant) {
+        switch rumour {
+        case .presence(let presence, let address):
+            receive(presence, at: address, from: sender, now: now)
+        case .vouch(let vouch): receive(vouch, from: sender, now: now)
+        case .suspect(let subject, let version, _), .away(let subject, let version, _):
+            if case .away = rumour {
+                if table[short: subject] == nil { deferred.retract(subject, from: sender) }
+                if let member = table[short: subject], !table.isSameSite(member) {
+                    guard version >= member.version else { return counters.add(.rumourOld) }
+                    remote.retractReport(of: member.node, by: sender)
+                    return reviewRemote(member.node, now: now)
+                }
+            }
+            if subject == table.own.short { return refute(version, now: now) }
+            perform(
+                detector.receive(accusation: rumour, from: sender, peers: peers, now: now), now: now
+            )
+        }
+    }
+
+    private mutating func refute(_ version: Presence.Version, now: Instant) {
+        let outcome: MembershipEvent = own.refute(version, now: now)
+        counters.add(outcome)
+        guard outcome == .refuted else { return }
+        detector.refuted()
+        announcePresence()
+    }
+
+    private mutating func receive(
+        _ presence: Presence, at address: Address?, from sender: NodeID, now: Instant
+    ) {
+        let node: NodeID = presence.node
+        if node == table.own { return receiveOwn(presence, now: now) }
+        guard let member = table[node] else {
+            guard table[sender]?.isLinked == true, deferred.add(presence, at: address, from: sender)
+            else { return counters.add(.rumourUnknown) }
+            return effects.append(.wantCertificate(node, from: sender))
+        }
+        guard member.state != .revoked else { return counters.add(.rumourRevoked) }
+        remote.recordReport(presence, from: sender, table: table)
+        guard presence.version >= member.version else {
+            counters.add(.rumourOld)
+            effects += Gossip.correction(about: member, for: sender, table: table)
+            return reviewRemote(node, now: now)
+        }
+        let isNew: Bool = presence.version > member.version || member.presence == nil
+        if isNew {
+            guard presence.isAuthentic(in: identity.mesh) else {
+                return counters.add(.presenceForged)
+            }
+            adopt(presence, of: member, from: sender, now: now)
+        }
+        // A member does not know at which address others reach it.
+        if sender != node, let address, member.host == nil {
+            table.move(node, to: address.host)
+            effects.append(.told(node, address: address))
+        }
+        if let state = table.state(of: member, after: presence, isNew: isNew) {
+            transition(node, to: state, now: now)
+        }
+        // Only news is forwarded, or gossip would circulate for ever.
+        if isNew { forward(presence, from: sender) }
+        if table.isSameSite(member), presence.version.incarnation > member.version.incarnation {
+            reviewVouches(by: node, now: now)
+        }
+        reviewRemote(node, now: now)
+    }
+
+    private mutating func adopt(
+        _ presence: Presence, of member: Member, from sender: NodeID, now: Instant
+    ) {
+        table.setPresence(presence)
+        detector.recordProof(of: member.node, now: now)
+        election.invalidate()
+        let hasRestarted: Bool =
+            member.presence != nil && presence.version.incarnation > member.version.incarnation
+        if !member.isLinked {
+            if hasRestarted || presence.status != .alive { keys.forgetSending(to: member.node) }
+        } else if hasRestarted, sender != member.node {
+            // The link is still up, so the later incarnation is a clone of the member's machine.
+            // The member must supersede it before its own presences count again.
+            effects.append(.tell(member.node, [.presence(presence, address: nil)]))
+        }
+    }
+
+    private mutating func forward(_ presence: Presence, from sender: NodeID) {
+        guard let member = table[presence.node] else { return }
+        let isFromSite: Bool = table.isSameSite(sender)
+        guard isFromSite || remote.isFirstHand(member, table: table, isPartitioned: isPartitioned)
+        else { return }
+        // Another site that delivers a neighbour's presence has yet to learn that it is alive.
+        let isEchoed: Bool = table.isSameSite(member) && !isFromSite
+        broadcast(.presence(presence, address: member.routable), except: isEchoed ? nil : sender)
+    }
+
+    /// Supersedes a presence of an earlier process of this node whose version was not lower.
+    private mutating func receiveOwn(_ other: Presence, now: Instant) {
+        guard other.version >= presence.version, other != presence else { return }
+        guard other.isAuthentic(in: identity.mesh) else { return counters.add(.presenceForged) }
+        supersede(other.version, now: now)
+    }
+
+    private mutating func supersede(_ version: Presence.Version, now: Instant) {
+        own.advance(past: version)
+        announcePresence()
+        for node in remote.removeOwnVouches() { reviewRemote(node, now: now) }
+    }
+
+    private mutating func announcePresence() {
+        election.invalidate()
+        broadcast(.presence(presence, address: nil), except: nil)
+    }
+
+    private mutating func broadcast(_ rumour: Rumour, except sender: NodeID?) {
+        effects += Gossip.flood(rumour, except: sender, table: table)
+        if !gossip.enqueue(rumour, table: table) { counters.add(.rumourOverLimit) }
+    }
+
+    // MARK: Members of other sites
+
+    private mutating func receive(_ vouch: Vouch, from sender: NodeID, now: Instant) {
+        let current: Presence.Version = presence.version
+        switch remote.receive(vouch, from: sender, incarnation: current.incarnation, table: table) {
+        case .accepted:
+            effects += Gossip.flood(vouch: vouch, except: sender, table: table)
+            reviewRemote(vouch.subject, now: now)
+        case .own:
+            if vouch.version.incarnation > current.incarnation {
+                supersede(
+                    .init(incarnation: vouch.version.incarnation, counter: current.counter),
+                    now: now)
+            }
+            remote.adoptOwn(vouch)
+            reviewRemote(vouch.subject, now: now)
+        case .needsCertificates(let nodes):
+            if !deferred.add(vouch, from: sender) { counters.add(.rumourOverLimit) }
+            // Their presences may be old news to everyone else, and would then never arrive.
+            guard table[sender]?.isLinked == true else { return }
+            effects += nodes.map { .wantCertificate($0, from: sender) }
+        case .stale(let correction):
+            if let correction { effects.append(.tell(sender, [.vouch(correction)])) }
+            counters.add(.rumourOld)
+        case .rejected(let event): counters.add(event)
+        case .ignored: break
+        }
+    }
+
+    /// Derives the state of a member of another site from the evidence, and tells this site if
+    /// the first-hand evidence has changed.
+    private mutating func reviewRemote(_ node: NodeID, now: Instant) {
+        guard let member = table[node], !table.isSameSite(member), member.state != .revoked else {
+            return
+        }
+        let verdict = remote.review(member, incarnation: presence.version.incarnation, table: table)
+        table.setVouchers(verdict.vouchers, of: node, isDoubtful: verdict.isDoubtful)
+        if verdict.isNewlyReachable {
+            effects += Gossip.announceReturn(of: node, table: table, remote: remote)
+        }
+        if let vouch = verdict.vouch {
+            effects += Gossip.flood(vouch: vouch, except: nil, table: table)
+        }
+        if let state = verdict.state { transition(node, to: state, now: now) }
+    }
+
+    private mutating func reviewVouches(by voucher: NodeID, now: Instant) {
+        for node in remote.subjects(vouchedBy: voucher) { reviewRemote(node, now: now) }
+    }
+
+    // MARK: State changes
+
+    private mutating func transition(_ node: NodeID, to state: Member.State, now: Instant) {
+        guard let old = table[node], old.mayEnter(state) else { return }
+        if state != .suspect { detector.clearSuspicion(of: node) }
         guard old.state != state else { return }
-        table[node]?.state = state
-        table[node]?.since = now
-        table[node]?.silentSince = nil
-        settlePlace(node, old, state: state, now: now)
+        table.setState(state, of: node, now: now)
+        if table.isSameSite(old) {
+            election.invalidate()
+            reviewVouches(by: node, now: now)
+        }
         if state == .away {
-            table[node]?.retry.begin(now, tuning)
-            questions.forget(node)
-            if old.state != .left, old.presence?.status ?? .alive == .alive {
-                spread(.away(node.short, old.version, by: own.short), except: nil)
+            detector.markAway(node, now: now)
+            if old.state != .left, old.claimsAlive {
+                broadcast(.away(node.short, old.version, by: table.own.short), except: nil)
             }
         }
-        if state == .alive, old.state == .away, isNear(old), let member = table[node] {
-            tellOthers(member)
+        if state == .alive, old.state == .away, table.isSameSite(old) {
+            effects += Gossip.announceReturn(of: node, table: table, remote: remote)
         }
         effects.append(.changed(node, state))
-    }
-
-    private mutating func settlePlace(
-        _ node: NodeID, _ member: Member, state: Member.State, now: Instant
-    ) {
-        let isThere = state == .alive || state == .suspect
-        if state == .suspect || state == .away {
-            unsettled.insert(node)
-        } else {
-            unsettled.remove(node)
-        }
-        guard isNear(member) else { return }
-        knownGateway = nil
-        if isThere { overlay.insert(node) } else { overlay.remove(node) }
-        settleVouched(by: node, now)
     }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
+internal import MeshCore
 internal import MeshCrypto
 
 /// Whom a member of a large site links with: its two neighbours on each of four rings.
@@ -103,18 +103,5 @@ struct Overlay: Sendable {
         }
         found.remove(node)
         return found
-    }
-}
-
-extension Membership {
-    /// Whether this site has too many members for all to link with each other.
-    package var isWide: Bool { overlay.isWide }
-
-    /// Members of this site that are there, this one among them.
-    package var siteSize: Int { overlay.count }
-
-    /// Whether this node links with another of its site, known or not.
-    package func isNeighbour(_ node: NodeID) -> Bool {
-        !overlay.isWide || overlay.isNeighbour(node)
     }
 }

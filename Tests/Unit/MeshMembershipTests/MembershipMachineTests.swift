@@ -42,141 +42,134 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
             suspicion.accuse(by: 5, tuning), suspicion.accuse(by: 5, tuning)
         )
         #expect(isFirst && !isSecond)
-        suspicion.acquit()
+        suspicion.clearAccusers()
         #expect(suspicion.isNews(5, tuning))
     }
 
     @Test func `does not run out while this process stood still`() {
         var suspicion = Suspicion()
         suspicion.begin(at(0))
-        #expect(suspicion.hasRunOut(at(10), lasting: .seconds(10)))
+        #expect(suspicion.hasExpired(at(10), timeout: .seconds(10)))
         suspicion.shift(by: .seconds(8))
-        #expect(!suspicion.hasRunOut(at(17), lasting: .seconds(10)))
-        #expect(suspicion.hasRunOut(at(18), lasting: .seconds(10)))
+        #expect(!suspicion.hasExpired(at(17), timeout: .seconds(10)))
+        #expect(suspicion.hasExpired(at(18), timeout: .seconds(10)))
     }
 
     @Test func `takes a dial of which nothing is heard for one in vain`() {
         var suspicion = Suspicion()
         #expect(suspicion.dial(at(0), tuning) == .none)
         suspicion.beginDial(at(0))
-        #expect(suspicion.dial(at(5), tuning) == .underway)
-        #expect(suspicion.dial(at(11), tuning) == .inVain)
+        #expect(suspicion.dial(at(5), tuning) == .pending)
+        #expect(suspicion.dial(at(11), tuning) == .timedOut)
         let (wasUnderWay, isUnderWay) = (suspicion.endDial(), suspicion.endDial())
         #expect(wasUnderWay && !isUnderWay)
     }
 }
 
-@Suite struct `Evidence of a member` {
-    @Test func `that only others have is asked for once, and doubted if it does not come`() {
-        var evidence = Evidence()
-        #expect(evidence.belief(at(0), tuning) == .refused)
-        evidence.prove(at(0))
-        #expect(evidence.belief(at(9), tuning) == .believed)
-        #expect(evidence.belief(at(11), tuning) == .challenge)
-        evidence.challenge(at(11))
-        #expect(evidence.belief(at(13), tuning) == .believed)
-        #expect(evidence.belief(at(15), tuning) == .refused)
-        evidence.prove(at(15))
-        #expect(evidence.belief(at(16), tuning) == .believed)
-    }
-
-    @Test func `is later than a question only if it came after it`() {
-        var evidence = Evidence()
-        evidence.hear(at(3))
-        #expect(evidence.isLater(than: at(2)))
-        #expect(!evidence.isLater(than: at(3)))
+@Suite struct `A liveness proof` {
+    @Test func `is demanded once after indirect acks, and expires if it does not come`() {
+        var proof = LivenessProof()
+        #expect(proof.trust(at(0), tuning) == .expired)
+        proof.record(at(0))
+        #expect(proof.trust(at(9), tuning) == .valid)
+        #expect(proof.trust(at(11), tuning) == .needsChallenge)
+        proof.recordChallenge(at(11))
+        #expect(proof.trust(at(13), tuning) == .valid)
+        #expect(proof.trust(at(15), tuning) == .expired)
+        proof.record(at(15))
+        #expect(proof.trust(at(16), tuning) == .valid)
     }
 }
 
-@Suite struct `Questions to members` {
-    private func asked(_ purpose: Questions.Purpose = .routine) -> Questions {
-        var questions = Questions()
-        _ = questions.makeRoom(for: node(1), purpose)
-        questions.begin(
-            7, node(1), purpose: purpose, timeout: .milliseconds(500), reaches: true, now: at(0))
-        return questions
+@Suite struct `Pending probes` {
+    private func asked(_ purpose: PendingProbes.Purpose = .routine) -> PendingProbes {
+        var probes = PendingProbes()
+        _ = probes.makeRoom(for: node(1), purpose)
+        probes.start(
+            7, node(1), purpose: purpose, timeout: .milliseconds(500), isDirect: true, now: at(0))
+        return probes
     }
 
     @Test func `are one a member, of which only an urgent one takes the place of another`() {
-        var questions = asked()
-        let hasRoom = [node(1), node(2)].map { questions.makeRoom(for: $0, .routine) }
+        var probes = asked()
+        let hasRoom = [node(1), node(2)].map { probes.makeRoom(for: $0, .routine) }
         #expect(hasRoom == [false, true])
-        let isUrgent = questions.makeRoom(for: node(1), .urgent)
-        #expect(isUrgent && questions.numbers.isEmpty)
+        let isUrgent = probes.makeRoom(for: node(1), .urgent)
+        #expect(isUrgent && probes.sequences.isEmpty)
         var urgent = asked(.urgent)
         let isUrgentTwice = urgent.makeRoom(for: node(1), .urgent)
         #expect(!isUrgentTwice)
     }
 
     @Test func `go to others after a timeout, once, and fail after another`() {
-        var questions = asked()
-        guard case .wait = questions.advance(7, at(0.4)) else {
+        var probes = asked()
+        guard case .waiting = probes.advance(7, at(0.4)) else {
             Issue.record("too early")
             return
         }
-        guard case .askOthers = questions.advance(7, at(0.5)) else {
+        guard case .needsRelays = probes.advance(7, at(0.5)) else {
             Issue.record("nobody else was asked")
             return
         }
-        questions.ask([node(2), node(3)], 7)
-        guard case .wait = questions.advance(7, at(0.9)) else {
+        probes.setRelays([node(2), node(3)], of: 7)
+        guard case .waiting = probes.advance(7, at(0.9)) else {
             Issue.record("twice")
             return
         }
         // A datagram may come twice.
-        for _ in 0..<2 { questions.refuse(7, by: node(2)) }
-        questions.refuse(7, by: node(4))
-        guard case .failed(let question) = questions.advance(7, at(1)) else {
+        for _ in 0..<2 { probes.recordNack(7, from: node(2)) }
+        probes.recordNack(7, from: node(4))
+        guard case .failed(let probe) = probes.advance(7, at(1)) else {
             Issue.record("did not fail")
             return
         }
         // The other one did not even say that it had no answer.
-        #expect(question.silentRelays == 1)
-        #expect(questions.numbers.isEmpty)
+        #expect(probe.missedNacks == 1)
+        #expect(probes.sequences.isEmpty)
     }
 
     @Test func `are answered by those alone who were asked`() {
-        var questions = asked()
-        #expect(questions.target(of: 7, answeredBy: node(2)) == nil)
-        _ = questions.advance(7, at(0.5))
-        questions.ask([node(2)], 7)
-        #expect(questions.target(of: 7, answeredBy: node(2)) == node(1))
-        #expect(questions.target(of: 7, answeredBy: node(1)) == node(1))
-        #expect(questions.target(of: 8, answeredBy: node(1)) == nil)
+        var probes = asked()
+        #expect(probes.target(of: 7, acknowledgedBy: node(2)) == nil)
+        _ = probes.advance(7, at(0.5))
+        probes.setRelays([node(2)], of: 7)
+        #expect(probes.target(of: 7, acknowledgedBy: node(2)) == node(1))
+        #expect(probes.target(of: 7, acknowledgedBy: node(1)) == node(1))
+        #expect(probes.target(of: 8, acknowledgedBy: node(1)) == nil)
     }
 
     @Test func `to a member that is away are not passed on`() {
-        var questions = asked(.awaiting)
-        guard case .wait = questions.advance(7, at(0.6)) else {
+        var probes = asked(.recovery)
+        guard case .waiting = probes.advance(7, at(0.6)) else {
             Issue.record("passed on")
             return
         }
     }
 
     @Test func `on behalf of others are refused once and answered by their target alone`() {
-        var requests = Requests(most: 1)
-        requests.begin(7, node(1), for: node(2), under: 40, tuning: tuning, now: at(0))
+        var requests = RelayedProbes(capacity: 1)
+        requests.start(7, node(1), for: node(2), under: 40, tuning: tuning, now: at(0))
         #expect(requests.isFull)
-        let astray = requests.answer(7, by: node(3))
+        let astray = requests.acknowledge(7, by: node(3))
         #expect(astray == nil)
-        let refused = [0.1, 0.2, 0.3].map { requests.tick(at($0)).map(\.number) }
+        let refused = [0.1, 0.2, 0.3].map { requests.tick(at($0)).map(\.sequence) }
         #expect(refused == [[], [40], []])
-        let answered = requests.answer(7, by: node(1))
-        #expect(answered?.asker == node(2))
+        let answered = requests.acknowledge(7, by: node(1))
+        #expect(answered?.requester == node(2))
         #expect(!requests.isFull)
     }
 }
 
 @Suite struct `The order in which members are asked` {
     @Test func `gives each its turn before any has a second`() {
-        var (turns, entropy) = (Turns(), SeededGenerator(seed: 4))
-        let none = turns.next()
+        var (order, entropy) = (ProbeOrder(), SeededGenerator(seed: 4))
+        let none = order.next()
         #expect(none == nil)
         let all = (1...9).map { node($0) }
         for _ in 0..<3 {
-            turns.begin(all, &entropy)
+            order.startRound(all, &entropy)
             var seen: [NodeID] = []
-            while let next = turns.next() { seen.append(next) }
+            while let next = order.next() { seen.append(next) }
             #expect(seen.sorted() == all.sorted())
         }
     }
@@ -199,24 +192,24 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
     }
 
     @Test func `goes to those first whom it was told least, and so many times`() {
-        var retellings = Retellings(most: 2)
-        let added = [1, 2, 3].map { retellings.add(rumour($0)) }
+        var queue = PiggybackQueue(capacity: 2)
+        let added = [1, 2, 3].map { queue.add(rumour($0)) }
         #expect(added == [true, true, false])
-        retellings.tell(1, times: 2)
-        #expect(retellings.inOrder.map(\.subject) == [2, 1])
-        retellings.tell(1, times: 2)
-        #expect(retellings.inOrder.map(\.subject) == [2])
+        queue.recordSent(1, limit: 2)
+        #expect(queue.leastSentFirst.map(\.subject) == [2, 1])
+        queue.recordSent(1, limit: 2)
+        #expect(queue.leastSentFirst.map(\.subject) == [2])
         // Newer words about the same are told anew, whatever room there is.
-        let isAddedAnew = retellings.add(rumour(2))
+        let isAddedAnew = queue.add(rumour(2))
         #expect(isAddedAnew)
-        retellings.forget(2)
-        #expect(retellings.inOrder.isEmpty)
+        queue.remove(2)
+        #expect(queue.leastSentFirst.isEmpty)
     }
 
     @Test func `before its subject is known waits, the newest of each, within a limit`() {
         var few = MembershipTuning()
         few.vouchesWaiting = 2
-        var early = EarlyWords(few)
+        var deferred = DeferredGossip(few)
         func vouch(_ voucher: UInt8, for subject: UInt8, _ counter: UInt64 = 1) -> Vouch {
             Vouch(
                 key: key(voucher), mesh: mesh, version: .init(incarnation: 1, counter: counter),
@@ -225,9 +218,9 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
         let vouches = [
             vouch(1, for: 9), vouch(2, for: 9, 2), vouch(2, for: 9), vouch(3, for: 9),
         ]
-        let hadRoom = vouches.map { early.keep($0, from: node(5)) }
+        let hadRoom = vouches.map { deferred.add($0, from: node(5)) }
         #expect(hadRoom == [true, true, true, false])
-        let (taken, left) = (early.take(node(9)).vouches, early.take(node(9)).vouches)
+        let (taken, left) = (deferred.take(node(9)).vouches, deferred.take(node(9)).vouches)
         #expect(taken.map(\.vouch.node) == [key(2), key(3)].map(\.publicKey.node))
         #expect(taken.map(\.vouch.version.counter) == [2, 1])
         #expect(left.isEmpty)
@@ -262,25 +255,20 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
     @Test func `that a node is there is kept from each teller until it is known or taken back`() {
         var few = MembershipTuning()
         few.rumoursWaiting = 3
-        var early = EarlyWords(few)
+        var deferred = DeferredGossip(few)
         let subject = key(9).publicKey.node
-        func words(_ teller: UInt8, of subject: UInt8) -> EarlyWords.Said {
-            let presence = Presence(
-                key: key(subject), mesh: mesh, version: .init(incarnation: 1, counter: 1),
-                status: .alive, wan: .untried, priority: 0, port: 1)
-            return EarlyWords.Said(presence: presence, address: nil, teller: node(teller))
-        }
-        let hadRoom = [words(1, of: 9), words(2, of: 9), words(2, of: 9), words(3, of: 9)].map {
-            early.keep($0)
-        }
+        let presence = Presence(
+            key: key(9), mesh: mesh, version: .init(incarnation: 1, counter: 1), status: .alive,
+            wan: .untried, priority: 0, port: 1)
+        let hadRoom = [1, 2, 2, 3].map { deferred.add(presence, at: nil, from: node($0)) }
         #expect(hadRoom == [true, true, true, true])
         // A fourth has no room before one is taken back.
-        let isFull = !early.keep(words(4, of: 9))
-        early.forget(subject.short, from: node(2))
-        let hasRoom = early.keep(words(4, of: 9))
+        let isFull = !deferred.add(presence, at: nil, from: node(4))
+        deferred.retract(subject.short, from: node(2))
+        let hasRoom = deferred.add(presence, at: nil, from: node(4))
         #expect(isFull && hasRoom)
-        let (taken, left) = (early.take(subject).said, early.take(subject).said)
-        #expect(taken.map(\.teller) == [1, 3, 4].map(node))
+        let (taken, left) = (deferred.take(subject).presences, deferred.take(subject).presences)
+        #expect(taken.map(\.sender) == [1, 3, 4].map(node))
         #expect(left.isEmpty)
     }
 
@@ -374,10 +362,10 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
 
 @Suite struct `A member that is slow` {
     @Test func `is patient with others until it does well again`() {
-        var health = LocalHealth(most: 3)
-        #expect(health.patient(.seconds(1)) == .seconds(1))
-        health.doubt()
-        #expect(health.patient(.seconds(1)) == .seconds(4))
+        var health = LocalHealth(scoreMax: 3)
+        #expect(health.scaled(.seconds(1)) == .seconds(1))
+        health.setWorst()
+        #expect(health.scaled(.seconds(1)) == .seconds(4))
         health.adjust(by: 5)
         #expect(health.score == 3)
         for _ in 0..<9 { health.adjust(by: -1) }

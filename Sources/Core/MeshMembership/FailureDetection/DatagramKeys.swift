@@ -106,6 +106,14 @@ package struct DatagramKeys: Sendable {
         return (pair.peer, payload)
     }
 
+    /// Opens a datagram and decodes its payload.
+    mutating func openMessage(
+        _ datagram: [UInt8]
+    ) throws(Refusal) -> (sender: NodeID, message: ProbeMessage) {
+        let (sender, payload) = try open(datagram)
+        do { return (sender, try ProbeMessage(decoding: payload)) } catch { throw .malformed }
+    }
+
     private static func isFirst(_ counter: UInt64, _ pair: inout Receiving) -> Bool {
         if counter > pair.highest {
             let step = counter - pair.highest

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Decides who is sent which rumours.
+///
+/// News is flooded over links at once, and also piggybacked on probes as in SWIM (§4.1). Only
+/// piggybacking needs state.
+struct Gossip: Sendable {
+    private var queue: PiggybackQueue
+    private let retransmitFactor: Int
+
+    init(_ tuning: MembershipTuning) {
+        queue = PiggybackQueue(capacity: tuning.rumoursWaiting)
+        retransmitFactor = tuning.retellings
+    }
+
+    // MARK: Datagrams
+
+    /// Queues a rumour for piggybacking. A large site leaves all but the urgent ones to its links.
+    ///
+    /// - Returns: false if the queue is full.
+    mutating func enqueue(_ rumour: Rumour, table: MemberTable) -> Bool {
+        let isUrgent: Bool = rumour.isAccusation || rumour.subject == table.own.short
+        return table.overlay.isWide && !isUrgent ? true : queue.add(rumour)
+    }
+
+    mutating func forget(_ node: NodeID) { queue.remove(node.short) }
+
+    /// The rumours for one datagram. A suspect gets only the accusation that it must refute
+    /// (Lifeguard's buddy system), because it may be down and retransmissions are limited.
+    mutating func piggyback(for peer: Member, table: MemberTable) -> [Rumour] {
+        let own: ShortID = table.own.short
+        if peer.state == .suspect { return [.suspect(peer.node.short, peer.version, by: own)] }
+        guard peer.state == .alive else { return [] }
+        let limit: Int = retransmitFactor * (1 + Int(table.log10Count))
+        var freeBytes: Int = MembershipSpecification.payloadBytesMax - ProbeMessage.fixedByteCount
+        var rumours: [Rumour] = []
+        for rumour in queue.leastSentFirst {
+            guard rumours.count < MembershipSpecification.rumoursMax else { break }
+            let subject: Member? = table[short: rumour.subject]
+            let size: Int = rumour.byteCount
+            guard size <= freeBytes, rumour.subject == own || subject != nil,
+                table.isVisible(subject, to: peer),
+                rumour.subject != peer.node.short || rumour.isAccusation
+            else { continue }
+            freeBytes -= size
+            rumours.append(rumour)
+            queue.recordSent(rumour.subject, limit: limit)
+        }
+        return rumours
+    }
+
+    // MARK: Links
+
+    /// Sends a presence or an accusation to every linked member that may know its subject.
+    static func flood(
+        _ rumour: Rumour, except sender: NodeID?, table: MemberTable
+    ) -> [MembershipEffect] {
+        let subject: Member? = table[short: rumour.subject]
+        return send(rumour, table: table) { peer in
+            guard peer.node != sender, table.isVisible(subject, to: peer) else { return false }
+            guard rumour.isAccusation else { return peer.node != subject?.node }
+            // Accusations stay in the subject's site. Other sites get only this node's verdicts.
+            if table.isSameSite(peer) { return subject.map(table.isSameSite) ?? true }
+            guard case .away(_, _, let accuser) = rumour else { return false }
+            return accuser == table.own.short
+        }
+    }
+
+    /// Sends a vouch to the linked members of this site. Links are reliable, so once is enough.
+    static func flood(
+        vouch: Vouch, except sender: NodeID?, table: MemberTable
+    ) -> [MembershipEffect] {
+        let subject: Member? = table[vouch.subject]
+        return send(.vouch(vouch), table: table) { peer in
+            peer.node != sender && peer.node != vouch.node && table.isSameSite(peer)
+                && table.isVisible(subject, to: peer)
+        }
+    }
+
+    /// Repeats a member's presence to other sites. They may have it already, but do not know that
+    /// the member is reachable again.
+    static func announceReturn(
+        of node: NodeID, table: MemberTable, remote: RemoteLiveness
+    ) -> [MembershipEffect] {
+        guard let member = table[node], let presence = member.presence, presence.status == .alive
+        else { return [] }
+        let reporters: Set<NodeID> = remote.reporters(of: node)
+        return send(.presence(presence, address: member.routable), table: table) { peer in
+            peer.node != node && !table.isSameSite(peer) && table.isVisible(member, to: peer)
+                && !reporters.contains(peer.node)
+        }
+    }
+
+    /// Answers a stale presence with the current one, so that a member that has lost its counter
+    /// learns which version it must supersede.
+    static func correction(
+        about member: Member, for sender: NodeID, table: MemberTable
+    ) -> [MembershipEffect] {
+        guard let presence = member.presence, let peer = table[sender], peer.isLinked,
+            table.isVisible(member, to: peer) || sender == member.node
+        else { return [] }
+        return [.tell(sender, [.presence(presence, address: member.routable)])]
+    }
+
+    /// The state transfer that opens a link.
+    static func snapshot(
+        for peer: Member, own: Presence, table: MemberTable, remote: RemoteLiveness,
+        isPartitioned: Bool
+    ) -> [MembershipEffect] {
+        var rumours: [Rumour] = table.isVisible(nil, to: peer) ? [.presence(own, address: nil)] : []
+        for member in table.sorted {
+            let isPeer: Bool = member.node == peer.node
+            guard isPeer || table.isVisible(member, to: peer), member.state != .revoked,
+                let presence = member.presence
+            else { continue }
+            // The last presence of a failed member would make it look alive.
+            let isMisleading: Bool = member.state == .away && presence.status == .alive
+            if isPeer
+                || (!isMisleading
+                    && remote.isFirstHand(member, table: table, isPartitioned: isPartitioned))
+            {
+                rumours.append(.presence(presence, address: member.routable))
+            }
+            if table.isSameSite(peer), !table.isSameSite(member) {
+                rumours += remote.vouches(for: member.node).map(Rumour.vouch)
+            }
+        }
+        let size: Int = MembershipSpecification.rumoursMax
+        return stride(from: 0, to: rumours.count, by: size).map {
+            .tell(peer.node, Array(rumours[$0..<min($0 + size, rumours.count)]))
+        }
+    }
+
+    private static func send(
+        _ rumour: Rumour, table: MemberTable, to isRecipient: (Member) -> Bool
+    ) -> [MembershipEffect] {
+        table.linked.filter { table[$0].map(isRecipient) ?? false }.sorted()
+            .map { .tell($0, [rumour]) }
+    }
+}
+
+extension Rumour {
+    /// The fields of a `suspect` or `away` rumour.
+    var accusation: (version: Presence.Version, accuser: ShortID)? {
+        switch self {
+        case .presence, .vouch: nil
+        case .suspect(_, let version, let accuser), .away(_, let version, let accuser):
+            (version, accuser)
+        }
+    }
+
+    var isAccusation: Bool { accusation != nil }
+}

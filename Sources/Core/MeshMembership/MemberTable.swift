@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Stores all members except this node, and keeps its indexes consistent with them.
+struct MemberTable: Sendable {
+    let own: NodeID
+    let site: String
+    private let isCentral: Bool
+    private(set) var members: [NodeID: Member] = [:]
+    private(set) var linked: Set<NodeID> = []
+    /// The members that have a timer running.
+    private(set) var suspectOrAway: Set<NodeID> = []
+    /// This node and the alive and suspect members of its site.
+    private(set) var overlay: Overlay
+    private var byShortID: [ShortID: NodeID] = [:]
+
+    init(own: NodeID, site: String, isCentral: Bool) {
+        (self.own, self.site, self.isCentral) = (own, site, isCentral)
+        overlay = Overlay(own: own, site: site)
+    }
+
+    // MARK: Queries
+
+    subscript(node: NodeID) -> Member? { members[node] }
+
+    subscript(short id: ShortID) -> Member? { byShortID[id].flatMap { members[$0] } }
+
+    var sorted: [Member] { members.keys.sorted().compactMap { members[$0] } }
+
+    var roll: Membership.Roll {
+        var roll = Membership.Roll()
+        for (node, member) in members {
+            switch member.state {
+            case .alive, .suspect: if isSameSite(member) { roll.neighbours.append(node) }
+            case .left, .revoked: roll.gone.insert(node)
+            case .away: break
+            }
+        }
+        roll.neighbours.sort()
+        return roll
+    }
+
+    /// log₁₀ of the number of members and this node, interpolated linearly between powers of ten
+    /// because this module does not import Foundation.
+    var log10Count: Double {
+        var digits: Double = 1
+        var rest = Double(members.count + 1)
+        while rest >= 10 {
+            rest /= 10
+            digits += 1
+        }
+        return digits - 1 + (rest - 1) / 9
+    }
+
+    /// The members of this site that satisfy a condition, sorted.
+    func siteMembers(where isIncluded: (Member) -> Bool) -> [NodeID] {
+        members.values.filter { isSameSite($0) && isIncluded($0) }.map(\.node).sorted()
+    }
+
+    func isSameSite(_ member: Member) -> Bool { member.site == site }
+
+    func isSameSite(_ node: NodeID) -> Bool { members[node]?.site == site }
+
+    func isOverlayNeighbour(_ node: NodeID) -> Bool { !overlay.isWide || overlay.isNeighbour(node) }
+
+    /// A member is visible to its own site and to the central servers that serve that site. A
+    /// central server is visible to all.
+    ///
+    /// - Parameter subject: nil for this node.
+    func isVisible(_ subject: Member?, to peer: Member) -> Bool {
+        guard let subject else { return isSameSite(peer) || peer.isCentral || isCentral }
+        return peer.site == subject.site || subject.isCentral
+            || (peer.isCentral && peer.slots.served.contains(subject.slots.own))
+    }
+
+    /// The state that a member's current presence implies; nil if it implies none. A member of
+    /// another site does not become alive by its presence alone, unless it had left.
+    func state(of member: Member, after presence: Presence, isNew: Bool) -> Member.State? {
+        switch presence.status {
+        case .left: .left
+        case .stopped: isNew || !member.isLinked ? .away : nil
+        case .alive: isNew && (isSameSite(member) || member.state == .left) ? .alive : nil
+        }
+    }
+
+    // MARK: Changes
+
+    /// - Returns: false, without inserting, if another node has the same short ID.
+    mutating func insert(_ member: Member) -> Bool {
+        let id: ShortID = member.node.short
+        guard byShortID[id] == nil, id != own.short else { return false }
+        members[member.node] = member
+        byShortID[id] = member.node
+        suspectOrAway.insert(member.node)
+        return true
+    }
+
+    /// Removes a revoked member.
+    mutating func remove(_ node: NodeID) {
+        members[node] = nil
+        byShortID[node.short] = nil
+    }
+
+    mutating func setState(_ state: Member.State, of node: NodeID, now: Instant) {
+        guard var member = members[node] else { return }
+        (member.state, member.since, member.silentSince) = (state, now, nil)
+        if state == .revoked { member.isRetired = true }
+        members[node] = member
+        if state == .suspect || state == .away {
+            suspectOrAway.insert(node)
+        } else {
+            suspectOrAway.remove(node)
+        }
+        guard isSameSite(member) else { return }
+        if member.isActive { overlay.insert(node) } else { overlay.remove(node) }
+    }
+
+    /// Freezes the state of a member whose name another node has taken.
+    mutating func retire(_ node: NodeID) {
+        guard let version = members[node]?.version else { return }
+        members[node]?.isRetired = true
+        members[node]?.versionAtRetirement = version
+    }
+
+    /// Undoes `retire`.
+    ///
+    /// - Returns: whether the member is known to be running.
+    mutating func reinstate(_ node: NodeID) -> Bool {
+        guard let member = members[node], member.state == .left, member.isRetired else {
+            return false
+        }
+        members[node]?.isRetired = false
+        return member.claimsAlive
+            && (member.isLinked || member.version > member.versionAtRetirement)
+    }
+
+    mutating func link(_ node: NodeID, host: String?, now: Instant) {
+        linked.insert(node)
+        members[node]?.isLinked = true
+        members[node]?.lastHeard = now
+        if let host { members[node]?.host = host }
+    }
+
+    mutating func unlink(_ node: NodeID) {
+        linked.remove(node)
+        members[node]?.isLinked = false
+    }
+
+    /// Records a sign of life, direct or through a relay.
+    ///
+    /// - Returns: whether the member should become alive.
+    mutating func recordContact(with node: NodeID, now: Instant) -> Bool {
+        members[node]?.lastHeard = now
+        guard let state = members[node]?.state, state == .suspect || state == .away else {
+            return false
+        }
+        return members[node]?.claimsAlive == true
+    }
+
+    /// - Returns: whether the member had a different host before.
+    @discardableResult mutating func move(_ node: NodeID, to host: String) -> Bool {
+        let previous: String? = members[node]?.host
+        members[node]?.host = host
+        return previous != nil && previous != host
+    }
+
+    /// Dates the absence of those of `nodes` that are away from the last traffic on a lost link.
+    mutating func backdateAway(_ nodes: [NodeID], to lastTraffic: Instant?) {
+        for node in nodes where members[node]?.state == .away {
+            members[node]?.silentSince = lastTraffic
+        }
+    }
+
+    mutating func setPresence(_ presence: Presence) { members[presence.node]?.presence = presence }
+
+    mutating func setRoundTrip(_ roundTrip: Duration, of node: NodeID) {
+        members[node]?.roundTrip = roundTrip
+    }
+
+    mutating func setVouchers(_ vouchers: [NodeID], of node: NodeID, isDoubtful: Bool) {
+        members[node]?.vouchers = vouchers
+        members[node]?.isDoubtful = isDoubtful
+    }
+}

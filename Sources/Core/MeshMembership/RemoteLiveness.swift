@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+
+/// Decides whether members of other sites are reachable, without probing them.
+///
+/// First-hand evidence is a link to the member, or a linked *reporter* of another site that has
+/// forwarded its presence. This node shares that evidence with its own site in signed vouches, and
+/// relies on the vouches of its neighbours.
+struct RemoteLiveness: Sendable {
+    /// The result of weighing the evidence for one member.
+    struct Verdict {
+        var vouchers: [NodeID]
+        var isDoubtful: Bool
+        /// The state to enter; nil to keep the current one.
+        var state: Member.State?
+        /// A new vouch of this node, if its first-hand evidence has changed.
+        var vouch: Vouch?
+        /// Whether `vouch` is the first one since this node had no first-hand evidence.
+        var isNewlyReachable: Bool = false
+    }
+
+    /// What became of a received vouch.
+    enum Reception: Equatable {
+        case accepted
+        /// An earlier process of this node signed it, under a version that this one has not passed.
+        case own
+        /// It is this node's own, and current or superseded.
+        case ignored
+        /// These nodes must be admitted first.
+        case needsCertificates([NodeID])
+        /// A voucher that has lost its counter is sent its newest vouch as the `correction`.
+        case stale(correction: Vouch?)
+        case rejected(MembershipEvent)
+    }
+
+    private let key: SigningKey
+    private let mesh: MeshID
+    private let vouchersMax: Int
+    private var reportersBySubject: [NodeID: Set<NodeID>] = [:]
+    private var subjectsByReporter: [NodeID: Set<NodeID>] = [:]
+    /// The linked members of other sites that leave a ping unanswered.
+    private var silent: Set<NodeID> = []
+    /// The newest vouches of neighbours, by subject and then by voucher.
+    private var received: [NodeID: [NodeID: Vouch]] = [:]
+    /// This node's newest vouch for each subject.
+    private var issued: [NodeID: Vouch] = [:]
+    private var counter: UInt64 = 0
+
+    init(key: SigningKey, mesh: MeshID, tuning: MembershipTuning) {
+        (self.key, self.mesh, vouchersMax) = (key, mesh, tuning.vouchers)
+    }
+
+    /// Forgets the evidence about a member that was removed from the table.
+    mutating func remove(_ node: NodeID) {
+        (reportersBySubject[node], received[node], issued[node]) = (nil, nil, nil)
+        silent.remove(node)
+    }
+
+    // MARK: First-hand evidence
+
+    /// Makes `sender` a reporter if it is linked and forwards the alive presence of a third node,
+    /// and neither is of this site. The presence need not be new.
+    mutating func recordReport(_ presence: Presence, from sender: NodeID, table: MemberTable) {
+        guard presence.status == .alive, sender != presence.node, !table.isSameSite(presence.node),
+            let reporter = table[sender], reporter.isLinked, !table.isSameSite(reporter)
+        else { return }
+        reportersBySubject[presence.node, default: []].insert(sender)
+        subjectsByReporter[sender, default: []].insert(presence.node)
+    }
+
+    mutating func retractReport(of subject: NodeID, by reporter: NodeID) {
+        reportersBySubject[subject]?.remove(reporter)
+        subjectsByReporter[reporter]?.remove(subject)
+    }
+
+    /// Retracts all reports of a node.
+    ///
+    /// - Returns: their subjects, sorted.
+    mutating func removeReporter(_ reporter: NodeID) -> [NodeID] {
+        let subjects: [NodeID] = subjects(reportedBy: reporter)
+        for subject in subjects { reportersBySubject[subject]?.remove(reporter) }
+        subjectsByReporter[reporter] = nil
+        return subjects
+    }
+
+    /// - Returns: whether this is a change.
+    @discardableResult mutating func setSilent(_ node: NodeID, _ isSilent: Bool) -> Bool {
+        isSilent ? silent.insert(node).inserted : silent.remove(node) != nil
+    }
+
+    func reporters(of subject: NodeID) -> Set<NodeID> { reportersBySubject[subject] ?? [] }
+
+    func subjects(reportedBy reporter: NodeID) -> [NodeID] {
+        (subjectsByReporter[reporter] ?? []).sorted()
+    }
+
+    /// Whether this site's knowledge of a member may be forwarded. It may not if only a third
+    /// site supplied it.
+    func isFirstHand(_ member: Member, table: MemberTable, isPartitioned: Bool) -> Bool {
+        table.isSameSite(member) || member.isLinked || !validVouches(member.node, table).isEmpty
+            || reporters(of: member.node).contains { table[$0]?.site == member.site }
+            // Everyone forwards this departure, because it gives a range to another partition.
+            || (isPartitioned && member.isCentral && member.presence?.status == .left)
+    }
+
+    private func firstHandStatus(of member: Member) -> Vouch.Word {
+        if member.isLinked { return silent.contains(member.node) ? .silent : .there }
+        let reporters: Set<NodeID> = reporters(of: member.node)
+        if reporters.isEmpty { return .gone }
+        return reporters.isSubset(of: silent) ? .silent : .there
+    }
+
+    // MARK: Vouches
+
+    /// - Parameter incarnation: this node's.
+    mutating func receive(
+        _ vouch: Vouch, from sender: NodeID, incarnation: UInt64, table: MemberTable
+    ) -> Reception {
+        guard vouch.subject != table.own, table.isSameSite(sender), !table.isSameSite(vouch.subject)
+        else { return .rejected(.rumourUnknown) }
+        let unknown = [vouch.subject, vouch.node].filter { table[$0] == nil && $0 != table.own }
+        guard unknown.isEmpty else { return .needsCertificates(unknown) }
+        if vouch.node == table.own { return classifyOwn(vouch, incarnation: incarnation) }
+        guard table.isSameSite(vouch.node) else { return .rejected(.rumourUnknown) }
+        if let known = received[vouch.subject]?[vouch.node] {
+            guard known.version < vouch.version else {
+                return .stale(correction: sender == vouch.node && known != vouch ? known : nil)
+            }
+        } else if received[vouch.subject]?.count ?? 0 >= vouchersMax {
+            return .rejected(.rumourOverLimit)
+        }
+        guard vouch.isAuthentic(in: mesh) else { return .rejected(.vouchForged) }
+        received[vouch.subject, default: [:]][vouch.node] = vouch
+        return .accepted
+    }
+
+    private func classifyOwn(_ vouch: Vouch, incarnation: UInt64) -> Reception {
+        if let current = issued[vouch.subject], current.version > vouch.version || current == vouch
+        {
+            return .ignored
+        }
+        guard vouch.version.incarnation >= incarnation else { return .ignored }
+        return vouch.isAuthentic(in: mesh) ? .own : .rejected(.vouchForged)
+    }
+
+    /// Treats an earlier process's vouch as this one's, so that `review` retracts it if it is
+    /// no longer true.
+    mutating func adoptOwn(_ vouch: Vouch) {
+        counter = max(counter, vouch.version.counter)
+        issued[vouch.subject] = vouch
+    }
+
+    /// Makes `review` sign this node's vouches again, under higher versions.
+    ///
+    /// - Returns: their subjects, sorted.
+    mutating func removeOwnVouches() -> [NodeID] {
+        defer { issued = [:] }
+        return issued.keys.sorted()
+    }
+
+    func subjects(vouchedBy voucher: NodeID) -> [NodeID] {
+        received.compactMap { $0.value[voucher] == nil ? nil : $0.key }.sorted()
+    }
+
+    /// This node's newest vouch for a subject, and then those of its neighbours in order.
+    func vouches(for subject: NodeID) -> [Vouch] {
+        let others: [Vouch] = (received[subject] ?? [:]).values.sorted { $0.node < $1.node }
+        return [issued[subject]].compactMap(\.self) + others
+    }
+
+    /// Whether a neighbour vouches for central servers, and for all of them as silent.
+    func isCentreSilent(at voucher: NodeID, table: MemberTable) -> Bool {
+        let statuses: [Vouch.Word] = received.values.compactMap { $0[voucher] }
+            .filter { table[$0.subject]?.isCentral == true && isValid($0, table) }.map(\.word)
+        return statuses.contains(.silent) && !statuses.contains(.there)
+    }
+
+    private func validVouches(_ subject: NodeID, _ table: MemberTable) -> [Vouch] {
+        received[subject]?.values.filter { isValid($0, table) } ?? []
+    }
+
+    /// A vouch expires when its voucher fails or restarts.
+    private func isValid(_ vouch: Vouch, _ table: MemberTable) -> Bool {
+        guard vouch.word != .gone, let voucher = table[vouch.node] else { return false }
+        return table.isSameSite(voucher) && voucher.isActive
+            && vouch.version.incarnation >= voucher.version.incarnation
+    }
+
+    // MARK: The verdict
+
+    /// Weighs the evidence for a member of another site.
+    ///
+    /// - Parameter incarnation: this node's.
+    mutating func review(_ member: Member, incarnation: UInt64, table: MemberTable) -> Verdict {
+        let status: Vouch.Word = firstHandStatus(of: member)
+        let vouches: [Vouch] = validVouches(member.node, table)
+        var verdict = Verdict(
+            vouchers: (reporters(of: member.node) + vouches.map(\.node)).sorted(),
+            isDoubtful: status != .there && !vouches.contains { $0.word == .there })
+        let previous: Vouch.Word = issued[member.node]?.word ?? .gone
+        if status != previous, member.presence != nil {
+            counter = counter == .max ? .max : counter + 1
+            verdict.vouch = Vouch(
+                key: key, mesh: mesh, version: .init(incarnation: incarnation, counter: counter),
+                subject: member.node, status)
+            verdict.isNewlyReachable = previous == .gone
+            issued[member.node] = verdict.vouch
+        }
+        guard member.claimsAlive else { return verdict }
+        let isReachable: Bool = status != .gone || !vouches.isEmpty
+        if isReachable, member.state != .left { verdict.state = .alive }
+        if !isReachable, member.state == .alive { verdict.state = .away }
+        return verdict
+    }
+}

@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshTesting
+import Testing
+
+@testable import MeshMembership
+
+private let tuning: MembershipTuning = MembershipTuning()
+private let mesh: MeshID = TestMesh.bytes(9, 9)
+private let first: Presence.Version = Presence.Version(incarnation: 1, counter: 1)
+
+private func at(_ milliseconds: Int64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
+
+private func key(_ number: UInt8) -> SigningKey { SigningKey(seed: Blake2b.hash([number]).bytes) }
+
+private func id(_ number: UInt8) -> NodeID { key(number).publicKey.node }
+
+private func presence(
+    _ number: UInt8, incarnation: UInt64 = 1, wan: Presence.WAN = .untried, priority: UInt8 = 0
+) -> Presence {
+    Presence(
+        key: key(number), mesh: mesh, version: .init(incarnation: incarnation, counter: 1),
+        status: .alive, wan: wan, priority: priority, port: 7374)
+}
+
+/// The table of node 0 in site s1. Nodes 1 and 2 are of s1, 7 is of s2, and 8 and 9 are central.
+/// All are alive.
+private func makeTable(linked: [UInt8] = []) -> MemberTable {
+    var table = MemberTable(own: id(0), site: "s1", isCentral: false)
+    for (number, site) in [1: "s1", 2: "s1", 7: "s2", 8: "hq", 9: "hq"] as [UInt8: String] {
+        _ = table.insert(Member(id(number), site: site, isCentral: site == "hq", now: at(0)))
+        table.setPresence(presence(number))
+        table.setState(.alive, of: id(number), now: at(0))
+        table.move(id(number), to: "10.0.0.\(number)")
+    }
+    for number in linked { table.link(id(number), host: nil, now: at(0)) }
+    return table
+}
+
+@Suite struct `The member table` {
+    @Test func `keeps its indexes in step with a member's state`() {
+        var table = makeTable()
+        #expect(table.overlay.count == 3 && table.suspectOrAway.isEmpty)
+        table.setState(.suspect, of: id(1), now: at(1))
+        #expect(table.overlay.count == 3 && table.suspectOrAway == [id(1)])
+        table.setState(.left, of: id(1), now: at(2))
+        #expect(table.overlay.count == 2 && table.suspectOrAway.isEmpty)
+        #expect(table.roll.neighbours == [id(2)] && table.roll.gone == [id(1)])
+    }
+
+    @Test(arguments: [0, 1] as [UInt8])
+    func `refuses a node whose short ID is taken`(owner: UInt8) throws {
+        var reader = WireReader(Array(id(owner).array.prefix(8)) + [UInt8](repeating: 0, count: 24))
+        let node: NodeID = try reader.bytes32()
+        var table = makeTable()
+        let isInserted = table.insert(Member(node, site: "s1", isCentral: false, now: at(0)))
+        #expect(!isInserted && table[node] == nil)
+    }
+
+    @Test func `shows a site's member to that site and the centre only`() {
+        let table = makeTable()
+        let visible = [2, 7, 9].map { peer in
+            table[id(peer)].map { table.isVisible(table[id(1)], to: $0) }
+        }
+        #expect(visible == [true, false, true])
+    }
+}
+
+@Suite struct `The failure detector` {
+    private var table: MemberTable = makeTable()
+    private var keys: DatagramKeys = DatagramKeys()
+    private var detector = FailureDetector(own: id(0).short, tuning: tuning, seed: 1, now: at(0))
+    private var peers: FailureDetector.Peers { FailureDetector.Peers(table: table, keys: keys) }
+
+    init() {
+        for number in [1, 2] as [UInt8] {
+            detector.add(id(number), now: at(0))
+            keys.send(to: id(number), under: TestMesh.bytes(number, 1))
+        }
+    }
+
+    private func names(_ actions: [FailureDetector.Action]) -> [String] {
+        actions.map { action in
+            switch action {
+            case .send(let message, let node): "\(message.kind) \(node == id(1) ? 1 : 2)"
+            case .transition(_, let state): state.rawValue
+            case .count(let event): "\(event)"
+            case .broadcast: "broadcast"
+            case .acknowledged: "acknowledged"
+            case .emit: "emit"
+            }
+        }
+    }
+
+    private mutating func advance(to now: Instant) -> [String] {
+        detector.pendingSequences.flatMap { names(detector.advance($0, peers: peers, now: now)) }
+    }
+
+    @Test mutating func `suspects a target only after its relays stay silent too`() {
+        let started = names(detector.probe(id(1), .routine, peers: peers, now: at(0)))
+        let steps = [499, 500, 1000].map { advance(to: at($0)) }
+        #expect(started == ["ping 1"])
+        #expect(steps == [[], ["ping 1", "pingRequest 2"], ["suspect", "broadcast"]])
+    }
+
+    @Test(arguments: [(0, ["suspect", "broadcast"]), (1, [])] as [(Int64, [String])])
+    mutating func `excuses a failed probe only by a later sign of life`(
+        heard: Int64, expected: [String]
+    ) {
+        _ = detector.probe(id(1), .routine, peers: peers, now: at(0))
+        _ = table.recordContact(with: id(1), now: at(heard))
+        let actions = advance(to: at(1000))
+        #expect(actions == expected)
+    }
+
+    @Test mutating func `checks an accusation itself if it can, and otherwise accepts it`() {
+        let rumour = Rumour.away(id(1).short, first, by: id(2).short)
+        let checked = detector.receive(accusation: rumour, from: id(2), peers: peers, now: at(0))
+        keys.forgetSending(to: id(1))
+        detector.clearSuspicion(of: id(1))
+        let accepted = detector.receive(accusation: rumour, from: id(2), peers: peers, now: at(0))
+        #expect(names(checked) == ["ping 1", "broadcast"])
+        #expect(names(accepted) == ["suspect", "broadcast"])
+    }
+
+    @Test mutating func `drops its probes after a pause of its own`() {
+        _ = detector.probe(id(1), .routine, peers: peers, now: at(0))
+        let wasPaused = detector.compensateForPause(now: at(3001))
+        let actions = advance(to: at(3001))
+        #expect(wasPaused && actions.isEmpty)
+    }
+}
+
+@Suite struct `The dissemination of gossip` {
+    private let accusation: Rumour = .suspect(id(1).short, first, by: id(0).short)
+
+    private func recipients(_ rumour: Rumour, except sender: NodeID? = nil) -> Set<NodeID> {
+        let effects = Gossip.flood(rumour, except: sender, table: makeTable(linked: [1, 2, 7, 9]))
+        return Set(effects.compactMap { if case .tell(let node, _) = $0 { node } else { nil } })
+    }
+
+    @Test func `floods a presence to all who may know it but its subject and its sender`() {
+        #expect(recipients(.presence(presence(1), address: nil)) == [id(2), id(9)])
+        #expect(recipients(.presence(presence(1), address: nil), except: id(2)) == [id(9)])
+    }
+
+    @Test func `keeps accusations in the site, except this node's own verdict`() {
+        #expect(recipients(accusation) == [id(1), id(2)])
+        #expect(recipients(.away(id(1).short, first, by: id(2).short)) == [id(1), id(2)])
+        #expect(recipients(.away(id(1).short, first, by: id(0).short)) == [id(1), id(2), id(9)])
+    }
+
+    @Test func `piggybacks a rumour four times, and spends none of them on a suspect`() throws {
+        var (table, gossip) = (makeTable(), Gossip(tuning))
+        table.setState(.suspect, of: id(1), now: at(0))
+        let (suspect, alive) = (try #require(table[id(1)]), try #require(table[id(2)]))
+        _ = gossip.enqueue(.presence(presence(9), address: nil), table: table)
+        let toSuspect = gossip.piggyback(for: suspect, table: table)
+        let counts = (0..<5).map { _ in gossip.piggyback(for: alive, table: table).count }
+        #expect(toSuspect == [accusation])
+        #expect(counts == [1, 1, 1, 1, 0])
+    }
+}
+
+@Suite struct `The liveness of a member of another site` {
+    private var table: MemberTable = makeTable(linked: [8])
+    private var remote = RemoteLiveness(key: key(0), mesh: mesh, tuning: tuning)
+
+    private mutating func review() throws -> RemoteLiveness.Verdict {
+        remote.review(try #require(table[id(9)]), incarnation: 1, table: table)
+    }
+
+    private mutating func receive(counter: UInt64) -> RemoteLiveness.Reception {
+        remote.receive(vouch(counter), from: id(1), incarnation: 1, table: table)
+    }
+
+    private func vouch(_ counter: UInt64) -> Vouch {
+        Vouch(
+            key: key(1), mesh: mesh, version: .init(incarnation: 1, counter: counter),
+            subject: id(9), .there)
+    }
+
+    @Test mutating func `follows its reporter, and is vouched for once per change`() throws {
+        remote.recordReport(presence(9), from: id(8), table: table)
+        var verdicts = [try review(), try review()]
+        remote.setSilent(id(8), true)
+        verdicts.append(try review())
+        _ = remote.removeReporter(id(8))
+        verdicts.append(try review())
+        #expect(verdicts.map(\.vouch?.word) == [.there, nil, .silent, .gone])
+        #expect(verdicts.map(\.state) == [.alive, .alive, .alive, .away])
+        #expect(verdicts.map(\.isDoubtful) == [false, false, true, true])
+    }
+
+    @Test mutating func `rests on a neighbour's vouch until that neighbour restarts`() throws {
+        let reception = receive(counter: 1)
+        let before = try review()
+        table.setPresence(presence(1, incarnation: 2))
+        let after = try review()
+        #expect(reception == .accepted && before.vouchers == [id(1)])
+        #expect(before.state == .alive && after.state == .away)
+    }
+
+    @Test mutating func `corrects a voucher that has lost its counter`() {
+        let receptions = [5, 5, 2].map { receive(counter: $0) }
+        #expect(receptions == [.accepted, .stale(correction: nil), .stale(correction: vouch(5))])
+    }
+}
+
+@Suite struct `The gateway election` {
+    @Test func `ranks by bypass, then priority, then uplink`() {
+        var (table, election) = (makeTable(), GatewayElection())
+        table.setPresence(presence(1, priority: 1))
+        table.setPresence(presence(2, wan: .linked))
+        #expect(election.winner(own: presence(0), table: table) == id(1))
+        election.refresh(own: presence(0), table: table)
+        election.bypass([id(1)])
+        #expect(election.winner(own: presence(0), table: table) == id(2))
+    }
+}
+
+@Suite struct `A node's own presence` {
+    @Test func `refutes only its current version, at most every 200 ms`() {
+        var own = OwnPresence(
+            .init(key: key(0), mesh: mesh, site: "s1", isCentral: false),
+            incarnation: Incarnation(1), port: 7374, priority: 0, tuning: tuning)
+        let outcomes = [
+            own.refute(first, now: at(0)), own.refute(first, now: at(1)),
+            own.refute(first.next, now: at(199)), own.refute(first.next, now: at(200)),
+        ]
+        #expect(outcomes == [.refuted, .accusedOfThePast, .refuteOverLimit, .refuted])
+        #expect(own.presence.version.counter == 3 && own.presence.isAuthentic(in: mesh))
+    }
+}
