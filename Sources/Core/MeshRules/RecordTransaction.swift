@@ -5,214 +5,212 @@ internal import MeshCrypto
 internal import MeshReplication
 internal import MeshTrust
 
-/// The rules of records, as a value: jobs and facts come in, changes and answers go out.
+/// Runs a batch of jobs as a state machine: facts come in, changes and results go out.
 ///
-/// A store asks `begin` what must be known, answers once, and goes on with what each `Step` says,
-/// all in one transaction of its own. Nothing here reads a database, a clock or chance, so every
-/// store that answers the same does the same. A job that is refused leaves no trace.
+/// A store reads what `begin` asks for, passes it to `resume`, and follows each `Step`, all in one
+/// database transaction. The rules read no database, clock or random source, so all stores behave
+/// alike. A job that is refused writes no record.
+///
+/// This type only dispatches. `RequestWriter` applies a client's request and `CommitIngester` a
+/// peer's message. They read and change the `Workspace`, and leave `FollowUps` for later phases.
 package struct RecordTransaction: Sendable {
-    /// Who waits for the next facts. After judging, maintenance jobs run in this order.
+    /// What waits for the next facts. The phases run in this order, and only if they have work.
     private enum Phase {
-        case judging
+        case runningJobs
         case rewritingUnproven(UnprovenRewrite)
         case trimming(HistoryTrim)
         case resigning(CommitResigning)
         case cutting(RevocationCut)
         case restoring(Restoration)
-        /// Requests may have been applied twice: their versions and attempts are loaded.
         case reconcilingRetries
         case removingLogs(SpentLogRemoval)
     }
 
-    /// A job with what could be read of it before anything was known.
-    enum Prepared {
+    /// A `RecordJob`, with the records of a peer's message decoded.
+    private enum DecodedJob {
         case write(WriteRequest)
         case ingest(ReceivedCommits, [[Record]])
-        case refused(Refusal)
+        case malformedMessage
         case transfer(RightsWish)
-        case damaged(Set<Damage>)
-        case judgeAnew(retired: Set<NodeID>, revocations: [Revocation])
+        case quarantine(Quarantine)
+        case revoke([Revocation], retired: Set<NodeID>)
         case trim
-        case rewriteUnproven(exceptOf: Set<String>)
+        case rewriteUnproven(absentSites: Set<String>)
         case purge(PurgeJob)
-    }
 
-    let context: RuleContext
-    package let input: RuleInput
-    private let jobs: [Prepared]
-    private var phase = Phase.judging
-    var work = Workspace()
-    var life: Life
-    var stamp: HybridTime
-    var drafts: [Scope: Draft] = [:]
-    var newlyRevoked: [Revocation] = []
-    /// Nodes whose enrol keys were retired.
-    private var retired: Set<NodeID> = []
-    /// Logs of revoked nodes of which it came to be known which commits stand.
-    var inventoried: Set<LogName> = []
-    /// Ranges whose records are gone, so that what they had superseded may live again.
-    var undone: [LogName: ClosedRange<UInt64>] = [:]
-    /// Nodes of whose lives it is no longer known what they had inherited, or something else is.
-    var disowned: Set<FamilyName> = []
-    var rewrites: [Rewrite] = []
-    /// Where commits of this node have rotted.
-    private var lostCommits: [LogName: Set<UInt64>] = [:]
-    /// Lives of this node that began in this transaction and inherit nothing.
-    var rescueLives: Set<Life> = []
-    /// Logs that were sealed, or lost superseded records, in this transaction.
-    var maybeSpent: Set<LogName> = []
-    /// Logs that a peer has shown to go on from the very commit with which they end here.
-    var continued: Set<LogName> = []
-    var retries = RetryRepair()
-    var conclusion: Conclusion
-
-    /// Prepares jobs that are done together, in order.
-    package init(_ jobs: [RecordJob], _ context: RuleContext, input: RuleInput) {
-        self.context = context
-        self.input = input
-        life = input.life
-        stamp = input.stamp
-        conclusion = Conclusion(life: input.life, stamp: input.stamp)
-        conclusion.deferredClaims = input.deferredClaims
-        conclusion.historyGaps = input.historyGaps
-        retries = conclusion.deferredClaims.takeDue(despite: input.missing)
-        self.jobs = jobs.map { job in
+        init(_ job: RecordJob) {
             switch job {
-            case .write(let request): return .write(request)
-            case .transfer(let wish): return .transfer(wish)
-            case .damaged(let damage): return .damaged(damage)
-            case .judgeAnew(let nodes, let revocations):
-                return .judgeAnew(retired: nodes, revocations: revocations)
-            case .trim: return .trim
-            case .purge(let job): return .purge(job)
-            case .rewriteUnproven(let sites): return .rewriteUnproven(exceptOf: sites)
+            case .write(let request): self = .write(request)
+            case .transfer(let request): self = .transfer(request)
+            case .damaged(let damage): self = .quarantine(Quarantine(damage))
+            case .judgeAnew(let nodes, let revocations): self = .revoke(revocations, retired: nodes)
+            case .trim: self = .trim
+            case .purge(let job): self = .purge(job)
+            case .rewriteUnproven(let sites): self = .rewriteUnproven(absentSites: sites)
             case .ingest(let received):
-                let records: [[Record]]? = Self.decoded(received.message)
-                return records.map { .ingest(received, $0) } ?? .refused(.malformed)
+                let records: [[Record]]? = try? received.message.commits.map { commit in
+                    try commit.records.map { try Record(decoding: $0) }
+                }
+                self = records.map { .ingest(received, $0) } ?? .malformedMessage
             }
         }
     }
 
-    private static func decoded(_ message: CommitsMessage) -> [[Record]]? {
-        try? message.commits.map { commit in
-            try commit.records.map { try Record(decoding: $0) }
-        }
+    /// The clock readings and random values of this transaction.
+    package let input: RuleInput
+    private let context: RuleContext
+    private let jobs: [DecodedJob]
+    private var phase: Phase = .runningJobs
+    private var work: Workspace = Workspace()
+    private var writer: LogWriter
+    private var followUps: FollowUps
+    private var conclusion: Conclusion
+
+    /// Prepares jobs that run together, in order.
+    package init(_ jobs: [RecordJob], _ context: RuleContext, input: RuleInput) {
+        self.context = context
+        self.input = input
+        self.jobs = jobs.map(DecodedJob.init)
+        writer = LogWriter(context, input: input)
+        conclusion = Conclusion(life: input.life, stamp: input.stamp)
+        conclusion.deferredClaims = input.deferredClaims
+        followUps = FollowUps(retries: conclusion.deferredClaims.takeDue(despite: input.missing))
     }
 
-    /// This node as it writes now.
-    var author: Author { Author(node: context.node, life: life) }
-
-    /// This node as it wrote when the transaction began. If the head of one of its logs is
-    /// unreadable, writing on could reuse a sequence number.
-    private var initialAuthor: Author { Author(node: context.node, life: input.life) }
-
-    /// What must be known to judge the jobs.
+    /// Returns what the store has to read for the first call of `resume`.
     package func begin() -> Needs {
         var needs = Needs()
         for job in jobs {
             switch job {
-            case .write(let request): add(request, to: &needs)
-            case .ingest(let received, let records): add(received.message, records, to: &needs)
-            case .transfer(let wish): add(wish, to: &needs)
-            case .damaged(let damage): Quarantine(damage).add(to: &needs)
+            case .write(let request):
+                RequestWriter.addNeeds(of: request, at: context.node, to: &needs)
+            case .ingest(let received, let records):
+                CommitIngester.addNeeds(
+                    of: received.message, records: records, context: context, to: &needs)
+            case .transfer(let request):
+                RightsTransfer.addNeeds(of: request, at: context.node, to: &needs)
+            case .quarantine(let job): job.add(to: &needs)
             case .trim: needs.undoShares = true
             case .rewriteUnproven: needs.unproven = UnprovenRewrite.batchSize
-            case .purge(let job): add(job, to: &needs)
-            case .judgeAnew, .refused: break
+            case .purge(let job): job.addNeeds(to: &needs)
+            case .revoke, .malformedMessage: break
             }
         }
         return needs
     }
 
-    /// Goes on with what the store answered.
+    /// Continues with the facts that the store has read.
     package mutating func resume(_ facts: Facts) -> Step {
         work.absorb(facts)
         switch phase {
-        case .judging: return judge()
+        case .runningJobs:
+            checkGeneration()
+            runJobs()
+            return beginRequestedMaintenance()
         case .rewritingUnproven(let job):
-            rewrites += job.finish(in: &work, context)
+            for rewrite in job.finish(in: &work, context) { followUps.add(rewrite) }
             return beginResigning()
         case .trimming(var job):
-            if let needs = job.resume(in: &work, &conclusion) { return wait(.trimming(job), needs) }
-            maybeSpent.formUnion(job.trimmedLogs)
-            // Other jobs of the transaction may have brought a revocation or something to rewrite.
+            if let needs = job.resume(in: &work) { return wait(.trimming(job), needs) }
+            for log in job.trimmedLogs { followUps.removeIfSpent(log) }
             return beginResigning()
         case .resigning(var job):
-            guard let needs = job.resume(in: &work, &conclusion) else { return beginCutting() }
-            return wait(.resigning(job), needs)
+            if let needs = job.resume(in: &work) { return wait(.resigning(job), needs) }
+            return beginCutting()
         case .cutting(var job):
-            if let needs = job.resume(in: &work, &conclusion) { return wait(.cutting(job), needs) }
-            for (log, range) in job.removed { undo(log, range) }
-            disowned.formUnion(job.disowned)
-            return beginRestoring(after: job.truncatedLogs)
+            if let needs = job.resume(in: &work) { return wait(.cutting(job), needs) }
+            followUps.noteFinished(job)
+            return beginRestoring()
         case .restoring(var job):
-            if let needs = job.resume(in: &work, &conclusion) {
-                return wait(.restoring(job), needs)
+            if let needs = job.resume(in: &work) { return wait(.restoring(job), needs) }
+            let rewriter = RecordRewriter(erasures: context.erasures)
+            for lost in followUps.takeRewrites() {
+                rewriter.write(lost, with: &writer, in: &work, followUps: &followUps)
             }
-            rewrite()
             return finish()
         case .reconcilingRetries: return finish()
         case .removingLogs(let job):
-            job.finish(in: &work, &conclusion, writer: author)
+            job.finish(in: &work, writer: writer.author.current)
             return finish()
         }
     }
 
-    private mutating func judge() -> Step {
-        if Quarantine(work.damage).hitsLogHead(of: initialAuthor) { beginLife() }
-        if input.hasSkipped, life == input.life {
-            life = input.spareLife
-            work.change(.life(life))
-            // Positions that follow the clock are not given twice, so followers can go on.
-            if input.isFeedAhead { beginEpoch() }
+    // MARK: Jobs
+
+    /// Begins a new generation if writing on in the initial one could reuse a sequence number.
+    private mutating func checkGeneration() {
+        if Quarantine(work.damage).hitsLogHead(of: writer.author.initial) {
+            writer.author.leaveInitialGeneration(in: &work)
         }
-        var trims = false
-        var absentSites: Set<String> = []
+        // After a clock jump the machine may have been restored from a snapshot. Feed positions
+        // that follow the clock are not issued twice, so consumers can keep their cursors.
+        if input.hasSkipped {
+            writer.author.leaveInitialGeneration(keepingEpoch: !input.isFeedAhead, in: &work)
+        }
+    }
+
+    /// Drafts are signed before any job that reads this node's commits or may end its generation.
+    private mutating func runJobs() {
+        let requests = RequestWriter(context, input: input)
+        var ingester = CommitIngester(context, input: input)
         for job in jobs {
+            var answer: JobAnswer = .done
             switch job {
             case .write(let request):
-                let answer: Result<[Receipt], WriteRefusal>
-                do throws(WriteRefusal) { answer = .success(try write(request)) } catch {
-                    answer = .failure(error)
+                do throws(WriteRefusal) {
+                    let receipts: [Receipt] = try requests.write(
+                        request, with: &writer, in: &work, followUps: &followUps)
+                    answer = .written(.success(receipts))
+                } catch {
+                    answer = .written(.failure(error))
                 }
-                conclusion.answers.append(.written(answer))
             case .ingest(let received, let records):
-                // What a peer sends may end this life: our own commits are closed before it.
-                signDrafts()
-                conclusion.answers.append(.ingested(ingest(received, records)))
-            case .refused(let refusal):
+                writer.signDrafts(in: &work)
+                answer = .ingested(
+                    ingester.ingest(
+                        received, records: records, author: &writer.author, in: &work,
+                        followUps: &followUps))
+            case .malformedMessage:
                 var outcome = IngestOutcome()
-                outcome.refusal = refusal
-                conclusion.answers.append(.ingested(outcome))
-            case .transfer(let wish):
-                transfer(wish)
-                conclusion.answers.append(.done)
-            case .damaged(let damage):
-                signDrafts()
-                apply(Quarantine(damage))
-                conclusion.answers.append(.done)
-            case .judgeAnew(let nodes, let revocations):
-                retired.formUnion(nodes)
-                for revocation in revocations {
-                    work.add(revocation)
-                    newlyRevoked.append(revocation)
-                }
-                conclusion.answers.append(.done)
-            case .purge(let job):
-                signDrafts()
+                outcome.refusal = .malformed
+                answer = .ingested(outcome)
+            case .transfer(let request):
+                RightsTransfer(context, input: input)
+                    .grant(request, with: &writer, in: &work, followUps: &followUps)
+            case .quarantine(let job):
+                writer.signDrafts(in: &work)
                 apply(job)
-                conclusion.answers.append(.done)
-            case .trim:
-                trims = true
-                conclusion.answers.append(.done)
-            case .rewriteUnproven(let sites):
-                absentSites.formUnion(sites)
-                conclusion.answers.append(.done)
+            case .revoke(let revocations, let retired):
+                for revocation in revocations { work.add(revocation) }
+                followUps.enforce(revocations, retiring: retired)
+            case .purge(let job):
+                writer.signDrafts(in: &work)
+                if let log = job.apply(in: &work) { followUps.removeIfSpent(log) }
+            case .trim, .rewriteUnproven: break
             }
+            conclusion.answers.append(answer)
         }
-        signDrafts()
+        writer.signDrafts(in: &work)
+        conclusion.historyGaps = ingester.gaps.current
+    }
+
+    private mutating func apply(_ job: Quarantine) {
+        if job.hitsLogHead(of: writer.author.initial) {
+            writer.author.leaveInitialGeneration(in: &work)
+        }
+        let outcome: Quarantine.Outcome = job.apply(in: &work, context: context)
+        if outcome.invalidatesCursors { writer.author.beginEpoch(in: &work) }
+        followUps.resign(outcome.ownLostCommits)
+    }
+
+    // MARK: Later phases
+
+    /// If jobs request both a rewrite and a trim, only the rewrite runs. A trim is requested again.
+    private mutating func beginRequestedMaintenance() -> Step {
+        let trims: Bool = jobs.contains { if case .trim = $0 { true } else { false } }
+        var absentSites: Set<String> = []
+        for case .rewriteUnproven(let sites) in jobs { absentSites.formUnion(sites) }
         conclusion.wantsTrim = HistoryTrim.isDue(in: work) && !trims
-        // Either is asked for again where both come together.
         if let job = UnprovenRewrite(work.unproven, absentSites: absentSites) {
             return wait(.rewritingUnproven(job), job.needs)
         }
@@ -220,94 +218,47 @@ package struct RecordTransaction: Sendable {
         return beginResigning()
     }
 
-    private mutating func apply(_ job: Quarantine) {
-        if job.hitsLogHead(of: initialAuthor) { beginLife() }
-        let outcome = job.apply(in: &work, &conclusion, context: context)
-        if outcome.invalidatesCursors { beginEpoch() }
-        lostCommits.merge(outcome.ownLostCommits) { $0.union($1) }
-    }
-
     private mutating func beginResigning() -> Step {
-        if lostCommits.isEmpty { return beginCutting() }
-        let job = CommitResigning(lostCommits, context)
+        guard let job = followUps.commitResigning(context) else { return beginCutting() }
         return wait(.resigning(job), job.needs)
     }
 
     private mutating func beginCutting() -> Step {
-        if let job = RevocationCut(newlyRevoked, retired: retired, inventoried: inventoried) {
-            return wait(.cutting(job), job.needs)
-        }
-        return undone.isEmpty && rewrites.isEmpty ? finish() : beginRestoring(after: [])
+        if let job = followUps.revocationCut() { return wait(.cutting(job), job.needs) }
+        return followUps.needsRestoration ? beginRestoring() : finish()
     }
 
-    private mutating func beginRestoring(after truncated: Set<LogName>) -> Step {
-        let job = Restoration(
-            removed: undone, disowned: disowned, truncated: truncated, rewrites: rewrites,
-            context: context)
-        (undone, disowned) = ([:], [])
+    private mutating func beginRestoring() -> Step {
+        let job: Restoration = followUps.takeRestoration(context)
         return wait(.restoring(job), job.needs)
+    }
+
+    /// Reconciles retries and removes spent logs, each of which may wait and return here.
+    private mutating func finish() -> Step {
+        writer.signDrafts(in: &work)
+        if !followUps.retries.isIdle {
+            if let needs = followUps.retries.nextQuery(work, context) {
+                return wait(.reconcilingRetries, needs)
+            }
+            RetryCorrector(context, input: input).correct(
+                followUps.takeRetries(), deferred: &conclusion.deferredClaims, with: &writer,
+                in: &work, followUps: &followUps)
+        }
+        if let job = followUps.takeLogRemoval() { return wait(.removingLogs(job), job.needs) }
+        conclusion.committed = writer.committed
+        conclusion.life = writer.author.current.life
+        conclusion.stamp = writer.author.stamp
+        conclusion.epoch = writer.author.newEpoch
+        conclusion.revoked = followUps.revocations
+        conclusion.hasLostRevocations = followUps.hasLostRevocations
+        conclusion.touchesPolicies = followUps.touchesPolicies
+        conclusion.touched = work.touched
+        conclusion.counts = work.counts
+        return .done(work.takeChanges(), conclusion)
     }
 
     private mutating func wait(_ phase: Phase, _ needs: Needs) -> Step {
         self.phase = phase
         return .more(work.takeChanges(), needs)
-    }
-
-    private mutating func finish() -> Step {
-        signDrafts()
-        if !retries.isIdle {
-            if let needs = retries.nextQuery(work, context) {
-                return wait(.reconcilingRetries, needs)
-            }
-            correctRetries()
-        }
-        if !maybeSpent.isEmpty {
-            let job = SpentLogRemoval(candidates: maybeSpent)
-            maybeSpent = []
-            return wait(.removingLogs(job), job.needs)
-        }
-        conclusion.revoked = newlyRevoked
-        conclusion.life = life
-        conclusion.stamp = stamp
-        let changes = work.takeChanges()
-        conclusion.touched = work.touched
-        return .done(changes, conclusion)
-    }
-
-    /// The next stamp for a record of this node.
-    mutating func nextStamp() -> HybridTime {
-        stamp = stamp.next(wall: input.wall)
-        return stamp
-    }
-
-    /// From now on this node writes in another life.
-    ///
-    /// Another machine has written in the present one, or this one was put back: then followers of
-    /// the feed were told of changes that never were here, at positions that others have now.
-    ///
-    /// - Parameter forRescue: whether it inherits nothing; then it begins whatever began before.
-    mutating func beginLife(forRescue: Bool = false) {
-        guard life == input.life || forRescue else { return }
-        signDrafts()
-        life = life == input.life ? input.spareLife : life.derived
-        if forRescue { rescueLives.insert(life) }
-        work.change(.life(life))
-        beginEpoch()
-    }
-
-    /// Whoever follows the feed looks at everything anew.
-    mutating func beginEpoch() {
-        work.change(.epoch(input.spareEpoch))
-        conclusion.epoch = input.spareEpoch
-    }
-}
-
-extension Life {
-    /// Another number that no life has had.
-    fileprivate var derived: Life {
-        var writer = WireWriter()
-        writer.u64(value)
-        let bytes = Blake2b.hash(writer.bytes).array
-        return Life(drawn: bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
     }
 }

@@ -13,6 +13,8 @@ struct Workspace {
     private var lives: [Scope: ScopeLives] = [:]
     private var changes: [Change] = []
     private(set) var touched = TouchedKeys()
+    /// The metrics of the changes so far.
+    var counts: RuleCounts = RuleCounts()
     private var policies: [String: [NamedPolicy]] = [:] {
         didSet { if policies.isEmpty { documents = [:] } }
     }
@@ -61,8 +63,14 @@ struct Workspace {
     var emptyLogs: Set<LogName> { facts.emptyLogs }
     var strays: [LogName: Strays] { facts.strays }
 
-    /// Which commits stand of a log whose node was revoked; nil where that is not known.
-    func inventory(of log: LogName) -> Inventory? { facts.inventories[log] }
+    /// Whether a commit of a revoked node is missing from the inventory of its valid commits.
+    func isStray(_ header: CommitHeader, in mesh: MeshID) -> Bool {
+        facts.inventories[header.log].map { !$0.lists(header.id(in: mesh)) } ?? false
+    }
+
+    func live(_ key: RecordKey, in scope: Scope) -> [HeldVersion] {
+        live(KeyName(scope: scope, key: key))
+    }
 
     func live(_ name: KeyName) -> [HeldVersion] {
         guard let versions = facts.keys[name] else {
@@ -111,6 +119,15 @@ struct Workspace {
         return known.filter { range.contains($0.key) }.sorted { $0.key < $1.key }.map(\.value)
     }
 
+    /// The rows in a header's range, even if no commit is stored for them.
+    func rows(of header: CommitHeader) -> [UInt64: HeldCommit.Row] {
+        var rows: [UInt64: HeldCommit.Row] = [:]
+        for (held, isLive) in records(of: header.log, in: header.range) {
+            rows[held.dot.sequence] = HeldCommit.Row(id: held.id, isLive: isLive)
+        }
+        return rows
+    }
+
     /// The policies of a namespace that are known, the one for new writes first.
     mutating func policies(of namespace: String, root: RootDocument) -> [NamedPolicy] {
         if let known = policies[namespace] { return known }
@@ -133,6 +150,10 @@ struct Workspace {
         let found = PolicyDocument.ordered(versions.map(\.record.body), root: root)
         documents[namespace] = found
         return found
+    }
+
+    mutating func purgeRule(of scope: Scope, root: RootDocument, now: UInt64) -> PurgeRule {
+        PurgeRule(policyDocuments(of: scope.namespace, root: root), root: root, now: now)
     }
 
     /// Whether a purge list names a record. The sweep catches what a list of this same transaction

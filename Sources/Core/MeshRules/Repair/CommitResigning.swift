@@ -38,11 +38,11 @@ struct CommitResigning {
     }
 
     /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
-    mutating func resume(in work: inout Workspace, _ conclusion: inout Conclusion) -> Needs? {
+    mutating func resume(in work: inout Workspace) -> Needs? {
         switch phase {
         case .findingGaps: return findGaps(in: work)
         case .signing(let gaps):
-            sign(gaps, in: &work, conclusion: &conclusion)
+            sign(gaps, in: &work)
             return nil
         }
     }
@@ -65,9 +65,7 @@ struct CommitResigning {
         return gaps.isEmpty ? nil : needs
     }
 
-    private func sign(
-        _ gaps: [LogName: [Gap]], in work: inout Workspace, conclusion: inout Conclusion
-    ) {
+    private func sign(_ gaps: [LogName: [Gap]], in work: inout Workspace) {
         for (log, gaps) in gaps.sorted(by: { $0.key < $1.key }) {
             for gap in gaps {
                 for header in headers(of: log, in: gap, &work) {
@@ -78,8 +76,8 @@ struct CommitResigning {
                     let parity = LeafParity(of: ids, count: header.count)
                     work.change(.commit(header, signature, proof, parity))
                     work.change(.filled(log, header.range))
-                    conclusion.counts.signatures += 1
-                    conclusion.counts.signedAgain += 1
+                    work.counts.signatures += 1
+                    work.counts.signedAgain += 1
                 }
             }
         }

@@ -43,11 +43,9 @@ struct Quarantine {
         }
     }
 
-    func apply(
-        in work: inout Workspace, _ conclusion: inout Conclusion, context: RuleContext
-    ) -> Outcome {
+    func apply(in work: inout Workspace, context: RuleContext) -> Outcome {
         var outcome = Outcome()
-        conclusion.counts.damaged += damage.count
+        work.counts.damaged += damage.count
         for case .head(let log) in damage {
             guard let last = work.lastCommit(of: log) else {
                 work.change(.removeLog(log))

@@ -41,12 +41,12 @@ struct HistoryTrim {
     }
 
     /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
-    mutating func resume(in work: inout Workspace, _ conclusion: inout Conclusion) -> Needs? {
+    mutating func resume(in work: inout Workspace) -> Needs? {
         switch phase {
         case .selecting(let excess): return select(excess, in: work)
         case .dropping(let places):
             remove(places, in: &work)
-            conclusion.counts.undoDropped += places.count
+            work.counts.undoDropped += places.count
             return nil
         }
     }

@@ -19,7 +19,7 @@ struct SpentLogRemoval {
     }
 
     /// - Parameter writer: This node in its current life.
-    func finish(in work: inout Workspace, _ conclusion: inout Conclusion, writer: Author) {
+    func finish(in work: inout Workspace, writer: Author) {
         // A copy of this node may have sealed the life in which it still writes.
         for log in work.emptyLogs.sorted() where log.author != writer {
             let (head, lives) = (work.head(log), work.lives(in: log.scope))
@@ -28,7 +28,7 @@ struct SpentLogRemoval {
             else { continue }
             work.change(.removePast(log, from: 1))
             work.change(.removeLog(log))
-            conclusion.counts.logsForgotten += 1
+            work.counts.logsForgotten += 1
         }
     }
 }

@@ -9,7 +9,7 @@ struct RetryDetection {
     /// For each key, the cells of one node that the next cell is compared with.
     typealias LastCells = [RecordKey: [HeldVersion]]
 
-    let admitted: RecordTransaction.Admitted
+    let admitted: AdmittedCommit
     let work: Workspace
     /// The dot of this node's next record in the scope.
     let next: Dot

@@ -46,11 +46,11 @@ struct Restoration {
     }
 
     /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
-    mutating func resume(in work: inout Workspace, _ conclusion: inout Conclusion) -> Needs? {
+    mutating func resume(in work: inout Workspace) -> Needs? {
         switch phase {
         case .collecting: return collect(in: &work)
         case .merging(let kept):
-            merge(kept, in: &work, conclusion: &conclusion)
+            merge(kept, in: &work)
             return nil
         }
     }
@@ -81,11 +81,9 @@ struct Restoration {
     }
 
     /// Each record becomes live again, or is found to be superseded by another one too.
-    private func merge(
-        _ kept: [KeptVersion], in work: inout Workspace, conclusion: inout Conclusion
-    ) {
+    private func merge(_ kept: [KeptVersion], in work: inout Workspace) {
         for one in kept.sorted(by: { ($0.scope, $0.held.dot) < ($1.scope, $1.held.dot) }) {
-            if work.restore(one) { conclusion.counts.recordsRestored += 1 }
+            if work.restore(one) { work.counts.recordsRestored += 1 }
         }
     }
 }

@@ -48,12 +48,7 @@ struct RevocationCut {
     }
 
     /// Runs the current phase. Returns what the next one reads, or nil when the job is done.
-    mutating func resume(in work: inout Workspace, _ conclusion: inout Conclusion) -> Needs? {
-        defer {
-            if removed.contains(where: { $0.log.scope == NamespacePolicy.scope }) {
-                conclusion.touchesPolicies = true
-            }
-        }
+    mutating func resume(in work: inout Workspace) -> Needs? {
         switch phase {
         case .findingCuts: return findCuts(in: &work)
         case .truncating(let ends):

@@ -17,7 +17,7 @@ package struct PatchResult {
 
     /// One result for each key that is patched and not deleted afterwards.
     static func all(
-        of writes: [Write], _ plans: [RecordKey: RecordTransaction.KeyPlan]
+        of writes: [Write], _ plans: [RecordKey: PlannedKey]
     ) -> [PatchResult] {
         var seen: Set<RecordKey> = []
         return writes.compactMap { write in

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// The work that jobs leave for the later phases of their transaction, because it needs more reads.
+///
+/// Components only add to it. `RecordTransaction` takes one maintenance job after another from it.
+struct FollowUps {
+    /// The requests that may have been applied twice.
+    var retries: RetryRepair
+    /// The revocations that took effect in this transaction.
+    private(set) var revocations: [Revocation] = []
+    /// Whether the store has to reload the namespace policies.
+    private(set) var touchesPolicies: Bool = false
+    /// Whether records of revocations were removed with a commit that lost a fork.
+    private(set) var hasLostRevocations: Bool = false
+
+    /// The first sequence number of each of this node's commits that was found corrupt.
+    private var corruptCommits: [LogName: Set<UInt64>] = [:]
+    /// Nodes whose enrolment keys were retired.
+    private var retiredNodes: Set<NodeID> = []
+    /// Logs of revoked nodes for which a list of valid commits has arrived.
+    private var inventoriedLogs: Set<LogName> = []
+    /// Dots that no longer supersede what they did.
+    private var voidedRanges: [LogName: ClosedRange<UInt64>] = [:]
+    private var changedLineages: Set<FamilyName> = []
+    private var truncatedLogs: Set<LogName> = []
+    private var rewrites: [Rewrite] = []
+    /// Logs that may be sealed and empty.
+    private var removalCandidates: Set<LogName> = []
+
+    init(retries: RetryRepair = RetryRepair()) { self.retries = retries }
+
+    // MARK: Adding work
+
+    /// Acts on a record that became live, if it is a policy, an inventory list or a revocation.
+    mutating func noteLive(
+        _ record: Record, of scope: Scope, root: RootDocument, in work: inout Workspace
+    ) {
+        guard scope.isOfMesh else { return }
+        if scope == NamespacePolicy.scope { touchesPolicies = true }
+        if scope.namespace == Inventory.namespace,
+            let log = work.revoked.log(ofList: Inventory.name(of: record.body)),
+            work.live(record.key, in: scope).count == 1
+        {
+            inventoriedLogs.insert(LogName(scope: log.scope, author: log.author))
+        }
+        guard scope == Revocation.scope,
+            let revocation = try? Revocation(decoding: record.body, root: root)
+        else { return }
+        work.add(revocation)
+        if revocation.stands { revocations.append(revocation) }
+    }
+
+    mutating func enforce(_ new: [Revocation], retiring nodes: Set<NodeID>) {
+        revocations += new
+        retiredNodes.formUnion(nodes)
+    }
+
+    mutating func noteLostRevocations() { hasLostRevocations = true }
+
+    mutating func resign(_ commits: [LogName: Set<UInt64>]) {
+        corruptCommits.merge(commits) { $0.union($1) }
+    }
+
+    /// A log has one range, which grows to cover all that are added.
+    mutating func restoreRecords(supersededBy range: ClosedRange<UInt64>, of log: LogName) {
+        let known: ClosedRange<UInt64> = voidedRanges[log] ?? range
+        voidedRanges[log] =
+            min(known.lowerBound, range.lowerBound)...max(known.upperBound, range.upperBound)
+    }
+
+    /// A first commit was removed or replaced, so any superseded record of the node may be live.
+    mutating func noteChangedLineage(of family: FamilyName) { changedLineages.insert(family) }
+
+    mutating func noteFinished(_ cut: RevocationCut) {
+        for (log, range) in cut.removed {
+            restoreRecords(supersededBy: range, of: log)
+            if log.scope == NamespacePolicy.scope { touchesPolicies = true }
+        }
+        changedLineages.formUnion(cut.disowned)
+        truncatedLogs = cut.truncatedLogs
+    }
+
+    mutating func add(_ rewrite: Rewrite) { rewrites.append(rewrite) }
+
+    mutating func removeIfSpent(_ log: LogName) { removalCandidates.insert(log) }
+
+    // MARK: Taking work
+
+    func commitResigning(_ context: RuleContext) -> CommitResigning? {
+        corruptCommits.isEmpty ? nil : CommitResigning(corruptCommits, context)
+    }
+
+    func revocationCut() -> RevocationCut? {
+        RevocationCut(revocations, retired: retiredNodes, inventoried: inventoriedLogs)
+    }
+
+    var needsRestoration: Bool { !voidedRanges.isEmpty || !rewrites.isEmpty }
+
+    /// The job also loads the keys of the rewrites, which are due when it has finished.
+    mutating func takeRestoration(_ context: RuleContext) -> Restoration {
+        defer { (voidedRanges, changedLineages, truncatedLogs) = ([:], [], []) }
+        return Restoration(
+            removed: voidedRanges, disowned: changedLineages, truncated: truncatedLogs,
+            rewrites: rewrites, context: context)
+    }
+
+    mutating func takeRewrites() -> [Rewrite] {
+        defer { rewrites = [] }
+        return rewrites
+    }
+
+    mutating func takeRetries() -> RetryRepair {
+        defer { retries = RetryRepair() }
+        return retries
+    }
+
+    mutating func takeLogRemoval() -> SpentLogRemoval? {
+        if removalCandidates.isEmpty { return nil }
+        defer { removalCandidates = [] }
+        return SpentLogRemoval(candidates: removalCandidates)
+    }
+}
+
+extension Workspace {
+    /// Makes a commit the last of its log. After a seal, any log of the same node may be spent.
+    mutating func moveHead(
+        to header: CommitHeader, _ signature: Signature, in mesh: MeshID, followUps: inout FollowUps
+    ) {
+        let (log, node) = (header.log, header.author.node)
+        set(log, head(log).ending(with: header, in: mesh), header: header, signature: signature)
+        guard header.author.life.isSeal else { return }
+        for life in family(FamilyName(scope: log.scope, node: node)).heads.keys {
+            followUps.removeIfSpent(
+                LogName(scope: log.scope, author: Author(node: node, life: life)))
+        }
+    }
+}

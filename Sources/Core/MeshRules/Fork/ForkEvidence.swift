@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+package import MeshReplication
+
+/// Keeps the signed headers that prove a fork: two contradictory commits of one author.
+///
+/// A log forks if its machine is restored with its memory, or if two machines hold its key.
+struct ForkEvidence {
+    private let mesh: MeshID
+
+    init(mesh: MeshID) { self.mesh = mesh }
+
+    /// Stores the headers if they show that the fork began earlier or went further than was known.
+    ///
+    /// Beyond a fork, a record no longer supersedes the earlier ones of its log implicitly. Records
+    /// that were superseded in that way are queued to be restored.
+    func record(
+        _ commit: Commit, against rivals: [HeldCommit], in work: inout Workspace,
+        followUps: inout FollowUps, outcome: inout IngestOutcome
+    ) {
+        let log: LogName = commit.header.log
+        // A commit that was signed with a stolen key proves nothing about the earlier ones.
+        let rivals: [HeldCommit] = rivals.filter { !work.isStray($0.header, in: mesh) }
+        guard !rivals.isEmpty,
+            let news = work.fork(log, rivals.map(\.header) + [commit.header], in: mesh)
+        else { return }
+        let headers: [SignedHeader] =
+            rivals.map { SignedHeader($0.header, $0.signature) }
+            + [SignedHeader(commit.header, commit.signature)]
+        work.change(.evidence(log, headers))
+        work.counts.forks += 1
+        outcome.isFork = true
+        outcome.provenTo = work.head(log).provenTo
+        if case .began(let sequence) = news {
+            followUps.restoreRecords(supersededBy: sequence...Dot.sequenceMax, of: log)
+        }
+    }
+
+    /// Looks for a break in the hash chain on either side of a commit. A node that never held the
+    /// losing commit has no other way to see the fork.
+    func checkAdjacentCommits(
+        of commit: Commit, in work: inout Workspace, followUps: inout FollowUps,
+        outcome: inout IngestOutcome
+    ) {
+        let header: CommitHeader = commit.header
+        let around: ClosedRange<UInt64> = (max(header.first, 2) - 1)...(header.last + 1)
+        for other in work.commits(of: header.log, overlapping: around)
+        where !other.header.range.overlaps(header.range)
+            && other.header.contradicts(header, in: mesh)
+        {
+            record(commit, against: [other], in: &work, followUps: &followUps, outcome: &outcome)
+        }
+    }
+}
+
+extension RecordTransaction {
+    /// Selects the headers of a log that a store retains as evidence: the earliest pair that
+    /// contradict each other, and the furthest one, because contexts may name the dots it proves.
+    package static func evidence(_ headers: [CommitHeader], in mesh: MeshID) -> [CommitHeader] {
+        let sorted: [CommitHeader] = headers.sorted { one, other in
+            (one.first, one.last) == (other.first, other.last)
+                ? one.encoded.lexicographicallyPrecedes(other.encoded)
+                : (one.first, one.last) < (other.first, other.last)
+        }
+        var kept: [CommitHeader] = []
+        for (index, one) in sorted.enumerated() where kept.isEmpty {
+            let other = sorted[(index + 1)...].first { one.contradicts($0, in: mesh) }
+            if let other { kept = [one, other] }
+        }
+        if let furthest = sorted.max(by: { $0.last < $1.last }),
+            furthest.last > kept.map(\.last).max() ?? 0
+        {
+            kept.append(furthest)
+        }
+        return kept
+    }
+}

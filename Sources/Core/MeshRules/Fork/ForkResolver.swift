@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// Picks the winner among commits of one author whose sequence numbers overlap.
+///
+/// The lower hash wins, whatever the order of arrival, so all nodes agree. A losing commit is
+/// removed, what it superseded is restored, and its live records go to its author to be rewritten.
+struct ForkResolver {
+    private let node: NodeID
+    private let mesh: MeshID
+
+    init(node: NodeID, mesh: MeshID) {
+        self.node = node
+        self.mesh = mesh
+    }
+
+    /// Asks whether a commit is already known to have lost. Its author tracks that for each record.
+    func addNeeds(of commit: Commit, to needs: inout Needs) {
+        if commit.header.author.node == node {
+            needs.losers.formUnion(commit.records.map { Record.id(of: $0, in: mesh) })
+        } else {
+            needs.losers.insert(commit.header.id(in: mesh))
+        }
+    }
+
+    /// The other commits that claim sequence numbers of a header. That includes the last commit of
+    /// the log even if trimming has left only its header.
+    static func rivals(
+        of header: CommitHeader, among overlapping: [HeldCommit], in work: Workspace
+    ) -> [HeldCommit] {
+        let rivals: [HeldCommit] = overlapping.filter { $0.header != header }
+        guard let end = work.end(of: header.log), end.header != header,
+            end.header.range.overlaps(header.range),
+            !overlapping.contains(where: { $0.header == end.header })
+        else { return rivals }
+        let trimmed = HeldCommit(
+            header: end.header, signature: end.signature, proof: CommitProof(noneOf: end.header),
+            parity: LeafParity(of: [], count: end.header.count), rows: work.rows(of: end.header))
+        return rivals + [trimmed]
+    }
+
+    /// Returns true if the new commit wins. Its rivals are then gone, and the caller merges it.
+    func resolve(
+        _ admitted: AdmittedCommit, against rivals: [HeldCommit], author: inout LocalAuthor,
+        in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
+    ) -> Bool {
+        let (commit, header) = (admitted.commit, admitted.commit.header)
+        let isOwn: Bool = header.author.node == node
+        ForkEvidence(mesh: mesh).record(
+            commit, against: rivals, in: &work, followUps: &followUps, outcome: &outcome)
+        let winners: [HeldCommit] = rivals.filter { beats($0.header, header, in: work) }
+        if !winners.isEmpty {
+            if !commit.records.isEmpty, isOwn {
+                RecordRescue.rescue(admitted, author: &author, in: &work, followUps: &followUps)
+            } else if !commit.records.isEmpty {
+                holdForAuthor(commit, in: &work, outcome: &outcome)
+            }
+            // The sender gets the winners, or only their headers if it sent only a header. Each
+            // response has a lower hash than what it responds to, so the exchange ends.
+            outcome.evidence.append(
+                .commits(
+                    header.scope, header.author, holding: winners.map(\.header.first).sorted(),
+                    withRecords: !commit.records.isEmpty))
+            return false
+        }
+        if header.scope == Revocation.scope { followUps.noteLostRevocations() }
+        let lastCommit: Digest = work.head(header.log).id
+        for rival in rivals {
+            if isOwn {
+                RecordRescue.rescueLiveRecords(
+                    of: rival.header, author: &author, in: &work, followUps: &followUps)
+            } else if let remainder = liveRemainder(of: rival, in: work) {
+                holdForAuthor(remainder, in: &work, outcome: &outcome)
+            }
+            for sequence in rival.rows.keys.sorted() { work.remove(header.log, sequence) }
+            work.removeCommit(rival.header)
+            followUps.restoreRecords(supersededBy: rival.header.range, of: header.log)
+            if rival.header.id(in: mesh) == lastCommit {
+                work.moveHead(to: header, commit.signature, in: mesh, followUps: &followUps)
+            }
+        }
+        // Only the winning first commit determines the generation's lineage.
+        if header.first == 1 {
+            work.inherit(header)
+            followUps.noteChangedLineage(
+                of: FamilyName(scope: header.scope, node: header.author.node))
+        }
+        return true
+    }
+
+    /// A commit that the inventory of a revoked node does not list never wins.
+    private func beats(_ stored: CommitHeader, _ new: CommitHeader, in work: Workspace) -> Bool {
+        if work.isStray(stored, in: mesh) { return false }
+        return stored.id(in: mesh) < new.id(in: mesh)
+    }
+
+    /// Stores and gossips a losing commit, so that some node delivers it to its author.
+    private func holdForAuthor(
+        _ commit: Commit, in work: inout Workspace, outcome: inout IngestOutcome
+    ) {
+        let header: CommitHeader = commit.header
+        let id: Digest = header.id(in: mesh)
+        if work.recordsKept(of: id).isSuperset(of: commit.proof.presentOffsets) { return }
+        let fill = CommitsMessage(
+            scope: header.scope, author: header.author, after: 0, through: 0, commits: [commit])
+        work.change(.loser(id, of: header.author.node, fill))
+        outcome.outvoted.append(fill)
+    }
+
+    /// A stored commit with only its live records. Nil if it has none, or they cannot be proven.
+    private func liveRemainder(of rival: HeldCommit, in work: Workspace) -> Commit? {
+        let header: CommitHeader = rival.header
+        let live: [HeldVersion] = work.records(of: header.log, in: header.range)
+            .filter(\.isLive).map(\.held)
+        let wanted: Set<Int> = Set(live.map { header.offset(of: $0.dot.sequence) })
+        var ids: [Int: Digest] = [:]
+        for (sequence, row) in rival.rows { ids[header.offset(of: sequence)] = row.id }
+        let present: Set<Int> = Set(rival.proof.presentOffsets)
+        guard !wanted.isEmpty, wanted.isSubset(of: present), present.isSubset(of: ids.keys) else {
+            return nil
+        }
+        let dropped = ids.filter { present.contains($0.key) && !wanted.contains($0.key) }
+        return Commit(
+            header: header, signature: rival.signature, proof: rival.proof.dropping(dropped),
+            records: live.map(\.record.encoded))
+    }
+}

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// Queues this node's records that lost a fork for `RecordRewriter`, since they were acknowledged.
+enum RecordRescue {
+    private typealias Loser = (id: Digest, sequence: UInt64, record: Record)
+
+    /// Rescues the records of an arriving commit that loses to a stored one.
+    static func rescue(
+        _ admitted: AdmittedCommit, author: inout LocalAuthor, in work: inout Workspace,
+        followUps: inout FollowUps
+    ) {
+        let losers: [Loser] = admitted.commit.sequences.enumerated().map { index, sequence in
+            (admitted.ids[index], sequence, admitted.records[index])
+        }
+        queue(
+            losers, of: admitted.commit.header, merge: admitted.merge, author: &author, in: &work,
+            followUps: &followUps)
+    }
+
+    /// Rescues the live records of a stored commit that loses to an arriving one.
+    static func rescueLiveRecords(
+        of header: CommitHeader, author: inout LocalAuthor, in work: inout Workspace,
+        followUps: inout FollowUps
+    ) {
+        let live: [HeldVersion] = liveRecords(in: header, work)
+        guard let merge = live.first?.merge else { return author.leaveInitialGeneration(in: &work) }
+        queue(
+            live.map { ($0.id, $0.dot.sequence, $0.record) }, of: header, merge: merge,
+            author: &author, in: &work, followUps: &followUps)
+    }
+
+    /// Rescues live rows whose commit was corrupt, if an arriving commit has other records there.
+    static func rescueRows(
+        displacedBy admitted: AdmittedCommit, author: inout LocalAuthor, in work: inout Workspace,
+        followUps: inout FollowUps
+    ) {
+        let header: CommitHeader = admitted.commit.header
+        let ids: [UInt64: Digest] = Dictionary(
+            zip(admitted.commit.sequences, admitted.ids), uniquingKeysWith: { first, _ in first })
+        let displaced: [HeldVersion] = liveRecords(in: header, work).filter { held in
+            ids[held.dot.sequence].map { $0 != held.id } ?? false
+        }
+        guard let merge = displaced.first?.merge else { return }
+        queue(
+            displaced.map { ($0.id, $0.dot.sequence, $0.record) }, of: header, merge: merge,
+            author: &author, in: &work, followUps: &followUps)
+    }
+
+    private static func liveRecords(in header: CommitHeader, _ work: Workspace) -> [HeldVersion] {
+        work.records(of: header.log, in: header.range).filter(\.isLive).map(\.held)
+    }
+
+    private static func queue(
+        _ losers: [Loser], of header: CommitHeader, merge: MergeKind, author: inout LocalAuthor,
+        in work: inout Workspace, followUps: inout FollowUps
+    ) {
+        let current: Author = author.current
+        // Several peers may return the same record, and it must be rewritten only once.
+        for (id, sequence, record) in losers where !work.isLoser(id) {
+            work.change(.loser(id, of: current.node, nil))
+            followUps.add(
+                Rewrite(
+                    scope: header.scope, policy: header.policy,
+                    origin: Dot(author: header.author, sequence: sequence), record: record,
+                    merge: merge))
+        }
+        let inherited: Inheritance? = work.head(LogName(scope: header.scope, author: current))
+            .inherits.first { $0.life == header.author.life }
+        // A generation whose log or lineage reaches the fork claims to have seen both branches.
+        if header.author == current
+            || inherited?.through ?? 0 >= work.head(header.log).forksAt ?? .max
+        {
+            author.leaveInitialGeneration(in: &work)
+        }
+    }
+}

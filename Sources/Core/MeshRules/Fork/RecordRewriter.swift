@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// A record that has lost a fork or its proof, and that this node writes again under a new dot.
+struct Rewrite {
+    let scope: Scope
+    let policy: PolicyID
+    /// The dot that the record had.
+    let origin: Dot
+    let record: Record
+    let merge: MergeKind
+    /// Whether its commit is corrupt. No other record has taken its dot then.
+    var isUnproven: Bool = false
+}
+
+/// Writes rescued records again, without superseding anything that their clients had not seen.
+///
+/// They go into a generation that inherits nothing, because they are concurrent with this node's
+/// other writes. Their contexts name what their clients had seen.
+struct RecordRewriter {
+    private let erasures: [Scope: ErasureSet]
+
+    init(erasures: [Scope: ErasureSet]) { self.erasures = erasures }
+
+    /// Does nothing if the record is erased, or this node holds the same write under another dot.
+    func write(
+        _ lost: Rewrite, with writer: inout LogWriter, in work: inout Workspace,
+        followUps: inout FollowUps
+    ) {
+        if erasures[lost.scope]?.covers(lost.record, at: lost.origin) == true { return }
+        let author: Author = writer.author.current
+        let own: [HeldVersion] = work.live(lost.record.key, in: lost.scope).filter {
+            $0.dot.author.node == author.node
+        }
+        guard !own.contains(where: { $0.record.isSameWrite(as: lost.record) }),
+            replacement(for: lost, by: author, beside: own, in: work) != nil
+        else { return }
+        // A record supersedes its generation's earlier versions of the key or field.
+        let field: [UInt8] = lost.record.part
+        let wouldSupersede: Bool = own.contains {
+            $0.dot.author == author && ($0.record.part == field || field.isEmpty)
+        }
+        if !writer.author.isInRescueGeneration || wouldSupersede {
+            writer.beginRescueGeneration(in: &work)
+        }
+        guard let record = replacement(for: lost, by: writer.author.current, beside: own, in: work)
+        else { return }
+        writer.reserve(
+            records: 1, bytes: record.encoded.count + 4, of: lost.scope, under: lost.policy,
+            in: &work)
+        let dot: Dot = writer.nextDot(
+            of: lost.scope, under: lost.policy, merge: lost.merge, in: &work, followUps: &followUps)
+        writer.append(
+            record, at: dot, merge: lost.merge, to: lost.scope, in: &work, followUps: &followUps)
+        work.counts.rewritten += 1
+    }
+
+    /// Nil for a cell whose increments this node's live cells all count.
+    private func replacement(
+        for lost: Rewrite, by author: Author, beside own: [HeldVersion], in work: Workspace
+    ) -> Record? {
+        switch lost.merge {
+        case .log: return lost.record
+        case .register, .fields:
+            return lost.record.with(explicitContext(of: lost, in: work), body: lost.record.body)
+        case .counter:
+            guard let old = try? CounterCell(decoding: lost.record.body),
+                let cell = old.again(beside: own.compactMap(\.cell), in: author.life)
+            else { return nil }
+            return lost.record.with(.empty, body: cell.encoded)
+        }
+    }
+
+    /// The record's context, plus what its old dot implied: the lineage and the log before it.
+    private func explicitContext(of lost: Rewrite, in work: Workspace) -> Context {
+        let author: Author = lost.origin.author
+        let head: LogHead = work.head(LogName(scope: lost.scope, author: author))
+        var seen: [Dot] = lost.record.context.dots
+        for entry in head.inherits {
+            let ancestor = Author(node: author.node, life: entry.life)
+            seen.append(Dot(author: ancestor, sequence: entry.through))
+        }
+        // Dots from the fork on are ambiguous. An unproven record also covers its own old dot, in
+        // case the original returns with its proof.
+        let certain: UInt64 =
+            lost.isUnproven
+            ? min(lost.origin.sequence, (head.forksAt ?? .max) - 1)
+            : min(lost.origin.sequence, head.forksAt ?? 1) - 1
+        if certain > 0 { seen.append(Dot(author: author, sequence: certain)) }
+        return Context(seen).cut(keeping: Set(lost.record.context.dots))
+    }
+}
+
+extension Record {
+    fileprivate func with(_ context: Context, body: [UInt8]) -> Record {
+        Record(
+            kind: kind, stamp: stamp, key: key, part: part, context: context,
+            contentType: contentType, body: body, extensions: extensions)
+    }
+
+    fileprivate func isSameWrite(as other: Record) -> Bool {
+        stamp == other.stamp && kind == other.kind && part == other.part && body == other.body
+    }
+}

@@ -1,0 +1,297 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// Takes a peer's message through validation, fork resolution and merging, and advances the log.
+///
+/// This is the only way in for records of other nodes. A message is either a *run*, which extends a
+/// log past its frontier, or a *fill*, which supplies commits behind the frontier.
+struct CommitIngester {
+    private let context: RuleContext
+    private let validator: CommitValidator
+    private let evidence: ForkEvidence
+    private let forks: ForkResolver
+    private var merger: CommitMerger
+    private(set) var gaps: GapTracker
+
+    init(_ context: RuleContext, input: RuleInput) {
+        self.context = context
+        validator = CommitValidator(context, wallMilliseconds: input.wall)
+        evidence = ForkEvidence(mesh: context.mesh)
+        forks = ForkResolver(node: context.node, mesh: context.mesh)
+        merger = CommitMerger(context, input: input)
+        gaps = GapTracker(input.historyGaps, isNewOrRestored: input.isNewOrRestored)
+    }
+
+    /// Adds what `ingest` reads.
+    static func addNeeds(
+        of message: CommitsMessage, records: [[Record]], context: RuleContext, to needs: inout Needs
+    ) {
+        let (scope, node) = (message.scope, message.author.node)
+        needs.certificates.insert(node)
+        needs.inventories.insert(message.log)
+        needs.oldestAnswer = true
+        needs.families.insert(FamilyName(scope: scope, node: context.node))
+        needs.families.insert(FamilyName(scope: scope, node: node))
+        if let name = BuiltIn.policyKey(of: scope.namespace) { needs.keys.insert(name) }
+        PurgeFilter.addNeeds(of: message, to: &needs)
+        let forks = ForkResolver(node: context.node, mesh: context.mesh)
+        var ranges: [ClosedRange<UInt64>] = []
+        for (commit, list) in zip(message.commits, records) {
+            ranges.append(commit.header.range)
+            if !message.isRun || node == context.node { forks.addNeeds(of: commit, to: &needs) }
+            for record in list {
+                needs.keys.insert(KeyName(scope: scope, key: record.key))
+                if let name = RequestName(record.extensions) {
+                    needs.idempotency.insert(RequestNaming.neighbours(name.name, in: scope))
+                    needs.idempotency.insert(RequestNaming.own(name.name, in: scope))
+                }
+                for dot in record.context.dots {
+                    needs.families.insert(FamilyName(scope: scope, node: dot.author.node))
+                }
+            }
+        }
+        // The commits of a fill are checked against the adjacent ones in the hash chain.
+        needs.commits[message.log, default: []] +=
+            message.isRun ? ranges : ranges.map { max($0.lowerBound, 2) - 1...$0.upperBound + 1 }
+        needs.lastCommits.insert(message.log)
+        // A commit that loses a fork goes back to its author with its records. A fill may also find
+        // rows whose commit is corrupt.
+        needs.records[message.log, default: []] += ranges
+    }
+
+    /// Applies a message. A forgery changes nothing. If a commit must wait for a dependency, the
+    /// commits before it are applied.
+    ///
+    /// - Parameters:
+    ///   - records: The decoded records of each commit.
+    ///   - author: Must have no open drafts, because the message may end its generation.
+    mutating func ingest(
+        _ received: ReceivedCommits, records: [[Record]], author: inout LocalAuthor,
+        in work: inout Workspace, followUps: inout FollowUps
+    ) -> IngestOutcome {
+        let log: LogName = received.message.log
+        var outcome = IngestOutcome()
+        outcome.before = work.head(log).frontier
+        do throws(Refusal) {
+            try process(
+                received, records: records, author: &author, in: &work, followUps: &followUps,
+                outcome: &outcome)
+        } catch {
+            outcome.refusal = error
+        }
+        // If a peer knows more of this generation than its author, then the author has lost its
+        // latest writes, or a copy of it is running.
+        if log.author == author.initial,
+            outcome.stored > 0 || outcome.hasGap || outcome.isFork || outcome.hasAdvanced
+        {
+            author.leaveInitialGeneration(in: &work)
+        }
+        let head: LogHead = work.head(log)
+        outcome.frontier = head.frontier
+        outcome.commit = head.isWhole ? head.id : nil
+        if outcome.waits != nil { work.counts.waiting += 1 }
+        return outcome
+    }
+
+    private mutating func process(
+        _ received: ReceivedCommits, records: [[Record]], author: inout LocalAuthor,
+        in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
+    ) throws(Refusal) {
+        let message: CommitsMessage = received.message
+        let certificates: [Certificate] = try authorize(message, in: work, outcome: &outcome)
+        let isBackfill: Bool = try gaps.backfill(
+            from: received, records: records, certificates: certificates, validator: validator,
+            author: author, in: &work, retries: &followUps.retries)
+        let head: LogHead = work.head(message.log)
+        if skipsKnownCommits(message, in: work), message.through <= head.frontier {
+            return outcome.isDuplicate = !isBackfill
+        }
+        // Records beyond a gap would be in no digest, so they could supersede what peers hold
+        // without any peer learning of them. Anti-entropy fetches them in order.
+        if message.isRun
+            ? message.after > head.frontier
+            : message.commits.contains(where: { $0.header.first > head.frontier })
+        {
+            // A fill of bare headers does not show that anything is missing here.
+            outcome.hasGap = message.commits.contains { !$0.records.isEmpty } || message.isRun
+            // A run from the middle of an unknown log proves nothing yet. The first commit may
+            // never arrive, and only it shows what a context with this generation supersedes.
+            if !message.isRun || head.provenTo > 0 {
+                keepLastHeader(of: message, certificates, in: &work, outcome: &outcome)
+            }
+            return
+        }
+        let admitted: [AdmittedCommit] = try admit(
+            message, records: records, certificates: certificates, in: &work, outcome: &outcome)
+        if message.isRun {
+            checkChain(
+                of: admitted, after: head, in: &work, followUps: &followUps, outcome: &outcome)
+        }
+        let last: Commit? = apply(
+            admitted, isRun: message.isRun, author: &author, in: &work, followUps: &followUps,
+            outcome: &outcome)
+        work.counts.ingested += outcome.stored
+        guard message.isRun, let last, last.header.last > head.frontier else { return }
+        outcome.hasAdvanced = true
+        work.moveHead(to: last.header, last.signature, in: context.mesh, followUps: &followUps)
+        if isOwnSite(outcome.authorSite), message.author.node != context.node {
+            outcome.needsBackfill = gaps.noteSkippedCells(
+                in: admitted, of: received, after: head.frontier, work: &work)
+        }
+    }
+
+    /// Checks that this node may read the scope and that the author is a member whose commits are
+    /// not revoked. Returns the author's certificates.
+    private func authorize(
+        _ message: CommitsMessage, in work: Workspace, outcome: inout IngestOutcome
+    ) throws(Refusal) -> [Certificate] {
+        guard context.certificates.contains(where: { $0.allows(.read, message.scope) }) else {
+            throw .wrongAudience
+        }
+        let certificates: [Certificate] = work.certificates(of: message.author.node)
+            .map(context.fleet.cumulative)
+        guard let newest = certificates.first else { throw .authorUnknown }
+        outcome.authorSite = newest.ticket.site
+        // After a site has left a group, only its own writes still pass through, to the centre.
+        if context.isWithdrawn(message.scope), !isOwnSite(outcome.authorSite) {
+            throw .wrongAudience
+        }
+        if !DocumentAdmission.appliesTo(message.scope),
+            let cutoff = work.revoked.end(of: message.author, in: message.scope)
+        {
+            guard message.through <= cutoff,
+                message.commits.allSatisfy({
+                    $0.header.last <= cutoff && !work.isStray($0.header, in: context.mesh)
+                })
+            else { throw .revoked }
+        }
+        return certificates
+    }
+
+    /// A run skips the commits behind the frontier, unless its log is sealed. A sealed log may be
+    /// left out of the digests here, so anti-entropy would never compare its records. Its runs are
+    /// therefore validated and answered like fills.
+    private func skipsKnownCommits(_ message: CommitsMessage, in work: Workspace) -> Bool {
+        message.isRun && !work.lives(in: message.scope).isSealed(message.author, through: 1)
+    }
+
+    /// Validates the new commits in order, up to the first that cannot be applied yet.
+    private func admit(
+        _ message: CommitsMessage, records: [[Record]], certificates: [Certificate],
+        in work: inout Workspace, outcome: inout IngestOutcome
+    ) throws(Refusal) -> [AdmittedCommit] {
+        let frontier: UInt64 = work.head(message.log).frontier
+        var admitted: [AdmittedCommit] = []
+        for (commit, list) in zip(message.commits, records) {
+            if commit.header.last <= frontier, skipsKnownCommits(message, in: work) { continue }
+            do throws(CommitValidator.Obstacle) {
+                let next: AdmittedCommit = try validator.admit(
+                    commit, records: list, certificates: certificates, in: &work)
+                admitted.append(next)
+                if next.records.count < list.count { outcome.hasPurged = true }
+                work.counts.verifications += 1
+            } catch {
+                switch error {
+                case .waits(let dependency): outcome.waits = dependency
+                case .refused(let refusal):
+                    // A forgery proves nothing about the log that it claims to belong to.
+                    guard refusal.blocksLog else { throw refusal }
+                    outcome.refusal = refusal
+                }
+                keepLastHeader(of: message, certificates, in: &work, outcome: &outcome)
+                break
+            }
+        }
+        return admitted
+    }
+
+    /// Keeps the furthest header of a message that is not applied, as proof of how far its author
+    /// has written. Contexts that name those dots are then admitted without waiting for the log.
+    ///
+    /// Any policy that lets the author write will do, since the author could have used that one.
+    private func keepLastHeader(
+        of message: CommitsMessage, _ certificates: [Certificate], in work: inout Workspace,
+        outcome: inout IngestOutcome
+    ) {
+        let policies = work.policies(of: message.scope.namespace, root: context.root)
+        guard let last = message.commits.max(by: { $0.header.last < $1.header.last }),
+            work.head(message.log).provenTo < last.header.last,
+            policies.contains(where: {
+                $0.policy.has(message.scope) && $0.policy.admits(certificates, to: message.scope)
+            }),
+            last.isSigned(in: context.mesh)
+        else { return }
+        work.witness(last.header, last.signature, in: context.mesh)
+        outcome.provenTo = last.header.last
+    }
+
+    /// Checks that a run continues from the last commit here. If not, the log has forked.
+    private mutating func checkChain(
+        of run: [AdmittedCommit], after head: LogHead, in work: inout Workspace,
+        followUps: inout FollowUps, outcome: inout IngestOutcome
+    ) {
+        guard let next = run.first(where: { $0.commit.header.first == head.frontier + 1 })?.commit
+        else { return }
+        let log: LogName = next.header.log
+        if next.header.previous == head.id {
+            if head.isWhole { merger.noteContinuation(of: log) }
+        } else if let last = work.lastCommit(of: log), last.header.last == head.frontier {
+            evidence.record(
+                next, against: [last], in: &work, followUps: &followUps, outcome: &outcome)
+        }
+    }
+
+    /// Merges commits in order, and returns the last one that a run may advance the frontier to.
+    ///
+    /// A run stops at a commit that loses a fork. The later ones would lie beyond the frontier,
+    /// where no digest covers them.
+    private func apply(
+        _ commits: [AdmittedCommit], isRun: Bool, author: inout LocalAuthor,
+        in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
+    ) -> Commit? {
+        guard let first = commits.first?.commit.header else { return nil }
+        let frontier: UInt64 = work.head(first.log).frontier
+        // A generation's lineage must be known before its first record is merged.
+        if first.first == 1, frontier == 0 { work.inherit(first) }
+        var last: Commit?
+        for admitted in commits {
+            let header: CommitHeader = admitted.commit.header
+            let isFill: Bool = !isRun || header.last <= frontier
+            let overlapping: [HeldCommit] = work.commits(of: header.log, overlapping: header.range)
+            let rivals: [HeldCommit] = ForkResolver.rivals(of: header, among: overlapping, in: work)
+            if isFill {
+                evidence.checkAdjacentCommits(
+                    of: admitted.commit, in: &work, followUps: &followUps, outcome: &outcome)
+            }
+            if !rivals.isEmpty,
+                !forks.resolve(
+                    admitted, against: rivals, author: &author, in: &work,
+                    followUps: &followUps, outcome: &outcome)
+            {
+                if isRun { break }
+                continue
+            }
+            RetryInspector(author: author).inspect(
+                admitted, isOfOwnSite: isOwnSite(outcome.authorSite), in: &work,
+                retries: &followUps.retries)
+            let stored: HeldCommit? = overlapping.first { $0.header == header }
+            if stored == nil, header.author.node == context.node {
+                RecordRescue.rescueRows(
+                    displacedBy: admitted, author: &author, in: &work, followUps: &followUps)
+            }
+            merger.merge(
+                admitted, into: stored, isFill: isFill, in: &work, followUps: &followUps,
+                outcome: &outcome)
+            last = admitted.commit
+        }
+        return last
+    }
+
+    private func isOwnSite(_ site: String?) -> Bool {
+        site == context.certificates.first?.ticket.site
+    }
+}

@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// Stores an admitted commit, and merges each of its records into the live versions of its key.
+struct CommitMerger {
+    private let node: NodeID
+    private let root: RootDocument
+    private let ownCertificates: [Certificate]
+    /// The generations in which this process has written, so that it should know all their records.
+    /// After a clock jump the initial one is excluded, since a restored snapshot explains new ones.
+    private let ownGenerations: [Life]
+    /// Own logs that a peer has shown to continue from the very commit with which they ended here.
+    private var continuedLogs: Set<LogName> = []
+
+    init(_ context: RuleContext, input: RuleInput) {
+        node = context.node
+        root = context.root
+        ownCertificates = context.certificates
+        ownGenerations =
+            input.earlier.filter { $0 != input.life } + (input.hasSkipped ? [] : [input.life])
+    }
+
+    /// Notes that the records of a log that arrive next were written after all that are here.
+    mutating func noteContinuation(of log: LogName) {
+        if log.author.node == node { continuedLogs.insert(log) }
+    }
+
+    /// - Parameters:
+    ///   - stored: The same commit as it is held here, possibly with other records present.
+    ///   - isFill: Whether the commit lies behind the frontier. The sender is then told what
+    ///     supersedes its records.
+    func merge(
+        _ admitted: AdmittedCommit, into stored: HeldCommit?, isFill: Bool,
+        in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
+    ) {
+        let (commit, header) = (admitted.commit, admitted.commit.header)
+        // A row can outlive its commit, if that was corrupt.
+        var rows: [UInt64: HeldCommit.Row] = stored?.rows ?? work.rows(of: header)
+        for (index, sequence) in commit.sequences.enumerated() {
+            let id: Digest = admitted.ids[index]
+            let row: HeldCommit.Row? = rows[sequence]
+            let isPresent: Bool = row.map { $0.id == id && $0.isWhole } ?? false
+            if isPresent, !isFill { continue }
+            let held = HeldVersion(
+                dot: Dot(author: header.author, sequence: sequence), id: id,
+                record: admitted.records[index], merge: admitted.merge)
+            let isLive: Bool
+            if isPresent {
+                isLive = remerge(
+                    held, of: header.scope, wasLive: row?.isLive == true, in: &work,
+                    outcome: &outcome)
+            } else {
+                // The signed commit overrules a row that differs from it.
+                if row != nil { work.remove(header.log, sequence) }
+                isLive = insert(
+                    held, bytes: commit.records[index], into: header.scope, isFill: isFill,
+                    in: &work, followUps: &followUps, outcome: &outcome)
+            }
+            rows[sequence] = HeldCommit.Row(id: id, isLive: isLive)
+        }
+        // Both proofs lead to the same signed root, so their union does too.
+        let proof: CommitProof = stored.flatMap { $0.proof.merging(commit.proof) } ?? commit.proof
+        work.keep(
+            header, commit.signature, proof: proof,
+            parity: LeafParity(of: rows, proof, from: header.first), rows: rows)
+        guard isFill else { return }
+        for sequence in commit.sequences { work.change(.filled(header.log, sequence...sequence)) }
+        if header.last > work.head(header.log).frontier {
+            work.moveHead(to: header, commit.signature, in: root.meshID, followUps: &followUps)
+        }
+    }
+
+    /// Inserts a new record, and returns whether it is live.
+    private func insert(
+        _ held: HeldVersion, bytes: [UInt8], into scope: Scope, isFill: Bool,
+        in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
+    ) -> Bool {
+        let lives: ScopeLives = work.lives(in: scope)
+        let live: [HeldVersion] = work.live(held.record.key, in: scope)
+        switch Merge.integrate(held.version, into: live.map(\.version), lives: lives) {
+        case .superseded(let winner):
+            if mayBeConcurrent(arriving: held.dot, with: winner, in: scope) {
+                rescue(held, of: scope, in: &work, followUps: &followUps)
+            }
+            let share = UndoShare(scope, of: held.dot, by: winner)
+            work.insert(held, in: scope, bytes: bytes, superseded: (winner, share))
+            if isFill {
+                outcome.evidence += Self.proof(
+                    that: winner, supersedes: held.dot, in: scope, among: live)
+            }
+            return false
+        case .lives(let superseded):
+            for old in live where superseded.contains(old.dot) {
+                if mayBeConcurrent(arriving: held.dot, with: old.dot, in: scope) {
+                    rescue(old, of: scope, in: &work, followUps: &followUps)
+                }
+                work.supersede(old, in: scope, by: held.dot)
+            }
+            work.insert(held, in: scope, bytes: bytes)
+            followUps.noteLive(held.record, of: scope, root: root, in: &work)
+            outcome.stored += 1
+            return true
+        }
+    }
+
+    /// Merges a record again that is already stored, and returns whether it is live.
+    ///
+    /// A peer sends such a record only if the two nodes disagree about whether it is superseded.
+    private func remerge(
+        _ held: HeldVersion, of scope: Scope, wasLive: Bool, in work: inout Workspace,
+        outcome: inout IngestOutcome
+    ) -> Bool {
+        let lives: ScopeLives = work.lives(in: scope)
+        let name = KeyName(scope: scope, key: held.record.key)
+        let live: [HeldVersion] = work.live(name)
+        if let winner = live.first(where: { $0.version.supersedes(held.version, lives: lives) }) {
+            outcome.evidence += Self.proof(
+                that: winner.dot, supersedes: held.dot, in: scope, among: live)
+            if wasLive { work.supersede(held, in: scope, by: winner.dot) }
+            return false
+        }
+        if wasLive, work.head(LogName(scope: scope, author: held.dot.author)).forksAt != nil {
+            // The sender does not know that the log has forked.
+            outcome.evidence.append(.evidence(scope, held.dot.author))
+        }
+        // The record that superseded it may have been removed without this node noticing.
+        if !wasLive { work.revive(KeptVersion(scope: scope, held: held)) }
+        for old in live where held.version.supersedes(old.version, lives: lives) {
+            work.supersede(old, in: scope, by: held.dot)
+            work.change(.notice(name))
+        }
+        return true
+    }
+
+    /// What a peer needs to see that a record is superseded: the winner and, unless that names the
+    /// record itself, the first commit of the winner's log, which holds its lineage.
+    private static func proof(
+        that winner: Dot, supersedes dot: Dot, in scope: Scope, among live: [HeldVersion]
+    ) -> [StreamRequest] {
+        let isNamed: Bool =
+            winner.author == dot.author
+            || live.contains { version in
+                version.dot == winner
+                    && version.record.context.dots.contains {
+                        $0.author == dot.author && $0.sequence >= dot.sequence
+                    }
+            }
+        let record: StreamRequest = .dots(scope, winner.author, SyncPart.entries([winner.sequence]))
+        return isNamed
+            ? [record] : [.commits(scope, winner.author, holding: [1], withRecords: false), record]
+    }
+
+    /// Whether the order of two dots in one log may not be causal.
+    ///
+    /// That is so if a record arrives in a generation of this process that did not write it. The
+    /// machine was then restored from a snapshot, or a copy of it is running.
+    private func mayBeConcurrent(arriving dot: Dot, with other: Dot, in scope: Scope) -> Bool {
+        dot.author.node == node && other.author == dot.author
+            && ownGenerations.contains(dot.author.life)
+            && !continuedLogs.contains(LogName(scope: scope, author: dot.author))
+    }
+
+    /// Queues a record to be rewritten as a sibling of the one that appears to supersede it.
+    private func rescue(
+        _ held: HeldVersion, of scope: Scope, in work: inout Workspace, followUps: inout FollowUps
+    ) {
+        // The record was acknowledged, but the newest policy may no longer let this node write.
+        let policies = work.policies(of: scope.namespace, root: root).filter {
+            $0.policy.merge == held.merge
+        }
+        let admitting = policies.first { $0.policy.admits(ownCertificates, to: scope) }
+        guard let policy = admitting ?? policies.first else { return }
+        followUps.add(
+            Rewrite(
+                scope: scope, policy: policy.id, origin: held.dot, record: held.record,
+                merge: held.merge))
+    }
+}

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// A peer's commit that has passed validation.
+struct AdmittedCommit {
+    let commit: Commit
+    /// The hash of each record that the commit carries.
+    let ids: [Digest]
+    let records: [Record]
+    let merge: MergeKind
+}
+
+/// Validates a peer's commit, with the checks of the article `CommitFormat` in their order there.
+struct CommitValidator {
+    /// Why a commit cannot be applied.
+    enum Obstacle: Error {
+        /// The author is at fault, or only an operator can remove the cause.
+        case refused(Refusal)
+        /// Replication will deliver what is missing.
+        case waits(Dependency)
+    }
+
+    private let root: RootDocument
+    private let purged: PurgeFilter
+
+    init(_ context: RuleContext, wallMilliseconds: UInt64) {
+        root = context.root
+        purged = PurgeFilter(root: root, erasures: context.erasures, now: wallMilliseconds)
+    }
+
+    /// Returns the commit without the records that a purge list or an erasure covers.
+    ///
+    /// - Parameter certificates: Those of the author, who must have at least one.
+    func admit(
+        _ commit: Commit, records: [Record], certificates: [Certificate], in work: inout Workspace
+    ) throws(Obstacle) -> AdmittedCommit {
+        let header: CommitHeader = commit.header
+        let policies = work.policies(of: header.scope.namespace, root: root)
+        guard let policy = policies.first(where: { $0.id == header.policy })?.policy else {
+            throw .waits(.policy(header.policy, namespace: header.scope.namespace))
+        }
+        guard policy.has(header.scope) else { throw .refused(.wrongAudience) }
+        guard policy.admits(certificates, to: header.scope) else { throw .refused(.notGranted) }
+        guard header.extensions.critical == nil else { throw .refused(.newer) }
+        guard let ids = commit.verifiedIDs(in: root.meshID),
+            header.isSignedByMember(commit.signature, in: root.meshID)
+        else { throw .refused(.badSignature) }
+        // A seal summarises logs that may be gone, and a counter's cell lists what it counts.
+        if !header.author.life.isSeal, policy.merge != .counter {
+            for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
+        }
+        for (record, sequence) in zip(records, commit.sequences) {
+            let dot = Dot(author: header.author, sequence: sequence)
+            try validate(record, at: dot, of: header.scope, merge: policy.merge, in: work)
+        }
+        return purged.filter(
+            AdmittedCommit(commit: commit, ids: ids, records: records, merge: policy.merge),
+            in: &work)
+    }
+
+    private func validate(
+        _ record: Record, at dot: Dot, of scope: Scope, merge: MergeKind, in work: Workspace
+    ) throws(Obstacle) {
+        guard record.extensions.critical == nil else { throw .refused(.newer) }
+        guard Self.hasShape(record, of: merge, by: dot.author) else { throw .refused(.wrongMerge) }
+        do throws(Refusal) {
+            try DocumentAdmission.judge(record, in: scope, root: root)
+        } catch { throw .refused(error) }
+        // An inventory list has no signature. Only a revocation that names it authenticates it.
+        if scope.namespace == Inventory.namespace,
+            work.revoked.log(ofList: Inventory.name(of: record.body)) == nil
+        {
+            throw .waits(.revocation)
+        }
+        for seen in record.context.dots {
+            if seen.author == dot.author {
+                guard seen.sequence < dot.sequence else { throw .refused(.badContext) }
+            } else {
+                try requireKnown(seen, of: scope, in: work)
+            }
+        }
+    }
+
+    private static func hasShape(_ record: Record, of merge: MergeKind, by author: Author) -> Bool {
+        switch merge {
+        case .register: record.part.isEmpty
+        case .log: record.part.isEmpty && record.kind == .put && record.context.dots.isEmpty
+        case .counter:
+            record.part.isEmpty && record.kind == .put && record.context.dots.isEmpty
+                && (try? CounterCell(decoding: record.body))?.entries.last?.life == author.life
+        case .fields: FieldSpecification.admits(record)
+        }
+    }
+
+    /// Enforces causal delivery: a dot that a writer claims to have seen must be known to exist.
+    /// Otherwise a peer could invent a dot, and supersede records that are not written yet.
+    ///
+    /// A signed header has to suffice as proof. Superseded records are not sent, so two logs that
+    /// name each other might otherwise wait for each other.
+    private func requireKnown(_ dot: Dot, of scope: Scope, in work: Workspace) throws(Obstacle) {
+        let log = LogName(scope: scope, author: dot.author)
+        if work.head(log).provenTo >= dot.sequence { return }
+        // A seal that has lost a fork may have been the only proof.
+        let lives: Lives = work.lives(in: scope)[node: dot.author.node]
+        if lives.sealedEnd(of: dot.author.life) >= dot.sequence || lives.hasForkedSeal { return }
+        // Nothing will arrive beyond a revocation's cutoff. Up to it, the operator's signature
+        // vouches for records that may be superseded everywhere.
+        if !DocumentAdmission.appliesTo(scope), work.revoked.end(of: dot.author, in: scope) != nil {
+            return
+        }
+        throw .waits(.place(log, sequence: dot.sequence))
+    }
+}

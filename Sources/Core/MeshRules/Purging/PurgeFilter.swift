@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// Keeps purged and erased records from coming back in a peer's commits.
+struct PurgeFilter {
+    private let root: RootDocument
+    private let erasures: [Scope: ErasureSet]
+    /// Milliseconds since 1970.
+    private let now: UInt64
+
+    init(root: RootDocument, erasures: [Scope: ErasureSet], now: UInt64) {
+        self.root = root
+        self.erasures = erasures
+        self.now = now
+    }
+
+    /// Adds the purge lists that `filter` reads.
+    static func addNeeds(of message: CommitsMessage, to needs: inout Needs) {
+        guard !message.scope.isOfMesh else { return }
+        var last: UInt64?
+        for commit in message.commits where !commit.records.isEmpty {
+            // A commit is shorter than a list's span, so it touches at most two lists.
+            for sequence in [commit.header.first, commit.header.last]
+            where (sequence - 1) / PurgeList.span != last {
+                last = (sequence - 1) / PurgeList.span
+                needs.keys.insert(KeyName(listOf: message.log, holding: sequence))
+            }
+        }
+    }
+
+    /// Returns the commit as a server would send it that has purged it already.
+    func filter(_ admitted: AdmittedCommit, in work: inout Workspace) -> AdmittedCommit {
+        let (commit, log) = (admitted.commit, admitted.commit.header.log)
+        let rule: PurgeRule? =
+            log.scope.isOfMesh ? nil : work.purgeRule(of: log.scope, root: root, now: now)
+        let erased: ErasureSet? = erasures[log.scope]
+        guard rule?.isEnabled == true || erased != nil else { return admitted }
+        var dropped: [Int: Digest] = [:]
+        var kept: [Int] = []
+        for (index, sequence) in commit.sequences.enumerated() {
+            let record: Record = admitted.records[index]
+            let isPurged: Bool =
+                erased?.covers(record, at: Dot(author: log.author, sequence: sequence)) == true
+                || (rule?.purges(record, admitted.merge) == true
+                    && work.isListed(sequence, of: log))
+            if isPurged {
+                dropped[commit.header.offset(of: sequence)] = admitted.ids[index]
+            } else {
+                kept.append(index)
+            }
+        }
+        if dropped.isEmpty { return admitted }
+        work.counts.purgedRefused += dropped.count
+        return AdmittedCommit(
+            commit: Commit(
+                header: commit.header, signature: commit.signature,
+                proof: commit.proof.dropping(dropped), records: kept.map { commit.records[$0] }),
+            ids: kept.map { admitted.ids[$0] }, records: kept.map { admitted.records[$0] },
+            merge: admitted.merge)
+    }
+}
+
+extension KeyName {
+    /// The purge list that can contain a sequence number of a log.
+    package init(listOf log: LogName, holding sequence: UInt64) {
+        self.init(
+            scope: PurgeList.scope(for: log.scope), key: PurgeList.key(of: log, holding: sequence))
+    }
+}

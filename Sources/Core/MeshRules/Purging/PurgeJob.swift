@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+package import MeshReplication
+
+/// One bounded step of a sweep. A row that has changed since the sweep read it is left alone.
+package enum PurgeJob: Sendable {
+    /// Hides or removes rows within a range of a log, and drops the commits that have none left.
+    case rows(LogName, ClosedRange<UInt64>, [(row: StoredRow, action: PurgeRule.Action)])
+    /// Restores hidden rows that no list names any more.
+    case restore([KeptVersion])
+    /// Stops waiting for corrupt records that no peer has any more.
+    case forgetHoles(LogName, SequenceSet)
+    /// Replaces a commit that lost a fork with what remains of it after an erasure.
+    case replaceLoser(Digest, with: CommitsMessage)
+    /// Removes the feed's notices up to a position.
+    case forgetNotices(through: FeedPosition)
+    /// Stores the purger's progress.
+    case mark(String, [UInt8])
+
+    /// Stands for the purge lists as the successor of hidden rows. No node has this identity.
+    package static let hider = Dot(author: Author(node: NodeID(.zero), life: Life(0)), sequence: 1)
+
+    /// Adds what `apply` reads.
+    func addNeeds(to needs: inout Needs) {
+        switch self {
+        case .rows(let log, let range, _):
+            needs.commits[log, default: []].append(range)
+            needs.records[log, default: []].append(range)
+        case .restore(let hidden):
+            for row in hidden {
+                let sequence: UInt64 = row.held.dot.sequence
+                needs.records[row.log, default: []].append(sequence...sequence)
+                needs.add(keyOf: row)
+            }
+        case .forgetHoles, .replaceLoser, .forgetNotices, .mark: break
+        }
+    }
+
+    /// Returns the log that may have lost its last records.
+    func apply(in work: inout Workspace) -> LogName? {
+        switch self {
+        case .rows(let log, let range, let rows):
+            Self.purge(rows, within: range, of: log, in: &work)
+            return log
+        case .restore(let hidden):
+            for row in hidden where Self.isStored(row.held, isLive: false, of: row.log, in: work) {
+                if work.restore(row) { work.counts.recordsRestored += 1 }
+            }
+        case .forgetHoles(let log, let set):
+            for range in set.ranges { work.change(.filled(log, range)) }
+        case .replaceLoser(let name, let message):
+            work.change(.forgetLoser(name))
+            work.change(.loser(name, of: message.author.node, message))
+        case .forgetNotices(let position): work.change(.forgetNotices(through: position))
+        case .mark(let name, let value): work.change(.mark(name, value))
+        }
+        return nil
+    }
+
+    private static func purge(
+        _ rows: [(row: StoredRow, action: PurgeRule.Action)], within range: ClosedRange<UInt64>,
+        of log: LogName, in work: inout Workspace
+    ) {
+        var removed: [UInt64: Digest] = [:]
+        for (row, action) in rows {
+            switch action {
+            case .hide where isStored(row.held, isLive: true, of: log, in: work):
+                work.supersede(row.held, in: log.scope, by: hider)
+                guard row.held.record.kind == .put else { continue }
+                work.change(.notice(KeyName(scope: log.scope, key: row.held.record.key)))
+            case .remove
+            where isStored(row.held, isLive: false, of: log, in: work)
+                || (row.isLive && isStored(row.held, isLive: true, of: log, in: work)):
+                work.remove(log, row.sequence)
+                removed[row.sequence] = row.id
+            case .hide, .remove: continue
+            }
+        }
+        work.counts.purged += removed.count
+        for commit in work.commits(of: log, overlapping: range) {
+            work.shrink(commit, without: removed)
+        }
+    }
+
+    private static func isStored(
+        _ held: HeldVersion, isLive: Bool, of log: LogName, in work: Workspace
+    ) -> Bool {
+        work.records(of: log, in: held.dot.sequence...held.dot.sequence)
+            .contains { $0.held.id == held.id && $0.isLive == isLive }
+    }
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshTrust
+
+/// Opens and closes `HistoryGaps` as runs of neighbours' logs arrive, and stores them.
+struct GapTracker {
+    private(set) var current: HistoryGaps
+    private let isNewOrRestored: Bool
+
+    init(_ gaps: HistoryGaps, isNewOrRestored: Bool) {
+        current = gaps
+        self.isNewOrRestored = isNewOrRestored
+    }
+
+    /// Opens a gap if a relayed run has moved a neighbour's log past cells that it did not carry.
+    ///
+    /// - Parameter after: The log's frontier before the run.
+    /// - Returns: Whether the author has to send those cells.
+    mutating func noteSkippedCells(
+        in run: [AdmittedCommit], of received: ReceivedCommits, after: UInt64, work: inout Workspace
+    ) -> Bool {
+        // A restored server may have forgotten that it settled these cells. Its neighbour still
+        // checks every increment that this server takes.
+        guard received.sender != .author, !isNewOrRestored,
+            run.contains(where: { $0.merge == .counter })
+        else { return false }
+        let log: LogName = received.message.log
+        let through: UInt64 = work.head(log).frontier
+        // Not even the author sends a cell that a later one of the same commit supersedes.
+        let seen: [UInt64] = run.filter { !$0.records.isEmpty }.flatMap {
+            received.sender == .neighbour ? Array($0.commit.header.range) : $0.commit.sequences
+        }
+        guard after + UInt64(seen.count { $0 > after && $0 <= through }) < through else {
+            return false
+        }
+        if current.open(log, after: after, through: through) { work.counts.retriesUnverified += 1 }
+        work.change(.mark(HistoryGaps.mark, current.encoded))
+        return true
+    }
+
+    /// Looks for retries in the commits of an author's run that lie in a gap. None is stored.
+    ///
+    /// - Returns: Whether the run reached into a gap.
+    mutating func backfill(
+        from received: ReceivedCommits, records: [[Record]], certificates: [Certificate],
+        validator: CommitValidator, author: LocalAuthor, in work: inout Workspace,
+        retries: inout RetryRepair
+    ) throws(Refusal) -> Bool {
+        let run: CommitsMessage = received.message
+        var remaining: HistoryGaps = current
+        guard received.sender == .author, run.isRun, let range = remaining.close(with: run) else {
+            return false
+        }
+        var admitted: [AdmittedCommit] = []
+        var unverified: Int = 0
+        for (commit, list) in zip(run.commits, records) where commit.header.range.overlaps(range) {
+            do throws(CommitValidator.Obstacle) {
+                admitted.append(
+                    try validator.admit(
+                        commit, records: list, certificates: certificates, in: &work))
+            } catch {
+                // The gap stays while a commit waits, and the next anti-entropy round asks again.
+                guard case .refused(let refusal) = error else { return true }
+                guard refusal.blocksLog else { throw refusal }
+                unverified += list.count
+            }
+        }
+        // The increments are not remembered: they would displace newer entries, and the author
+        // detects a later retry of one by its own entry.
+        var cells: RetryDetection.LastCells = [:]
+        let next: Dot = author.dotAfterHead(of: run.scope, in: work)
+        for commit in admitted where commit.merge == .counter {
+            unverified +=
+                RetryDetection(admitted: commit, work: work, next: next)
+                .findIncrements(after: &cells, for: &retries).unverified
+        }
+        work.counts.retriesUnverified += unverified
+        current = remaining
+        work.change(.mark(HistoryGaps.mark, remaining.encoded))
+        return true
+    }
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// A request that a neighbour applied, as far as the records of one commit show it.
+struct NeighbourRequest {
+    /// Stands in for the hash of the writes if the records do not show them.
+    private static let unknownContent: Digest = .zero
+    /// One record suffices to store a request of up to this many writes.
+    private static let smallWriteCount: Int = 32
+    /// A request has at most this many scopes. Of a larger one, the commit must hold that fraction
+    /// of the writes, or a peer could fill the memory by declaring many and sending few.
+    private static let scopesMax: Int = 16
+
+    private let writeCount: Int
+    private let trace: RequestTrace?
+    private let hasFields: Bool
+    private var receipts: [Int: Receipt] = [:]
+    private var contentHashes: [Int: Digest] = [:]
+
+    /// Stores an idempotency entry for each request in a commit. An existing entry is kept.
+    static func storeAll(
+        of admitted: AdmittedCommit, traces: [[UInt8]: RequestTrace], in work: inout Workspace
+    ) {
+        let header: CommitHeader = admitted.commit.header
+        let hasFields: Bool = admitted.merge == .fields
+        var requests: [String: NeighbourRequest] = [:]
+        for (sequence, record) in zip(admitted.commit.sequences, admitted.records) {
+            guard let carried = RequestName(record.extensions) else { continue }
+            let name: String = RequestNaming.neighbours(carried.name, in: header.scope)
+            if work.answer(name) != nil { continue }
+            // Only a fingerprint identifies a request for fields. The records show just the result.
+            let trace: RequestTrace? = traces[carried.name]
+            if hasFields, trace == nil { continue }
+            requests[
+                name,
+                default: NeighbourRequest(
+                    writeCount: carried.count, trace: trace, hasFields: hasFields)
+            ].add(record, carried, at: Dot(author: header.author, sequence: sequence))
+        }
+        for (name, request) in requests.sorted(by: { $0.key < $1.key }) {
+            if let entry = request.entry { work.remember(name, entry) }
+        }
+    }
+
+    /// Whether a stored entry describes the same writes as a part of a client's request.
+    static func matches(
+        _ entry: StoredAnswer, _ part: RequestPart, fingerprint: RequestFingerprint
+    ) -> Bool {
+        var contentHashes: [Int: Digest] = [:]
+        for (index, receipt) in entry.receipts.enumerated() where receipt.dot != nil {
+            guard part.writes.indices.contains(index - part.start) else { return false }
+            let write: Write = part.writes[index - part.start]
+            contentHashes[index] = hash(
+                write.kind, write.key, type: write.contentType, body: write.body)
+        }
+        return entry.request == unknownContent
+            ? entry.trace?.fingerprint == fingerprint : entry.request == hash(contentHashes)
+    }
+
+    private init(writeCount: Int, trace: RequestTrace?, hasFields: Bool) {
+        self.writeCount = writeCount
+        self.trace = trace
+        self.hasFields = hasFields
+    }
+
+    private mutating func add(_ record: Record, _ carried: RequestName, at dot: Dot) {
+        let earlier: Receipt? = receipts[carried.index]
+        guard carried.count == writeCount, earlier == nil || hasFields else { return }
+        receipts[carried.index] = Receipt(
+            dot: dot, live: (earlier?.live ?? []) + [dot], isNew: carried.isNew)
+        if hasFields { return }
+        contentHashes[carried.index] = Self.hash(
+            record.kind, record.key, type: record.contentType, body: record.body)
+    }
+
+    /// Nil if too few of the writes are known.
+    private var entry: StoredAnswer? {
+        guard writeCount <= Self.smallWriteCount || receipts.count * Self.scopesMax >= writeCount
+        else { return nil }
+        let unknown = Receipt(dot: nil, live: [], isNew: false)
+        return StoredAnswer(
+            request: hasFields ? Self.unknownContent : Self.hash(contentHashes),
+            receipts: (0..<writeCount).map { receipts[$0]?.kept ?? unknown }, trace: trace)
+    }
+
+    private static func hash(
+        _ kind: Record.Kind, _ key: RecordKey, type: String, body: [UInt8]
+    ) -> Digest {
+        var writer = WireWriter(reserving: body.count + 256)
+        writer.u8(kind.rawValue)
+        writer.medium(key.utf8)
+        writer.short(type.utf8)
+        writer.append(body)
+        return Blake2b.hash(writer.bytes)
+    }
+
+    private static func hash(_ contentHashes: [Int: Digest]) -> Digest {
+        var writer = WireWriter(reserving: contentHashes.count * 34)
+        for (index, content) in contentHashes.sorted(by: { $0.key < $1.key }) {
+            writer.u16(UInt16(clamping: index))
+            writer.append(content)
+        }
+        return Blake2b.hash(writer.bytes)
+    }
+}

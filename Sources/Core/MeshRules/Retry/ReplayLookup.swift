@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// Finds the receipts of a request that this server or a neighbour has already applied.
+///
+/// A member can put any idempotency key into its records. So a neighbour's records answer only a
+/// request for exactly what they hold: to forge a response, it would have to make the write.
+struct ReplayLookup {
+    /// A neighbour's record that proves when it applied a request.
+    private typealias Attempt = (author: Author, stamp: HybridTime)
+
+    private let missing: MissingRecords
+
+    init(missing: MissingRecords) { self.missing = missing }
+
+    // MARK: Requests
+
+    /// The receipts that this server returned before, unless a rebuild has lost the writes.
+    func ownReceipts(for part: RequestPart, in work: Workspace) throws(WriteRefusal) -> [Receipt]? {
+        guard let naming = part.naming, let stored = work.answer(naming.key(in: part.scope)) else {
+            return nil
+        }
+        guard stored.request == naming.hash else { throw .idempotencyMismatch }
+        let isLost: Bool = zip(part.writes, stored.receipts).contains { write, receipt in
+            guard let dot = receipt.dot, missing.includes(dot, in: part.scope) else { return false }
+            return !work.live(write.key, in: part.scope).contains { $0.dot == dot }
+        }
+        return isLost ? nil : stored.receipts
+    }
+
+    /// For each part of a request, its receipts if a neighbour's records show that it was applied.
+    func neighbourReceipts(for parts: [RequestPart], in work: Workspace) -> [[Receipt]?] {
+        let recorded: [[Receipt]?] = parts.map { recordedReceipts(for: $0, in: work) }
+        let attempts: [Attempt] = zip(parts, recorded).flatMap { part, receipts in
+            self.attempts(of: part, receipts: receipts ?? [], in: work)
+        }
+        if attempts.isEmpty { return recorded }
+        return zip(parts, recorded).map { part, receipts in
+            receipts ?? inferredReceipts(for: part, from: attempts, in: work)
+        }
+    }
+
+    /// Whether a neighbour has applied a different request under the same idempotency key.
+    func isKeyReusedAtNeighbour(by part: RequestPart, in work: Workspace) -> Bool {
+        guard let naming = part.naming,
+            let stored = work.answer(RequestNaming.neighbours(naming.name, in: part.scope)),
+            let trace = stored.trace
+        else { return false }
+        return trace.fingerprint != naming.fingerprint
+            && !isRevoked(stored, of: part.scope, in: work)
+    }
+
+    /// The receipt for a log entry that this same request wrote. A rebuild can save the entry and
+    /// lose the stored receipt, and the retry must not be refused because its key exists.
+    func receiptForEntry(at index: Int, of part: RequestPart, in work: Workspace) -> Receipt? {
+        guard let naming = part.naming else { return nil }
+        let write: Write = part.writes[index]
+        let live: [HeldVersion] = work.live(write.key, in: part.scope)
+        for version in live {
+            let record: Record = version.record
+            guard let carried = RequestName(record.extensions), carried.name == naming.name,
+                carried.index == part.start + index, record.kind == write.kind,
+                record.contentType == write.contentType, record.body == write.body
+            else { continue }
+            return Receipt(dot: version.dot, live: live.map(\.dot), isNew: carried.isNew)
+        }
+        return nil
+    }
+
+    private func recordedReceipts(for part: RequestPart, in work: Workspace) -> [Receipt]? {
+        guard let naming = part.naming,
+            let stored = work.answer(RequestNaming.neighbours(naming.name, in: part.scope)),
+            stored.receipts.count == part.count, !isRevoked(stored, of: part.scope, in: work),
+            NeighbourRequest.matches(stored, part, fingerprint: naming.fingerprint)
+        else { return nil }
+        return Array(stored.receipts[part.start..<part.start + part.writes.count])
+    }
+
+    private func attempts(
+        of part: RequestPart, receipts: [Receipt], in work: Workspace
+    ) -> [Attempt] {
+        zip(part.writes, receipts).compactMap { write, receipt in
+            work.live(write.key, in: part.scope).first { $0.dot == receipt.dot }
+                .map { ($0.dot.author, $0.record.stamp) }
+        }
+    }
+
+    /// The receipts for increments of a request of which a neighbour's records show another part.
+    ///
+    /// The neighbour applied the request atomically, so a later cell of the same generation counts
+    /// an increment even if it no longer lists it. A cell of another generation proves nothing:
+    /// that generation may have begun because the increment was lost.
+    ///
+    /// - Returns: Nil unless every write of the part is certain to be counted.
+    private func inferredReceipts(
+        for part: RequestPart, from attempts: [Attempt], in work: Workspace
+    ) -> [Receipt]? {
+        var receipts: [Receipt] = []
+        for (index, write) in part.writes.enumerated() {
+            guard let increment = part.increment(at: index) else { return nil }
+            if let receipt = receipt(for: increment, of: write.key, scope: part.scope, in: work) {
+                receipts.append(receipt)
+                continue
+            }
+            let live: [HeldVersion] = work.live(write.key, in: part.scope)
+            let later: HeldVersion? = live.first { version in
+                version.cell != nil
+                    && attempts.contains {
+                        $0.author == version.dot.author && $0.stamp <= version.record.stamp
+                    }
+            }
+            guard let later else { return nil }
+            receipts.append(Self.receipt(forCellAt: later.dot, among: live))
+        }
+        return receipts
+    }
+
+    // MARK: Increments
+
+    /// Whether some server has counted an increment. Throws if its name had another amount.
+    func isCounted(
+        _ increment: Increment, of key: RecordKey, scope: Scope, in work: Workspace
+    ) throws(WriteRefusal) -> Bool {
+        let entries: [StoredAnswer] = entries(for: increment, of: key, scope: scope, in: work)
+        if Self.dot(counting: increment, among: work.live(key, in: scope), entries: entries) != nil
+        {
+            return true
+        }
+        guard entries.isEmpty else { throw .idempotencyMismatch }
+        return false
+    }
+
+    /// The receipt for an increment that a cell lists, or that this server remembers from one.
+    ///
+    /// - Returns: Nil if the increment is new, or a revocation has removed it.
+    func receipt(
+        for increment: Increment, of key: RecordKey, scope: Scope, in work: Workspace
+    ) -> Receipt? {
+        let live: [HeldVersion] = work.live(key, in: scope)
+        let entries: [StoredAnswer] = entries(for: increment, of: key, scope: scope, in: work)
+        return Self.dot(counting: increment, among: live, entries: entries).map {
+            Self.receipt(forCellAt: $0, among: live)
+        }
+    }
+
+    private static func dot(
+        counting increment: Increment, among live: [HeldVersion], entries: [StoredAnswer]
+    ) -> Dot? {
+        live.first { $0.cell?.names(increment) ?? false }?.dot
+            ?? entries.first { $0.request == IncrementMemory.hash(increment) }?.receipts.first?.dot
+    }
+
+    private static func receipt(forCellAt dot: Dot, among live: [HeldVersion]) -> Receipt {
+        Receipt(dot: dot, live: live.map(\.dot), isNew: false, value: live.counterValue)
+    }
+
+    /// The stored entries under an increment's name, except those of revoked or lost increments.
+    private func entries(
+        for increment: Increment, of key: RecordKey, scope: Scope, in work: Workspace
+    ) -> [StoredAnswer] {
+        [
+            IncrementMemory.own(increment.name, of: key, in: scope),
+            IncrementMemory.name(increment.name, of: key, in: scope),
+        ].compactMap(work.answer).filter { entry in
+            !isRevoked(entry, of: scope, in: work)
+                && (!mayBeLost(entry, of: scope)
+                    || IncrementMemory.isCounted(entry, among: work.live(key, in: scope)))
+        }
+    }
+
+    // MARK: Entries whose records are gone
+
+    private func isRevoked(_ entry: StoredAnswer, of scope: Scope, in work: Workspace) -> Bool {
+        entry.receipts.contains { receipt in
+            guard let dot = receipt.dot else { return false }
+            return dot.sequence > work.revoked.end(of: dot.author, in: scope) ?? .max
+        }
+    }
+
+    private func mayBeLost(_ entry: StoredAnswer, of scope: Scope) -> Bool {
+        entry.receipts.lazy.compactMap(\.dot).contains { missing.includes($0, in: scope) }
+    }
+}

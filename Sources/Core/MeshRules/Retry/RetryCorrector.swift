@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// Writes the records that undo the effects of requests that were applied twice.
+struct RetryCorrector {
+    private let context: RuleContext
+    private let missing: MissingRecords
+    private let wallMilliseconds: UInt64
+
+    init(_ context: RuleContext, input: RuleInput) {
+        self.context = context
+        missing = input.missing
+        wallMilliseconds = input.wall
+    }
+
+    /// - Parameters:
+    ///   - repair: Must have loaded all that it needs.
+    ///   - deferred: Receives the duplicate increments that cannot be cancelled yet.
+    func correct(
+        _ repair: RetryRepair, deferred: inout DeferredClaims, with writer: inout LogWriter,
+        in work: inout Workspace, followUps: inout FollowUps
+    ) {
+        let unverified: Int = repair.unverifiedCount(work)
+        work.counts.retriesUnverified += unverified
+        for name in repair.attempts.keys.sorted() {
+            let trace: RequestTrace? = repair.trace(name, work)
+            work.remember(name, StoredAnswer(request: .zero, receipts: [], trace: trace))
+        }
+        let admission = WriteAdmission(context)
+        let names: Set<KeyName> = repair.keys.union(repair.counters)
+        for name in names.sorted(by: { ($0.scope, $0.key) < ($1.scope, $1.key) }) {
+            // A node that may no longer write leaves the duplicates to the other side.
+            guard let policy = admission.policy(for: name.scope, in: &work) else { continue }
+            if policy.policy.merge == .counter {
+                let pending: Set<Increment> = cancel(
+                    repair.duplicates(of: name, work, context), of: name, under: policy.id,
+                    with: &writer, in: &work, followUps: &followUps)
+                let claims = (repair.claims[name] ?? []).filter { pending.contains($0.increment) }
+                work.counts.retriesUnverified += deferred.add(claims, to: name)
+                continue
+            }
+            let plan = VersionRepair(
+                versions: repair.versions(of: name, work), lives: work.lives(in: name.scope),
+                node: context.node, wall: wallMilliseconds)
+            for correction in plan.corrections where correction.merge == policy.policy.merge {
+                reassert(
+                    correction, of: name.scope, under: policy.id, with: &writer, in: &work,
+                    followUps: &followUps)
+            }
+        }
+        writer.signDrafts(in: &work)
+    }
+
+    private func reassert(
+        _ correction: VersionRepair.Correction, of scope: Scope, under policy: PolicyID,
+        with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
+    ) {
+        let (record, merge) = (correction.record, correction.merge)
+        writer.avoidSupersedingLostRecords(of: scope, in: &work)
+        writer.reserve(
+            records: 1, bytes: record.encoded.count + 4, of: scope, under: policy, in: &work)
+        let dot: Dot = writer.nextDot(
+            of: scope, under: policy, merge: merge, in: &work, followUps: &followUps)
+        // A hostile peer may have named a future dot of this generation. Signing it would block
+        // this log.
+        guard !record.context.dots.contains(where: { $0.author == dot.author && $0 >= dot }) else {
+            return
+        }
+        // A record supersedes all that its generation wrote before. A true sibling must survive.
+        let version = Version(
+            dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge)
+        let lives: ScopeLives = writer.lives(of: scope, in: work)
+        let isSafe: Bool = work.live(record.key, in: scope).allSatisfy {
+            correction.supersedes.contains($0.dot) || !version.supersedes($0.version, lives: lives)
+                || ($0.record.part != record.part && $0.dot.author.node == context.node)
+        }
+        guard isSafe else { return }
+        writer.append(record, at: dot, merge: merge, to: scope, in: &work, followUps: &followUps)
+        work.counts.retriesReconciled += correction.overruledCount
+    }
+
+    /// Returns the increments that cannot be cancelled yet.
+    private func cancel(
+        _ duplicates: [DuplicateIncrements.Duplicate], of counter: KeyName, under policy: PolicyID,
+        with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
+    ) -> Set<Increment> {
+        if duplicates.isEmpty { return [] }
+        let scope: Scope = counter.scope
+        writer.avoidSupersedingLostRecords(of: scope, in: &work)
+        let plan = DuplicateIncrements(
+            duplicates, of: writer.author.current, among: work.live(counter).writtenCells,
+            isComplete: !missing.mayAffect(scope))
+        for cell in plan.corrections {
+            // Each cell gets its own commit, or the next one would keep it from being sent.
+            writer.signDrafts(in: &work)
+            let dot: Dot = writer.nextDot(
+                of: scope, under: policy, merge: .counter, in: &work, followUps: &followUps)
+            let record: Record = cell.record(counter.key, stamp: writer.author.nextStamp())
+            writer.append(
+                record, at: dot, merge: .counter, to: scope, in: &work, followUps: &followUps)
+        }
+        for increment in plan.cancelled {
+            let name: String = IncrementMemory.own(increment.name, of: counter.key, in: scope)
+            guard let entry = work.answer(name) else { continue }
+            work.remember(name, IncrementMemory.cancelled(entry, at: writer.author.stamp))
+        }
+        work.counts.retriesReconciled += plan.cancelled.count
+        work.counts.retriesUnverified += plan.failures
+        return plan.deferred
+    }
+}

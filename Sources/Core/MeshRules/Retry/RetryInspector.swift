@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// Stores the requests that a neighbour's commit shows, and queues those that were applied twice.
+struct RetryInspector {
+    private let author: LocalAuthor
+
+    init(author: LocalAuthor) { self.author = author }
+
+    /// Examines a commit before its records are merged. Clients retry only within their site.
+    func inspect(
+        _ admitted: AdmittedCommit, isOfOwnSite: Bool, in work: inout Workspace,
+        retries: inout RetryRepair
+    ) {
+        let scope: Scope = admitted.commit.header.scope
+        for record in admitted.records where record.extensions[Reassertion.tag] != nil {
+            retries.keys.insert(KeyName(scope: scope, key: record.key))
+        }
+        guard isOfOwnSite, !scope.isOfMesh else { return }
+        // A variable that held a `RetryDetection` would make the next change copy the workspace.
+        let next: Dot = author.dotAfterHead(of: scope, in: work)
+        if admitted.merge == .counter {
+            inspectCells(of: admitted, next: next, in: &work, retries: &retries)
+        } else {
+            let traces = RetryDetection(admitted: admitted, work: work, next: next).traces
+            let unverified: Int = RetryDetection(admitted: admitted, work: work, next: next)
+                .findAttempts(traces, for: &retries)
+            work.counts.retriesUnverified += unverified
+            NeighbourRequest.storeAll(of: admitted, traces: traces, in: &work)
+        }
+    }
+
+    private func inspectCells(
+        of admitted: AdmittedCommit, next: Dot, in work: inout Workspace, retries: inout RetryRepair
+    ) {
+        let scope: Scope = admitted.commit.header.scope
+        var cells: RetryDetection.LastCells = [:]
+        let found = RetryDetection(admitted: admitted, work: work, next: next)
+            .findIncrements(after: &cells, for: &retries)
+        let settled = RetryDetection(admitted: admitted, work: work, next: next).settledIncrements
+        for (key, increment, dot) in settled {
+            work.remember(
+                IncrementMemory.own(increment.name, of: key, in: scope),
+                IncrementMemory.cancelled(
+                    IncrementMemory.entry(increment, at: dot), at: author.stamp))
+        }
+        work.counts.retriesUnverified += found.unverified
+        // A cell lists an increment only for a while, and a retry can come later.
+        for (key, increment, dot) in found.new {
+            work.remember(
+                IncrementMemory.name(increment.name, of: key, in: scope),
+                IncrementMemory.entry(increment, at: dot))
+        }
+    }
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+
+/// Writes this node's cell of a counter. A node never changes the cell of another.
+struct CellWriter {
+    private let missing: MissingRecords
+    private let erasures: [Scope: ErasureSet]
+
+    init(missing: MissingRecords, erasures: [Scope: ErasureSet]) {
+        self.missing = missing
+        self.erasures = erasures
+    }
+
+    /// The author's cell with one more increment, which may carry a transfer of rights.
+    func next(
+        of counter: KeyName, adding increment: Increment, transfer: CounterCell.Transfer? = nil,
+        by author: Author, in work: Workspace
+    ) -> CounterCell {
+        .grown(
+            by: increment, for: transfer, of: author, beside: work.live(counter).writtenCells,
+            isComplete: !missing.mayAffect(counter.scope))
+    }
+
+    func append(
+        _ cell: CounterCell, of counter: KeyName, at dot: Dot, with writer: inout LogWriter,
+        in work: inout Workspace, followUps: inout FollowUps
+    ) {
+        // A duplicate increment that has just left the recent list may be due for cancellation.
+        if hasNewSharedIncrements(cell, of: dot.author.node, comparedTo: work.live(counter)) {
+            followUps.retries.counters.insert(counter)
+        }
+        let stamp: HybridTime = writer.author.nextStamp(
+            for: counter.key, after: erasures[counter.scope])
+        writer.append(
+            cell.record(counter.key, stamp: stamp), at: dot, merge: .counter, to: counter.scope,
+            in: &work, followUps: &followUps)
+    }
+
+    private func hasNewSharedIncrements(
+        _ cell: CounterCell, of node: NodeID, comparedTo live: [HeldVersion]
+    ) -> Bool {
+        cell.entries.contains { entry in
+            !entry.shared.isEmpty
+                && !live.contains { version in
+                    version.dot.author.node == node
+                        && version.cell?.entries.contains {
+                            $0.life == entry.life && $0.shared == entry.shared
+                        } == true
+                }
+        }
+    }
+}
+
+/// The live versions of a counter.
+extension [HeldVersion] {
+    var counterValue: Int64 { CounterSum(cellsByNode).value }
+
+    var cellsByNode: [(node: NodeID, cell: CounterCell)] {
+        compactMap { version in version.cell.map { (version.dot.author.node, $0) } }
+    }
+
+    var writtenCells: [CounterCell.Written] {
+        compactMap { version in version.cell.map { CounterCell.Written(version.dot.author, $0) } }
+    }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshTrust
+
+/// Decides whether this node may apply an increment. See the article `CounterFormat`.
+struct CounterLimits {
+    private let author: Author
+    private let succession: RightsSuccession
+
+    init(author: Author, succession: RightsSuccession) {
+        self.author = author
+        self.succession = succession
+    }
+
+    static func check(amount: Int64) throws(WriteRefusal) {
+        let most: Int64 = CounterSpecification.amountMax
+        guard amount != 0, (-most...most).contains(amount) else {
+            throw .amount("an increment must be a non-zero integer from -\(most) to \(most)")
+        }
+    }
+
+    /// How much this node may subtract from a counter with a floor, or give away.
+    func spendable(of live: [HeldVersion]) -> Int64 {
+        spendable(CounterRights(live.cellsByNode, succession: succession), value: live.counterValue)
+    }
+
+    /// The value caps the rights, because other nodes may have subtracted without a floor.
+    private func spendable(_ rights: CounterRights, value: Int64) -> Int64 {
+        max(0, min(rights.of(author.node), value))
+    }
+
+    /// Refuses an amount that, with the request's earlier ones, exceeds what this node may spend.
+    func checkFloor(
+        for amount: Int64, of name: KeyName, live: [HeldVersion], after planned: PlannedKey
+    ) throws(WriteRefusal) {
+        if amount >= 0 { return }
+        let value: Int64 = live.counterValue
+        let rights = CounterRights(live.cellsByNode, succession: succession)
+        let own: Int64 = spendable(rights, value: value)
+        // Bounded: both are below 2^53.
+        let wanted: Int64 = -amount - planned.added.amount
+        guard own < wanted else { return }
+        let ownName = CounterCell.Transfer.name(of: author.node)
+        let lacking: Int64 = min(wanted - own, CounterSpecification.amountMax)
+        // If the whole counter is too low, no peer is asked for rights that it could still use.
+        let holders: [CounterRights.Holder] =
+            value < wanted ? [] : rights.holders.filter { $0.name != ownName }
+        throw .floor(
+            FloorShortage(
+                lacking: RightsMessage(name.scope, name.key, amount: lacking), value: value,
+                own: own, holders: holders))
+    }
+
+    /// Adds an amount to the planned state of a counter, unless the counter would overflow.
+    func add(
+        _ amount: Int64, to planned: inout PlannedKey, named key: RecordKey, live: [HeldVersion]
+    ) throws(WriteRefusal) {
+        let most: Int64 = CounterSpecification.amountMax
+        let range: ClosedRange<Int64> = -most...most
+        let value: Int64 = live.counterValue
+        let own: [CounterCell.Entry] = IncrementMemory.states(of: author.node, among: live)
+            .filter { $0.life == author.life }
+        // Bounded: the value, each total, the amount and what was added are below 2^53.
+        let added: Int64 = planned.added.amount + amount
+        let totals: [Int64] = own.map { $0.total + added } + [added]
+        let (before, after) = (value + planned.added.amount, value + added)
+        // Partitioned nodes can exceed the range together, so a step towards zero is allowed.
+        guard totals.allSatisfy(range.contains),
+            range.contains(after) || after.magnitude < before.magnitude,
+            own.allSatisfy({ $0.count < Dot.sequenceMax - UInt64(planned.added.count) })
+        else { throw .counterFull("'\(key)' would exceed the counter limit of \(most)") }
+        // With more, the cell would no longer list the first of them when the request is retried.
+        guard planned.added.count < CounterSpecification.recentMax else {
+            throw .limit(
+                "a batch can increment '\(key)' at most \(CounterSpecification.recentMax) times")
+        }
+        planned.added = (added, planned.added.count + 1)
+        planned.cellBytes += CounterSpecification.incrementBytesMax
+    }
+}

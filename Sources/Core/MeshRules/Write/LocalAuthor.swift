@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// This node as the author of records: its writer generation, its hybrid clock and its feed epoch.
+///
+/// While commits may be open, change the generation through `LogWriter`, which signs them first.
+struct LocalAuthor {
+    /// The node in the generation in which the transaction began.
+    let initial: Author
+    private(set) var current: Author
+    /// The last timestamp that was issued.
+    private(set) var stamp: HybridTime
+    /// The feed epoch that began in this transaction, if any.
+    private(set) var newEpoch: [UInt8]?
+    /// Whether the current generation was begun for rescued records, and so inherits nothing.
+    private(set) var isInRescueGeneration: Bool = false
+
+    private let spareLife: Life
+    private let spareEpoch: [UInt8]
+    private let wallMilliseconds: UInt64
+
+    init(_ node: NodeID, input: RuleInput) {
+        initial = Author(node: node, life: input.life)
+        current = initial
+        stamp = input.stamp
+        spareLife = input.spareLife
+        spareEpoch = input.spareEpoch
+        wallMilliseconds = input.wall
+    }
+
+    var isInInitialGeneration: Bool { current.life == initial.life }
+
+    /// What `nextStamp` will return.
+    var upcomingStamp: HybridTime { stamp.next(wall: wallMilliseconds) }
+
+    mutating func nextStamp() -> HybridTime {
+        stamp = upcomingStamp
+        return stamp
+    }
+
+    /// The timestamp for a client's write. It follows any erasure of the key, even on a slow clock.
+    mutating func nextStamp(for key: RecordKey, after erasures: ErasureSet?) -> HybridTime {
+        let next: HybridTime = nextStamp()
+        return max(next, erasures?.firstStamp(of: key) ?? next)
+    }
+
+    /// The dot after the last signed commit of the current generation in a scope.
+    func dotAfterHead(of scope: Scope, in work: Workspace) -> Dot {
+        let head: LogHead = work.head(LogName(scope: scope, author: current))
+        return Dot(author: current, sequence: head.frontier + 1)
+    }
+
+    /// Begins a new generation, unless this transaction has begun one already.
+    ///
+    /// Either another machine has written in the initial generation, or this one was restored from
+    /// a snapshot. Feed consumers may then have seen changes that this database never had, at
+    /// positions that now belong to other changes, so by default the feed begins a new epoch.
+    mutating func leaveInitialGeneration(keepingEpoch: Bool = false, in work: inout Workspace) {
+        guard isInInitialGeneration else { return }
+        advanceGeneration(in: &work)
+        if !keepingEpoch { beginEpoch(in: &work) }
+    }
+
+    /// Begins a generation that inherits nothing, even if this transaction has begun others.
+    mutating func beginRescueGeneration(in work: inout Workspace) {
+        advanceGeneration(in: &work)
+        isInRescueGeneration = true
+        beginEpoch(in: &work)
+    }
+
+    /// Invalidates all feed cursors, so that every consumer resynchronises.
+    mutating func beginEpoch(in work: inout Workspace) {
+        work.change(.epoch(spareEpoch))
+        newEpoch = spareEpoch
+    }
+
+    private mutating func advanceGeneration(in work: inout Workspace) {
+        let life: Life = isInInitialGeneration ? spareLife : Self.derive(from: current.life)
+        current = Author(node: current.node, life: life)
+        work.change(.life(life))
+    }
+
+    /// The input has only one random generation number. Further ones are hashed from it.
+    private static func derive(from life: Life) -> Life {
+        var writer = WireWriter()
+        writer.u64(life.value)
+        let bytes: [UInt8] = Blake2b.hash(writer.bytes).array
+        return Life(drawn: bytes.prefix(8).reduce(0) { $0 << 8 | UInt64($1) })
+    }
+}

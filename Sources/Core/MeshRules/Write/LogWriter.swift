@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// Appends records to this node's logs, and signs them in as few commits as possible.
+///
+/// Each scope has at most one open draft, which all jobs of a transaction share. A caller reserves
+/// capacity, takes the next dot, and appends the record that it has built for that dot.
+struct LogWriter {
+    var author: LocalAuthor
+    /// The commits that were signed, in the form in which peers receive them.
+    private(set) var committed: [CommitsMessage] = []
+    private var drafts: [Scope: CommitDraft] = [:]
+
+    private let key: SigningKey
+    private let root: RootDocument
+    private let mesh: MeshID
+    private let lineageLengthMax: Int
+    private let wallMilliseconds: UInt64
+
+    init(_ context: RuleContext, input: RuleInput) {
+        author = LocalAuthor(context.node, input: input)
+        key = context.key
+        root = context.root
+        mesh = context.mesh
+        lineageLengthMax = context.lineageLives
+        wallMilliseconds = input.wall
+    }
+
+    // MARK: Generations
+
+    /// Begins a new generation if the initial one counts as having seen a record that is corrupt
+    /// here. Its writes would supersede that record at peers, although no client can have read it.
+    mutating func avoidSupersedingLostRecords(of scope: Scope, in work: inout Workspace) {
+        guard author.isInInitialGeneration,
+            OwnLogs(of: author.current, in: scope).coversLostRecord(in: work)
+        else { return }
+        signDrafts(in: &work)
+        author.leaveInitialGeneration(in: &work)
+    }
+
+    mutating func beginRescueGeneration(in work: inout Workspace) {
+        signDrafts(in: &work)
+        author.beginRescueGeneration(in: &work)
+    }
+
+    /// The generations of a scope, including the lineage of a first commit that is still a draft.
+    func lives(of scope: Scope, in work: Workspace) -> ScopeLives {
+        var lives: ScopeLives = work.lives(in: scope)
+        guard let inherits = drafts[scope]?.inherits, !inherits.isEmpty else { return lives }
+        lives[node: author.current.node].add(author.current.life, inherits: inherits)
+        return lives
+    }
+
+    // MARK: Appending
+
+    /// Signs the scope's draft if the records that follow cannot all join it.
+    mutating func reserve(
+        records: Int, bytes: Int, of scope: Scope, under policy: PolicyID, in work: inout Workspace
+    ) {
+        guard let draft = drafts[scope],
+            draft.policy != policy || draft.log.author != author.current
+                || !draft.hasCapacity(records: records, bytes: bytes)
+        else { return }
+        sign(draft, in: &work)
+    }
+
+    /// What `nextDot` will return. This opens no draft.
+    func upcomingDot(of scope: Scope, in work: Workspace) -> Dot {
+        drafts[scope]?.nextDot ?? author.dotAfterHead(of: scope, in: work)
+    }
+
+    /// Returns the dot of the scope's next record, and opens a draft if there is none.
+    mutating func nextDot(
+        of scope: Scope, under policy: PolicyID, merge: MergeKind, in work: inout Workspace,
+        followUps: inout FollowUps
+    ) -> Dot {
+        // A variable that held the draft would make each append copy all its records.
+        if let dot = drafts[scope]?.nextDot { return dot }
+        let dot: Dot = author.dotAfterHead(of: scope, in: work)
+        var inherits: [Inheritance] = []
+        if dot.sequence == 1, needsLineage(scope, merge: merge, in: &work) {
+            let choice: OwnLogs.LineageChoice = OwnLogs(of: author.current, in: scope)
+                .chooseLineage(lengthMax: lineageLengthMax, in: work)
+            inherits = choice.inherited
+            for lineage in choice.toSeal {
+                let header = CommitHeader(
+                    sealing: lineage, of: dot.author.node, in: scope, policy: policy)
+                sign(seal: header, in: &work, followUps: &followUps)
+            }
+        }
+        drafts[scope] = CommitDraft(
+            log: LogName(scope: scope, author: dot.author), policy: policy, first: dot.sequence,
+            inherits: inherits)
+        return dot
+    }
+
+    private func needsLineage(_ scope: Scope, merge: MergeKind, in work: inout Workspace) -> Bool {
+        if author.isInRescueGeneration { return false }
+        // Log entries supersede nothing. They need lineages only so that expired logs get sealed.
+        return merge != .log
+            || work.purgeRule(of: scope, root: root, now: wallMilliseconds).isEnabled
+    }
+
+    /// Adds a record to the scope's draft and merges it into the live versions of its key.
+    ///
+    /// - Parameter dot: The result of the last call of `nextDot` for the scope.
+    mutating func append(
+        _ record: Record, at dot: Dot, merge: MergeKind, to scope: Scope, in work: inout Workspace,
+        followUps: inout FollowUps
+    ) {
+        let bytes: [UInt8] = record.encoded
+        let id: Digest = Record.id(of: bytes, in: mesh)
+        drafts[scope]?.append(bytes, id: id)
+        let held = HeldVersion(dot: dot, id: id, record: record, merge: merge)
+        let versions: [HeldVersion] = work.live(record.key, in: scope)
+        if !versions.isEmpty {
+            let lives: ScopeLives = lives(of: scope, in: work)
+            for version in versions where held.version.supersedes(version.version, lives: lives) {
+                work.supersede(version, in: scope, by: dot)
+                if !Self.isNeededForRetries(version, supersededBy: record) {
+                    drafts[scope]?.omit(version)
+                }
+            }
+        }
+        work.insert(held, in: scope, bytes: bytes)
+        followUps.noteLive(record, of: scope, root: root, in: &work)
+    }
+
+    /// Whether neighbours would miss a request if a superseded version were left out of its commit.
+    private static func isNeededForRetries(
+        _ version: HeldVersion, supersededBy record: Record
+    ) -> Bool {
+        if let entry = version.cell?.entries.last {
+            return entry.count.isMultiple(of: UInt64(CounterSpecification.recentMax))
+        }
+        return RequestName(version.record.extensions).map {
+            $0.name != RequestName(record.extensions)?.name
+        } ?? false
+    }
+
+    // MARK: Signing
+
+    mutating func signDrafts(in work: inout Workspace) {
+        for draft in drafts.values.sorted(by: { $0.log.scope < $1.log.scope }) {
+            sign(draft, in: &work)
+        }
+    }
+
+    private mutating func sign(_ draft: CommitDraft, in work: inout Workspace) {
+        drafts[draft.log.scope] = nil
+        guard !draft.isEmpty else { return }
+        let head: LogHead = work.head(draft.log)
+        let commit: Commit = draft.signed(after: head.id, with: key, in: mesh)
+        work.counts.signatures += 1
+        work.keep(
+            commit.header, commit.signature, proof: commit.proof, parity: draft.parity,
+            rows: draft.rows)
+        work.set(
+            draft.log, head.ending(with: commit.header, in: mesh), header: commit.header,
+            signature: commit.signature)
+        committed.append(draft.message(of: commit))
+    }
+
+    private mutating func sign(
+        seal header: CommitHeader, in work: inout Workspace, followUps: inout FollowUps
+    ) {
+        let signature: Signature = key.sign(header.encoded, for: .commit, in: mesh)
+        let proof = CommitProof(noneOf: header)
+        work.keep(header, signature, proof: proof, parity: LeafParity(of: [], count: 1), rows: [:])
+        work.moveHead(to: header, signature, in: mesh, followUps: &followUps)
+        work.counts.signatures += 1
+        work.counts.sealed += 1
+        committed.append(
+            CommitsMessage(
+                scope: header.scope, author: header.author, after: 0, through: 1,
+                commits: [Commit(header: header, signature: signature, proof: proof, records: [])]))
+    }
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// Decides what a generation may claim to have seen of this node's logs in one scope.
+///
+/// See the article `Lineages`.
+struct OwnLogs {
+    struct LineageChoice {
+        let inherited: [Inheritance]
+        /// The other open lineages, which the generation closes with a summary commit each.
+        let toSeal: [[Inheritance]]
+    }
+
+    private let author: Author
+    private let scope: Scope
+
+    init(of author: Author, in scope: Scope) {
+        self.author = author
+        self.scope = scope
+    }
+
+    /// Chooses what the generation's first commit inherits: the longest open lineage that is not
+    /// full, and of which this node has seen every record.
+    ///
+    /// Inheriting nothing is always correct, because contexts then name what they supersede. The
+    /// generation that fills its lineage seals the others, so the latest ones are never sealed.
+    func chooseLineage(lengthMax: Int, in work: Workspace) -> LineageChoice {
+        let open: [[Inheritance]] = family(in: work).openLineages(except: author.life)
+        let chosen: [Inheritance] =
+            open.first { $0.count < lengthMax && hasSeen($0, in: work) } ?? []
+        let others: [[Inheritance]] =
+            chosen.count + 1 == lengthMax
+            ? open.filter { $0 != chosen && 2...CommitHeader.inheritsMax ~= $0.count } : []
+        return LineageChoice(
+            inherited: chosen, toSeal: Array(others.prefix(RuleLimits.sealsAtOnce)))
+    }
+
+    /// Whether the generation's log or lineage includes a record that this node cannot read,
+    /// because it is corrupt or another machine wrote it.
+    func coversLostRecord(in work: Workspace) -> Bool {
+        let family: Family = family(in: work)
+        if family.isWhole && work.damage.isEmpty { return false }
+        guard let current = family.heads[author.life] else { return false }
+        if intactEnd(of: author.life, head: current, in: work) < current.frontier { return true }
+        return current.inherits.contains { entry in
+            guard let head = family.heads[entry.life] else { return false }
+            return entry.through > intactEnd(of: entry.life, head: head, in: work)
+                && entry.through <= head.frontier
+        }
+    }
+
+    private func hasSeen(_ lineage: [Inheritance], in work: Workspace) -> Bool {
+        lineage.allSatisfy { entry in
+            let head: LogHead = work.head(log(of: entry.life))
+            return entry.life != author.life
+                && entry.through <= intactEnd(of: entry.life, head: head, in: work)
+        }
+    }
+
+    /// The last sequence number of a log before any fork or corrupt record.
+    private func intactEnd(of life: Life, head: LogHead, in work: Workspace) -> UInt64 {
+        let corrupt: UInt64? = Self.firstCorrupt(of: log(of: life), among: work.damage)
+        let first: UInt64 = min(head.forksAt ?? .max, head.firstHole ?? .max, corrupt ?? .max)
+        return min(head.frontier, first - 1)
+    }
+
+    /// Corruption that this transaction's reads found is not yet recorded in the log's head.
+    private static func firstCorrupt(of log: LogName, among damage: Set<Damage>) -> UInt64? {
+        damage.compactMap { one in
+            switch one {
+            case .record(log, let sequence): sequence
+            case .commit(log, let range): range.lowerBound
+            default: nil
+            }
+        }.min().map { max($0, 1) }
+    }
+
+    private func family(in work: Workspace) -> Family {
+        work.family(FamilyName(scope: scope, node: author.node))
+    }
+
+    private func log(of life: Life) -> LogName {
+        LogName(scope: scope, author: Author(node: author.node, life: life))
+    }
+}

@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// Applies a client's request atomically, and stores its receipts for a retry.
+struct RequestWriter {
+    private enum PartPlan {
+        /// This server or a neighbour has applied the part before.
+        case replay([Receipt])
+        case write(Workspace.NamedPolicy, WritePlan)
+    }
+
+    /// Where the records of one write go.
+    private struct Target {
+        let key: RecordKey
+        let scope: Scope
+        let policy: PolicyID
+        let merge: MergeKind
+    }
+
+    private let admission: WriteAdmission
+    private let replays: ReplayLookup
+    private let cells: CellWriter
+    private let erasures: [Scope: ErasureSet]
+    private let succession: RightsSuccession
+
+    init(_ context: RuleContext, input: RuleInput) {
+        admission = WriteAdmission(context)
+        replays = ReplayLookup(missing: input.missing)
+        cells = CellWriter(missing: input.missing, erasures: context.erasures)
+        erasures = context.erasures
+        succession = input.succession
+    }
+
+    /// Adds what `write` reads.
+    static func addNeeds(of request: WriteRequest, at node: NodeID, to needs: inout Needs) {
+        needs.keys.reserveCapacity(needs.keys.count + request.count)
+        for part in request.parts {
+            for (index, write) in part.writes.enumerated() {
+                needs.keys.insert(KeyName(scope: part.scope, key: write.key))
+                if let increment = part.increment(at: index) {
+                    needs.idempotency.insert(
+                        IncrementMemory.name(increment.name, of: write.key, in: part.scope))
+                    needs.idempotency.insert(
+                        IncrementMemory.own(increment.name, of: write.key, in: part.scope))
+                }
+            }
+            if let name = BuiltIn.policyKey(of: part.scope.namespace) { needs.keys.insert(name) }
+            needs.families.insert(FamilyName(scope: part.scope, node: node))
+            if let naming = request.naming {
+                needs.idempotency.insert(naming.key(in: part.scope))
+                needs.idempotency.insert(RequestNaming.neighbours(naming.name, in: part.scope))
+            }
+        }
+    }
+
+    /// Returns one receipt for each write, or refuses the request without writing any record.
+    func write(
+        _ request: WriteRequest, with writer: inout LogWriter, in work: inout Workspace,
+        followUps: inout FollowUps
+    ) throws(WriteRefusal) -> [Receipt] {
+        guard (1...RuleLimits.batchWrites).contains(request.count) else {
+            throw .limit("a batch must have 1 to \(RuleLimits.batchWrites) writes")
+        }
+        let parts: [RequestPart] = request.parts
+        let plans: [PartPlan] = try plan(parts, with: &writer, in: &work)
+        var receipts: [Receipt] = []
+        receipts.reserveCapacity(request.count)
+        for (part, plan) in zip(parts, plans) {
+            switch plan {
+            case .replay(let known): receipts += known
+            case .write(let policy, let plan):
+                receipts += apply(
+                    plan, of: part, under: policy, with: &writer, in: &work, followUps: &followUps)
+            }
+        }
+        return receipts
+    }
+
+    private func plan(
+        _ parts: [RequestPart], with writer: inout LogWriter, in work: inout Workspace
+    ) throws(WriteRefusal) -> [PartPlan] {
+        let remote: [[Receipt]?] = replays.neighbourReceipts(for: parts, in: work)
+        var plans: [PartPlan] = []
+        for (part, neighbours) in zip(parts, remote) {
+            if let receipts = try replays.ownReceipts(for: part, in: work) ?? neighbours {
+                plans.append(.replay(receipts))
+                continue
+            }
+            if replays.isKeyReusedAtNeighbour(by: part, in: work) { throw .idempotencyMismatch }
+            let policy = try admission.admit(part.writes, to: part.scope, in: &work)
+            if let objection = part.objection { throw .objection(objection) }
+            writer.avoidSupersedingLostRecords(of: part.scope, in: &work)
+            let planner = WritePlanner(
+                author: writer.author.current, merge: policy.policy.merge, replays: replays,
+                succession: succession)
+            plans.append(.write(policy, try planner.plan(part, in: work)))
+        }
+        return plans
+    }
+
+    private func apply(
+        _ plan: WritePlan, of part: RequestPart, under policy: Workspace.NamedPolicy,
+        with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
+    ) -> [Receipt] {
+        let merge: MergeKind = policy.policy.merge
+        // The writes of one scope share a commit, so that every peer takes all of them or none.
+        writer.reserve(
+            records: plan.recordCount, bytes: plan.fingerprintedByteCount, of: part.scope,
+            under: policy.id, in: &work)
+        let trace: RequestTrace? = part.naming.map {
+            RequestTrace(
+                fingerprint: $0.fingerprint, origin: writer.author.upcomingStamp,
+                marks: merge == .register || merge == .fields
+                    ? [writer.upcomingDot(of: part.scope, in: work)] : [])
+        }
+        var receipts: [Receipt] = []
+        receipts.reserveCapacity(plan.steps.count)
+        for (index, step) in plan.steps.enumerated() {
+            let target = Target(
+                key: part.writes[index].key, scope: part.scope, policy: policy.id, merge: merge)
+            receipts.append(
+                apply(step, to: target, with: &writer, in: &work, followUps: &followUps) { isNew in
+                    part.extensions(of: index, isNew: isNew, withFingerprint: plan.hasFingerprints)
+                })
+        }
+        store(receipts, of: part, plan: plan, trace: trace, in: &work)
+        work.counts.written += receipts.count
+        return receipts
+    }
+
+    /// Appends the records of one write: none, one, or one for each field that changes.
+    private func apply(
+        _ step: PlannedWrite, to target: Target, with writer: inout LogWriter,
+        in work: inout Workspace, followUps: inout FollowUps,
+        extensions: (_ isNewKey: Bool) -> Extensions
+    ) -> Receipt {
+        let (key, scope) = (target.key, target.scope)
+        let isNewKey: Bool = work.live(key, in: scope).isEmpty
+        var last: Dot?
+        var value: Int64?
+        switch step {
+        case .nothing: break
+        case .replayedEntry(let receipt): return receipt
+        case .replayedIncrement(let increment):
+            if let receipt = replays.receipt(for: increment, of: key, scope: scope, in: work) {
+                return receipt
+            }
+        case .record(let content):
+            last = append(
+                content, extensions(isNewKey), to: target, with: &writer, in: &work,
+                followUps: &followUps)
+        case .fields(let contents):
+            let shared: Extensions = extensions(isNewKey)
+            for content in contents {
+                last = append(
+                    content, shared, to: target, with: &writer, in: &work, followUps: &followUps)
+            }
+        case .increment(let increment):
+            let name = KeyName(scope: scope, key: key)
+            let dot: Dot = writer.nextDot(
+                of: scope, under: target.policy, merge: target.merge, in: &work,
+                followUps: &followUps)
+            let cell: CounterCell = cells.next(
+                of: name, adding: increment, by: dot.author, in: work)
+            cells.append(cell, of: name, at: dot, with: &writer, in: &work, followUps: &followUps)
+            last = dot
+            value = work.live(name).counterValue
+        }
+        return Receipt(
+            dot: last, live: work.live(key, in: scope).map(\.dot), isNew: last != nil && isNewKey,
+            value: value)
+    }
+
+    private func append(
+        _ content: PartialWrite, _ extensions: Extensions, to target: Target,
+        with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
+    ) -> Dot {
+        let dot: Dot = writer.nextDot(
+            of: target.scope, under: target.policy, merge: target.merge, in: &work,
+            followUps: &followUps)
+        let stamp: HybridTime = writer.author.nextStamp(
+            for: target.key, after: erasures[target.scope])
+        let record = Record(
+            kind: content.kind, stamp: stamp, key: target.key, part: content.part,
+            context: causalContext(
+                of: content.part, at: dot, target: target, by: writer, in: &work),
+            contentType: content.contentType, body: content.body, extensions: extensions)
+        writer.append(
+            record, at: dot, merge: target.merge, to: target.scope, in: &work, followUps: &followUps
+        )
+        return dot
+    }
+
+    /// The context with which a new record supersedes the live versions of its key or field.
+    private func causalContext(
+        of field: [UInt8], at dot: Dot, target: Target, by writer: LogWriter,
+        in work: inout Workspace
+    ) -> Context {
+        let live: [HeldVersion] = work.live(target.key, in: target.scope)
+        if target.merge == .log || live.isEmpty { return .empty }
+        let write = Version(
+            dot: dot, part: field, context: .empty, stamp: writer.author.stamp, merge: target.merge)
+        let versions: [Version] = live.map(\.version)
+        let context: Context = Merge.context(
+            of: write, after: versions, lives: writer.lives(of: target.scope, in: work))
+        let candidates: Int = versions.reduce(versions.count) { $0 + $1.context.dots.count }
+        if candidates > Context.entriesMax, context.dots.count == Context.entriesMax {
+            work.counts.contextsCut += 1
+        }
+        return context
+    }
+
+    /// Stores the idempotency entries: one for the part, unless another server applied some of it,
+    /// and one for each increment that this server applied.
+    private func store(
+        _ receipts: [Receipt], of part: RequestPart, plan: WritePlan, trace: RequestTrace?,
+        in work: inout Workspace
+    ) {
+        guard let naming = part.naming else { return }
+        if !plan.replaysIncrements {
+            work.remember(
+                naming.key(in: part.scope),
+                StoredAnswer(request: naming.hash, receipts: receipts.map(\.kept), trace: trace))
+        }
+        for (index, step) in plan.steps.enumerated() {
+            guard case .increment(let increment) = step, let dot = receipts[index].dot else {
+                continue
+            }
+            let key: RecordKey = part.writes[index].key
+            let count = IncrementMemory.count(of: dot.author, among: work.live(key, in: part.scope))
+            work.remember(
+                IncrementMemory.own(increment.name, of: key, in: part.scope),
+                IncrementMemory.entry(increment, at: dot, count: count, trace: trace))
+        }
+    }
+}

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshTrust
+
+/// Refuses writes that peers would reject, so that they are never acknowledged.
+struct WriteAdmission {
+    private let context: RuleContext
+
+    init(_ context: RuleContext) { self.context = context }
+
+    /// Returns the policy under which the writes are made.
+    func admit(
+        _ writes: [Write], to scope: Scope, in work: inout Workspace
+    ) throws(WriteRefusal) -> Workspace.NamedPolicy {
+        let newest: Ticket? = context.certificates.first?.ticket
+        let isRevoked: Bool =
+            work.revoked.contains(context.node)
+            || newest.map { work.revoked.contains($0) } ?? false
+        guard !isRevoked || DocumentAdmission.appliesTo(scope) else { throw .revoked }
+        for write in writes where write.body.count > Record.bodyBytesMax {
+            throw .limit(
+                "'\(write.key)' has \(write.body.count) bytes; the limit is \(Record.bodyBytesMax)")
+        }
+        for write in writes where scope.isOfMesh {
+            do throws(Refusal) {
+                try DocumentAdmission.judge(
+                    write.kind, write.key, body: write.body, in: scope, root: context.root)
+            } catch {
+                throw .limit("'\(write.key)' is not a correctly signed document")
+            }
+        }
+        guard let policy = work.policies(of: scope.namespace, root: context.root).first else {
+            throw .unknownNamespace(scope.namespace)
+        }
+        guard policy.policy.has(scope), policy.policy.admits(context.certificates, to: scope),
+            !context.isWithdrawn(scope)
+        else { throw .notGranted(scope) }
+        return policy
+    }
+
+    /// The policy for a record that no client requested, or nil if this node may not write there.
+    func policy(for scope: Scope, in work: inout Workspace) -> Workspace.NamedPolicy? {
+        // No client waits for the reason.
+        try? admit([], to: scope, in: &work)
+    }
+}

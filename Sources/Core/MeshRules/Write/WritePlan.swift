@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+
+/// What the writes of one scope will append, worked out before anything changes.
+struct WritePlan {
+    /// One step for each write.
+    var steps: [PlannedWrite] = []
+    var recordCount: Int = 0
+    /// An upper bound of the records' size, without request fingerprints.
+    var byteCount: Int = 0
+
+    var fingerprintedByteCount: Int { byteCount + recordCount * RequestFingerprint.fieldByteCount }
+
+    /// Whether fingerprints fit too. They do not count against the limit of a batch.
+    var hasFingerprints: Bool { fingerprintedByteCount <= CommitHeader.recordBytesMax }
+
+    var replaysIncrements: Bool {
+        steps.contains { if case .replayedIncrement = $0 { true } else { false } }
+    }
+}
+
+/// What one write will append.
+enum PlannedWrite {
+    /// No record, because there is nothing to delete.
+    case nothing
+    /// No record, because the increment has been counted before.
+    case replayedIncrement(Increment)
+    /// No record, because the log already has this request's entry.
+    case replayedEntry(Receipt)
+    case record(PartialWrite)
+    /// A record for each field that changes, and possibly one for the object as a whole.
+    case fields([PartialWrite])
+    /// The next state of this node's cell.
+    case increment(Increment)
+
+    var recordCount: Int {
+        switch self {
+        case .nothing, .replayedIncrement, .replayedEntry: 0
+        case .record, .increment: 1
+        case .fields(let contents): contents.count
+        }
+    }
+}
+
+/// The content of a record: a value or a tombstone, for a key or for one of its fields.
+struct PartialWrite {
+    let kind: Record.Kind
+    /// The name of the field, or empty for the whole key.
+    let part: [UInt8]
+    let contentType: String
+    let body: [UInt8]
+
+    init(
+        _ kind: Record.Kind, part: [UInt8] = [], contentType: String = "", body: [UInt8] = []
+    ) {
+        (self.kind, self.part) = (kind, part)
+        (self.contentType, self.body) = (contentType, body)
+    }
+}
+
+/// The state in which the earlier writes of a request will leave a key.
+struct PlannedKey {
+    var live: [Dot]
+    var holdsValue: Bool
+    /// An upper bound of the entries in the next record's context.
+    var contextCount: Int
+    /// What the request has added to a counter so far, and in how many writes.
+    var added: (amount: Int64, count: Int) = (0, 0)
+    /// An upper bound of the size of this node's cell.
+    var cellBytes: Int = 0
+    /// Nil outside a namespace of fields.
+    var fields: FieldDraft?
+}

@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+
+/// Checks the conditions and limits of the writes to one scope, without changing anything.
+struct WritePlanner {
+    private let author: Author
+    private let merge: MergeKind
+    private let replays: ReplayLookup
+    private let counters: CounterLimits
+
+    init(author: Author, merge: MergeKind, replays: ReplayLookup, succession: RightsSuccession) {
+        self.author = author
+        self.merge = merge
+        self.replays = replays
+        counters = CounterLimits(author: author, succession: succession)
+    }
+
+    /// Plans the writes in order, each against the state that the earlier ones will leave.
+    func plan(_ part: RequestPart, in work: Workspace) throws(WriteRefusal) -> WritePlan {
+        var keys: [RecordKey: PlannedKey] = [:]
+        keys.reserveCapacity(part.writes.count)
+        var plan = WritePlan()
+        for (index, write) in part.writes.enumerated() {
+            var key: PlannedKey = keys[write.key] ?? state(of: work.live(write.key, in: part.scope))
+            let step: PlannedWrite = try step(for: write, at: index, of: part, key: &key, in: work)
+            let records: Int = step.recordCount
+            if records > 0 {
+                plan.recordCount += records
+                plan.byteCount += size(of: step, for: write, key: key, isNamed: part.naming != nil)
+                plan.byteCount += records * (part.origin?.fieldByteCount ?? 0)
+                // No real record has this dot. It stands in for the one that is not assigned yet.
+                key.live = [Dot(author: author, sequence: Dot.sequenceMax - UInt64(index))]
+                key.holdsValue = key.fields?.holdsValue ?? (write.kind == .put)
+            }
+            plan.steps.append(step)
+            keys[write.key] = key
+        }
+        guard plan.byteCount <= CommitHeader.recordBytesMax else {
+            throw .limit(
+                "the batch has \(plan.byteCount) bytes of records; the limit is \(CommitHeader.recordBytesMax)"
+            )
+        }
+        guard plan.recordCount <= CommitHeader.recordsMax else {
+            throw .limit(
+                "the batch writes \(plan.recordCount) fields; the limit is \(CommitHeader.recordsMax)"
+            )
+        }
+        if let refusal = part.validator?(PatchResult.all(of: part.writes, keys)) { throw refusal }
+        return plan
+    }
+
+    private func state(of live: [HeldVersion]) -> PlannedKey {
+        let entries: Int = live.reduce(live.count) { $0 + $1.record.context.dots.count }
+        var key = PlannedKey(
+            live: live.map(\.dot), holdsValue: live.contains { $0.record.kind == .put },
+            contextCount: min(entries, Context.entriesMax))
+        switch merge {
+        case .counter:
+            // The next cell absorbs those of this node's cells that are not full.
+            let absorbed: [HeldVersion] = live.filter { version in
+                let generations: Int =
+                    version.cell?.entries.count { $0.count > 0 && $0.life != author.life } ?? 0
+                return version.dot.author.node == author.node
+                    && generations < CounterTuning.livesMax
+            }
+            key.cellBytes = absorbed.reduce(64) {
+                $0 + $1.record.body.count + ($1.record.extensions[Cancellation.tag]?.count ?? 0)
+            }
+            key.contextCount = 0
+        case .fields:
+            let fields = FieldDraft(live)
+            key.holdsValue = fields.holdsValue
+            key.fields = fields
+        case .register, .log: break
+        }
+        return key
+    }
+
+    private func step(
+        for write: Write, at index: Int, of part: RequestPart, key: inout PlannedKey,
+        in work: Workspace
+    ) throws(WriteRefusal) -> PlannedWrite {
+        let scope: Scope = part.scope
+        guard write.effect.isOf(merge) else {
+            throw .wrongMerge(
+                "\(scope.namespace) is a \(merge.name) namespace, which does not support \(write.effect.name)"
+            )
+        }
+        if case .increment(let amount, let hasFloor) = write.effect {
+            try CounterLimits.check(amount: amount)
+            guard let increment = part.increment(at: index) else { throw .unnamed(write.key) }
+            // An increment that was counted succeeds again, whatever became of the key since.
+            if try replays.isCounted(increment, of: write.key, scope: scope, in: work) {
+                return .replayedIncrement(increment)
+            }
+            try checkCondition(of: write, on: key, in: scope)
+            let name = KeyName(scope: scope, key: write.key)
+            let live: [HeldVersion] = work.live(name)
+            if hasFloor { try counters.checkFloor(for: amount, of: name, live: live, after: key) }
+            try counters.add(amount, to: &key, named: write.key, live: live)
+            return .increment(increment)
+        }
+        if merge == .log, let receipt = replays.receiptForEntry(at: index, of: part, in: work) {
+            return .replayedEntry(receipt)
+        }
+        try checkCondition(of: write, on: key, in: scope)
+        switch write.effect {
+        // A tombstone for a key without a value would delete nothing, and be stored for ever.
+        case .delete where !key.holdsValue: return .nothing
+        case .delete:
+            key.fields?.delete()
+            return .record(PartialWrite(.delete))
+        case .put(let type, let body) where merge != .fields:
+            return .record(PartialWrite(.put, contentType: type, body: body))
+        case .put(_, let body):
+            return .fields(try key.fields?.change(write.key, to: body, isPatch: false) ?? [])
+        case .patch(let body):
+            return .fields(try key.fields?.change(write.key, to: body, isPatch: true) ?? [])
+        case .increment: return .nothing
+        }
+    }
+
+    /// Checks the client's precondition, and that a key of a log is written only once.
+    private func checkCondition(
+        of write: Write, on key: PlannedKey, in scope: Scope
+    ) throws(WriteRefusal) {
+        let current: String? = key.live.isEmpty ? nil : EntityTag.of(key.live)
+        guard write.condition.holds(of: current, holdsValue: key.holdsValue) else {
+            throw .preconditionFailed(current: current)
+        }
+        guard merge == .log else { return }
+        let isPolicy: Bool =
+            scope == NamespacePolicy.scope && DocumentAdmission.isOfPolicies(write.key)
+        guard key.live.isEmpty || isPolicy else { throw .exists(write.key) }
+    }
+
+    /// An upper bound of the bytes of a write's records.
+    private func size(
+        of step: PlannedWrite, for write: Write, key: PlannedKey, isNamed: Bool
+    ) -> Int {
+        func record(body: Int, field: Int = 0, context: Int) -> Int {
+            4 + field + (isNamed ? RequestName.fieldByteCount : 0)
+                + Record.size(
+                    key: write.key.utf8.count, contentType: write.contentType.utf8.count,
+                    body: body, context: min(context, Context.entriesMax))
+        }
+        switch step {
+        case .nothing, .replayedIncrement, .replayedEntry: return 0
+        case .record(let content):
+            return record(body: content.body.count, context: key.contextCount)
+        case .increment: return record(body: key.cellBytes, context: 0)
+        case .fields(let contents):
+            return contents.reduce(0) { size, content in
+                let entries: Int? =
+                    content.part.isEmpty ? key.contextCount : key.fields?.places(of: content.part)
+                return size
+                    + record(
+                        body: content.body.count, field: content.part.count, context: entries ?? 0)
+            }
+        }
+    }
+}
