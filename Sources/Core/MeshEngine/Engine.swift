@@ -4,393 +4,717 @@ package import MeshCore
 package import MeshDiscovery
 internal import MeshLink
 package import MeshMembership
-internal import MeshReplication
+package import MeshReplication
 package import MeshTrust
 
-/// A node as a value: inputs and the time come in, effects go out, in order.
+/// A server's protocols as one value: `step` takes an input and the time, and returns effects.
 ///
-/// It owns no socket, clock, disk or chance of its own, so the same seed and the same inputs give
-/// the same effects: the real node and a simulator run this very code. One owner, never re-entered.
+/// The engine has no socket, clock, disk or randomness of its own. The same seed and inputs give
+/// the same effects, so the server and the simulator run the same code.
 ///
-/// It is copyable only because checking a noncopyable type with this many fields takes the compiler
-/// three minutes.
+/// Each component below keeps its state private and appends its effects to an `Output`. The engine
+/// routes every input to the components that it concerns, and fixes their order. Start with
+/// `Replicator` to see how a commit reaches a neighbour and how a network partition heals.
+///
+/// It is copyable only because the compiler takes minutes to check a noncopyable type of this size.
 package struct Engine {
-    /// With the current groups, as the certificates of `links` are.
-    var own: Certificate
-    var fleet = FleetState()
-    var seeds: SeedSelection
-    let limits: EngineLimits
-    let tuning: EngineTuning
-    var entropy: SeededGenerator
-    var links: [LinkID: LinkState] = [:]
-    var linkIndex = LinkIndex()
-    /// What earlier metered links have shown about the path to a peer.
-    var keepAlives: [NodeID: KeepAliveInterval] = [:]
-    /// What each link has of the room for records.
-    var linkPart: Int
-    var dials: DialPlan
-    /// Who is there.
-    package internal(set) var membership: Membership
-    var clock = HostClock()
-    var reporting: Reporting
-    var damage = DamageWatch()
-    var exchanges: [NodeID: Exchange] = [:]
-    var totals = ScopeTotals()
-    var names = NameHolders()
-    var tickets = TicketUses()
-    var waitingRoom = WaitingRoom()
-    /// Connections on which an approval is handed over, and since when.
-    var calls: [LinkID: Instant] = [:]
-    var departed: Set<NodeID> = []
-    /// The revocations that are known, to show them to whom they name.
-    var revoked: [NodeID: [UInt8]] = [:]
-    var heardLogs: HeardLogs
-    /// Logs that cannot be taken further now.
-    package internal(set) var waits: LogWaits
-    /// Nodes for which commits that lost their place are kept here; each gets them as it links.
-    var losersOf: Set<NodeID> = []
-    /// Of how many of them peers were told.
-    var losersTold: [NodeID: Int] = [:]
-    /// When they had shown that all of that has come.
-    var losersShown: [NodeID: Instant] = [:]
-    var leaving = Leaving()
-    var centres: Centres
-    var keeping = KeyKeeping()
-    /// Writes of this node's apps that wait for other nodes.
-    var acknowledgements: Acknowledgements
-    var rights = RightsSearch()
-    /// What others want to know of this node's disk.
-    var testimony = Testimony()
-    /// Where an address that a peer tells may be; nil for anywhere.
-    var networks: [IPNetwork]?
-    var gateway = GatewayRole()
-    var beacons: BeaconTimer
-    /// When links are looked at next, where there are very many.
-    private var nextLook = Instant(nanoseconds: 0)
-    /// When a revoked node dials again.
-    var nextAsk: Instant?
-    var effects: [Effect] = []
-    /// What was dropped, refused or late.
-    package internal(set) var counters = EngineCounters()
-    /// The changes of the mesh's secret, for peers that have not heard of them.
-    private let secrets: [SecretDocument]
+    /// A seed is reported as down after this many failed dials in a row.
+    package static let seedFailuresMax: Int = 3
 
-    /// Begins a node with no links.
+    // Who is there, and how to reach them.
+    package private(set) var membership: Membership
+    private var links: LinkTable
+    private var keepAlive: KeepAlive
+    private var dialler: Dialler
+    private var beacons: BeaconTimer
+    private var gateway: GatewayRole = GatewayRole()
+    private var centres: Partitions
+    private var departure: Departure = Departure()
+
+    // Who is trusted.
+    private(set) var roster: Roster
+    private var enrolment: Enrolment
+    private var credentials: CredentialExchange
+    private var escrow: KeyEscrow = KeyEscrow()
+
+    // Records, and where they are durable.
+    private var replicator: Replicator
+    private var acknowledger: Acknowledger
+    private var witness: ReplicaWitness
+    private var delivery: DeliveryTracker = DeliveryTracker()
+    private var rights: RightsBroker
+
+    // Health.
+    private var clock: ClockMonitor = ClockMonitor()
+    private var selfCheck: SelfCheck
+    private var reportGossip: ReportGossip
+
+    private let tuning: EngineTuning
+    private var entropy: SeededGenerator
+    private var out: Output = Output()
+    /// With more than `linksAtOnce` links, their timers are not checked before this time.
+    private var nextLinkScan: Instant = Instant(nanoseconds: 0)
+
+    /// Creates an engine without links.
     ///
-    /// - Parameter seed: decides every choice by chance.
+    /// - Parameter seed: determines every random choice.
     package init(
         own: Certificate, membership: Membership, seeds: [Address], configuredSeeds: [Address] = [],
         secrets: [SecretDocument] = [], limits: EngineLimits = EngineLimits(),
         tuning: EngineTuning = EngineTuning(), dialling: DialPlan.Tuning = DialPlan.Tuning(),
         seed: UInt64, now: Instant
     ) {
-        self.own = own
-        centres = Centres(own: own)
-        self.secrets = secrets
-        self.seeds = SeedSelection(configured: configuredSeeds, proven: seeds)
-        self.membership = membership
-        self.limits = limits
-        self.tuning = tuning
-        entropy = SeededGenerator(seed: seed)
-        linkPart = limits.bytesInFlight
-        waits = LogWaits(limit: limits.logsHeld)
-        reporting = Reporting(book: ReportBook(now: now))
-        heardLogs = HeardLogs(limit: limits.logsHeard)
-        beacons = BeaconTimer(now: now)
-        acknowledgements = Acknowledgements(
-            own: own.node, isCentral: own.ticket.isCentral, mesh: membership.identity.mesh)
-        _ = names.claim(own)
-        _ = tickets.claim(own)
-        dials = DialPlan(
+        (self.membership, self.tuning, entropy) = (membership, tuning, SeededGenerator(seed: seed))
+        links = LinkTable(own: own, limits: limits)
+        keepAlive = KeepAlive(limits: limits, tuning: tuning)
+        let plan = DialPlan(
             own: own.node, seeds: seeds + configuredSeeds, tuning: dialling,
             entropy: SeededGenerator(seed: seed ^ 0x6469_616c), now: now)
+        let selection = SeedSelection(configured: configuredSeeds, proven: seeds)
+        dialler = Dialler(own: own, plan: plan, seeds: selection, limits: limits, tuning: tuning)
+        beacons = BeaconTimer(now: now)
+        centres = Partitions(own: own)
+        roster = Roster(own: own, limits: limits)
+        enrolment = Enrolment(own: own, limits: limits, tuning: tuning)
+        credentials = CredentialExchange(secretChanges: secrets, limits: limits)
+        replicator = Replicator(limits: limits, tuning: tuning)
+        acknowledger = Acknowledger(own: own, mesh: membership.identity.mesh)
+        witness = ReplicaWitness(identity: membership.identity)
+        rights = RightsBroker(limits: limits)
+        selfCheck = SelfCheck(tuning: tuning)
+        reportGossip = ReportGossip(own: own.node, now: now)
     }
 
-    /// Takes one input.
-    ///
-    /// - Returns: what to do, in order.
+    /// Takes one input, and returns the effects that the host must perform, in order.
     package mutating func step(_ input: Input, at now: Instant) -> [Effect] {
-        switch input {
-        case .linkUp(let id, let peer, let origin): linkUp(id, peer, origin: origin, now: now)
-        case .linkDown(let id, let reason): linkDown(id, reason, now: now)
-        case .message(let id, let bytes): receive(id, bytes, now: now)
-        case .progress(let id):
-            progressed(id, now)
-            noteTransfer(on: id, now)
-        case .committed(let messages): for message in messages { committed(message, now) }
-        case .ingested(let id, let ticket, let outcome):
-            ingested(id, ticket, outcome: outcome, now: now)
-        case .compared(let id, let session, let result):
-            compared(id, session, result: result, now: now)
-        case .chunk(let id, let messages, let rest): chunk(id, messages, rest: rest)
-        case .certificate(let id, let card): certificate(id, card, now: now)
-        case .revoked(let list): for revocation in list { heed(revocation, now) }
-        case .fleet(let changes): apply(changes, now: now)
-        case .heeded(let id, let isGood):
-            if !isGood { strike(id, .revocations, now: now) }
-        case .keepsLosers(let nodes): losersOf.formUnion(nodes)
-        case .known(let nodes): for node in nodes { addMember(node, now) }
-        case .datagram(let bytes, let host): membership.receive(bytes, from: host, now: now)
-        case .shown(let id, let list): shown(id, list)
-        case .heard(let node, let incarnation, let address):
-            heard(node, incarnation, address: address, now: now)
-        case .dialFailed(let address, let failure):
-            dialFailed(address, failure, now: now)
-            if failure.cause == .ownAddress { dialReachedSelf(at: address, now: now) }
-        case .mayDial(let networks): self.networks = networks
-        case .networkChanged:
-            beacons.hurry(now: now)
-            dials.hurry(now: now)
-            for id in links.keys.sorted() { links[id]?.liveness.hurry(now: now) }
-            nextLook = now
-        case .handOver(let scopes, let isForced): handOver(scopes, isForced, now: now)
-        case .drain: drain(now)
-        case .stay: stay()
-        case .leave: membership.declare(status: .left, now: now)
-        case .sealed(let seal): self.seal(under: seal)
-        case .keptKey(let id, let name):
-            if let name, links[id] != nil { send(id, .deposited(name)) }
-        case .foundKey(let id, let key): found(id, key, now: now)
-        case .unlock(let node, let host): keeping.allow(node, host, now: now)
-        case .acknowledge(let want): acknowledge(want, now)
-        case .seekRights(let want): seekRights(want, now)
-        case .transferred(let id): links[id]?.rightsWanted -= 1
-        case .patienceEnded:
-            perform(acknowledgements.tick(now: now))
-            tickRights(now)
-        case .measured(let id, let log, let end): measured(id, log, end: end)
-        case .heardTwin: heardTwin(now)
-        case .host(let state): reporting.host = state
-        case .certificateExpiry(let time): reporting.certificateExpiry = time
-        case .looked(let holdings): looked(holdings, now)
-        case .downloading(let releases): gateway.downloading(releases, now: now)
-        case .recalledDelivery(let logs):
-            for log in logs { reporting.ledger.restore(log, now: now) }
-        case .syncNow: for id in links.keys.sorted() { wantSync(id) }
-        case .tick(let wall):
-            look(atClock: wall, now)
-            tick(now)
+        route(input, now)
+        for effect in membership.takeEffects() { perform(effect, now) }
+        let effects: [Effect] = out.takeEffects()
+        // Many components send and ingest, so the two observers of that are served here.
+        for effect in effects {
+            if case .send(let id, let message) = effect { keepAlive.sent(message, on: id) }
+            if case .ingest = effect { gateway.ingestSubmitted() }
         }
-        performMembership(now)
-        defer { effects = [] }
         return effects
     }
 
-    private mutating func committed(_ message: CommitsMessage, _ now: Instant) {
-        noteSeen(message)
-        for commit in message.commits { acknowledgements.wrote(commit.header) }
-        push(message, from: nil, nil)
-        advanced(message.log, to: message.through)
-        track(message.log, to: message.through, from: nil, now)
-        if message.scope == NamespacePolicy.scope { policiesCame() }
+    private mutating func route(_ input: Input, _ now: Instant) {
+        switch input {
+        case .tick(let wall): tick(wall: wall, now)
+        case .linkUp(let id, let peer, let origin): linkUp(id, peer, origin: origin, now: now)
+        case .linkDown(let id, let reason): linkDown(id, reason, now: now)
+        case .message(let id, let bytes): receive(bytes, on: id, now)
+        case .progress(let id): if let link = links[id] { bytesMoved(on: link, now) }
+        case .datagram(let bytes, let host): membership.receive(bytes, from: host, now: now)
+        case .heard(let node, let incarnation, let address):
+            receive(beacon: .init(address: address, incarnation: incarnation, at: now), of: node)
+        case .dialFailed(let address, let failure):
+            dialler.failed(
+                address, with: failure, links: links, membership: &membership, now: now, &out)
+        case .mayDial(let networks): dialler.restrictGossip(to: networks)
+        case .networkChanged: networkChanged(now)
+
+        case .committed(let messages): for message in messages { committed(message, now) }
+        case .ingested(let id, let ticket, let outcome): ingested(ticket, outcome, on: id, now: now)
+        case .compared(let id, let session, let result): compared(session, result, on: id, now: now)
+        case .chunk(let id, let chunk, let rest):
+            if let link = links[id] { replicator.send(chunk: chunk, rest: rest, to: link, &out) }
+        case .syncNow: for id in links.ids { replicator.requestRound(id) }
+        case .keepsLosers(let authors): replicator.restoreLosers(of: authors)
+        case .acknowledge(let want): acknowledger.wait(for: want, links: links, now: now, &out)
+        case .measured(nil, let log, let end): acknowledger.measured(log, end: end)
+        case .measured(.some, let log, let end):
+            witness.measured(log, end: end, isDraining: departure.isDraining, &out)
+        case .seekRights(let want): rights.seek(want, links: links, now: now, &out)
+        case .transferred(let id): rights.requestDecided(on: id)
+        case .patienceEnded: expireWrites(now)
+        case .recalledDelivery(let logs): delivery.restore(logs, now: now)
+
+        case .known(let nodes): for node in nodes { restore(node, now) }
+        case .certificate(let id, let certificate): verified(certificate, on: id, now)
+        case .shown(let id, let list) where links[id] != nil: credentials.found(list, for: id, &out)
+        case .shown(let id, let list): enrolment.found(list, for: id, &out)
+        case .revoked(let revocations): for revocation in revocations { apply(revocation, now) }
+        case .heeded(let id, let isValid):
+            if !isValid { links.punish(id, for: .forgery(.revocations), now: now, &out) }
+        case .fleet(let changes): apply(changes, now)
+        case .sealed(let seal): escrow.setOwnKey(seal, links: links, &out)
+        case .keptKey(let id, let name):
+            if let name, links[id] != nil { out.send(.deposited(name), to: id) }
+        case .foundKey(let id, let key):
+            if let link = links[id] { escrow.found(key, for: link, now: now, &out) }
+        case .unlock(let node, let host): escrow.unlock(node, host: host, now: now)
+
+        case .handOver(let scopes, let isForced):
+            let deadline: Instant = now.advanced(by: tuning.handOverMax)
+            departure.handOver(
+                scopes, isForced: isForced, deadline: deadline, links: links,
+                replicator: &replicator, &out)
+        case .drain: drain(now)
+        case .stay: departure.stay(links: links, &out)
+        case .leave: membership.declare(status: .left, now: now)
+
+        case .heardTwin:
+            // Until the duplicate has heard a beacon too, its reports overwrite this server's.
+            if !hasTwin(now) { beacons.hurry(now: now) }
+            selfCheck.receiveDuplicateBeacon(now: now)
+        case .host(let state): selfCheck.host = state
+        case .certificateExpiry(let time): selfCheck.certificateExpiry = time
+        case .looked(let holdings): counted(holdings, now)
+        case .downloading(let releases): gateway.downloading(releases, now: now)
+        }
     }
 
-    mutating func emit(_ effect: Effect) { effects.append(effect) }
-
-    mutating func send(_ id: LinkID, _ message: LinkMessage) {
-        links[id]?.liveness.sent(message)
-        emit(.send(id, message))
+    private mutating func receive(_ bytes: [UInt8], on id: LinkID, _ now: Instant) {
+        guard let link = links[id] else { return enrolment.receive(bytes, on: id, &out) }
+        keepAlive.receivedMessage(on: id, now: now)
+        membership.heard(link.node, now: now)
+        do throws(PeerFault) {
+            try route(LinkMessage(fromPeer: bytes), on: link, now)
+        } catch {
+            links.punish(id, for: error, now: now, &out)
+        }
     }
 
-    mutating func close(_ id: LinkID, _ reason: CloseReason) {
-        guard links[id] != nil else { return }
-        counters.add(.linkClosed)
-        emit(.close(id, reason: reason))
+    private mutating func route(
+        _ message: LinkMessage, on link: Link, _ now: Instant
+    ) throws(PeerFault) {
+        let id: LinkID = link.id
+        switch message {
+        case .commits, .credit, .window, .backfill, .have, .prune, .graft, .syncPlease, .syncTurn,
+            .syncAnswer, .syncEnd:
+            let action = try replicator.receive(message, on: link, own: links.own, now: now, &out)
+            follow(action, on: link, now)
+        case .want(let bytes):
+            try witness.receive(
+                request: bytes, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
+                links: links, membership: membership, &out)
+        case .holding(let bytes): try receive(Holding(fromPeer: bytes), on: link)
+        case .rights(let bytes):
+            try rights.receive(request: bytes, on: link, own: links.own, isRevoked: isRevoked, &out)
+        case .delivered(let positions) where positions.isEmpty && link.isSameSite:
+            gateway.receiveSaturationNotice(from: link.node, now: now)
+        case .delivered(let positions):
+            let confirmed: [LogName] = delivery.receive(
+                positions, on: link, seen: replicator.broadcast.seen, links: links,
+                isLargeSite: membership.isWide, &out)
+            gateway.centreConfirmed(confirmed, now: now)
+
+        case .ping(let number):
+            out.send(.pong(number), to: id)
+            clock.sendTime(to: link, now: now, &out)
+        case .pong(LinkMessage.orderedPing) where link.isMultiplexed:
+            replicator.receiveOrderedPong(on: link, now: now)
+        case .pong(let number):
+            keepAlive.receive(pong: number, on: id, now: now, &out)
+            if !link.isMultiplexed { replicator.receiveOrderedPong(on: link, now: now) }
+        case .clock(let time):
+            keepAlive.receive(clock: time, ours: clock.host.wall(now: now), on: id)
+        case .metered:
+            links.meter(link)
+            keepAlive.meter(link)
+        case .goodbye: links.receiveGoodbye(on: link, &out)
+        case .leaving(let isDeparting): links.setDeparting(id, isDeparting)
+        case .referral(let certificates) where link.isCentral:
+            linkDown(id, .otherPartition, now: now)
+            dialler.referred(by: link.node, origin: link.origin, now: now)
+            Partitions.follow(referral: certificates, on: id, &out)
+
+        case .datagramKey(let key): membership.keyed(link.node, sends: key, receives: nil)
+        case .rumours(let bytes): try membership.receive(rumours: bytes, from: link.node, now: now)
+        case .report(let age, let bytes), .meteredReport(let age, let bytes):
+            let isMetered: Bool = if case .meteredReport = message { true } else { false }
+            try reportGossip.receive(
+                bytes, age: age, isMetered: isMetered, on: link, links: links,
+                membership: membership, now: now, &out)
+
+        case .certificate(let bytes): credentials.receive(certificate: bytes, on: id, &out)
+        case .wantCertificate(let node): credentials.receive(requestFor: node, on: id, &out)
+        case .revocation(let bytes): credentials.receive(revocation: bytes, on: id, &out)
+        case .secret(let bytes): credentials.receive(secret: bytes, on: id, &out)
+        case .deposit(let key): escrow.receive(deposit: key, on: link, own: links.own, &out)
+        case .deposited(let name):
+            escrow.receive(receipt: name, on: link, membership: membership, &out)
+        case .wantKey(let name): escrow.receive(requestFor: name, on: link, &out)
+        // The handshake settles the root document, and only `KeySearch` asks for a key.
+        case .root, .key, .noKey, .referral, .relay, .unknown: out.count(.messageUnknown)
+        }
     }
 
-    private mutating func tick(_ now: Instant) {
-        tickLeaving(now)
-        endCalls(now)
-        perform(acknowledgements.tick(now: now))
-        tickRights(now)
+    private mutating func tick(wall: UInt64, _ now: Instant) {
+        clock.read(wall: wall, links: links, keepAlive: &keepAlive, now: now, &out)
+        departure.tick(links: links, now: now, &out)
+        enrolment.closeExpired(now: now, &out)
+        expireWrites(now)
         if isRevoked {
-            askAgain(now)
+            dialler.dialWhileRevoked(entropy: &entropy, now: now, &out)
             return membership.tick(now)
         }
-        steer(now)
-        dial(now)
-        trim(now)
-        if let counter = beacons.due(
-            siteSize: membership.siteSize, tuning, &entropy, now: now)
-        {
-            emit(.beacon(counter: counter))
+        maintainTopology(now)
+        if let counter = beacons.due(siteSize: membership.siteSize, tuning, &entropy, now: now) {
+            out.emit(.beacon(counter: counter))
         }
         membership.tick(now)
-        tickReports(now)
-        pollDelivery(now)
-        guard links.count <= tuning.linksAtOnce || nextLook <= now else { return }
-        nextLook = now.advanced(by: tuning.lookInterval)
-        judgeClock(now)
-        for id in links.keys.sorted() where leaving.isHandingOver || isDue(id, now) {
-            keepAlive(id, now)
-            graft(id, now)
-            dropParked(id, now)
-            if leaving.isHandingOver { wantSync(id) }
-            syncIfDue(id, now)
+        // A failing disk may never deliver its counts, so its report does not wait for them.
+        let isCounting: Bool = reportGossip.requestCounts(now: now, &out)
+        if selfCheck.isDiskUnreported || (isCounting && selfCheck.host.diskCondition != .working) {
+            publishReport(now)
+        }
+        delivery.poll(
+            links: links, gateway: membership.gateway, isRevoked: { roster.isRevoked($0) },
+            replicator: &replicator, keepAlive: &keepAlive, now: now, &out)
+        guard links.count <= tuning.linksAtOnce || nextLinkScan <= now else { return }
+        nextLinkScan = now.advanced(by: tuning.lookInterval)
+        clock.evaluate(links: links, keepAlive: keepAlive, membership: membership, now: now, &out)
+        for id in links.ids
+        where departure.isHandingOver || keepAlive.isDue(id, now: now)
+            || replicator.isDue(id, now: now)
+        {
+            if let link = links[id] { tick(link, now) }
         }
     }
 
-    private mutating func heard(
-        _ node: NodeID, _ incarnation: Incarnation, address: Address, now: Instant
+    private mutating func tick(_ link: Link, _ now: Instant) {
+        checkLiveness(of: link, now)
+        guard let liveness = keepAlive[link.id] else { return }
+        let action = replicator.expire(
+            on: link.id, liveness: liveness, credentials: &credentials, now: now, &out)
+        follow(action, on: link, now)
+        if departure.isHandingOver { replicator.requestRound(link.id) }
+        follow(replicator.pollRound(on: link.id, liveness: liveness, now: now, &out), on: link, now)
+    }
+
+    // MARK: Records
+
+    private mutating func committed(_ message: CommitsMessage, _ now: Instant) {
+        acknowledger.committed(message)
+        replicator.committed(message, links: links, isLargeSite: membership.isWide, &out)
+        delivery.extend(message.log, to: message.through, own: links.own, now: now)
+    }
+
+    /// Takes the store's result for a peer's commits. Their link may have closed in the meantime.
+    private mutating func ingested(
+        _ ticket: IngestTicket, _ outcome: IngestOutcome, on id: LinkID, now: Instant
     ) {
-        guard node != own.node, !isRevoked, revoked[node] == nil else { return }
-        // Whoever has the mesh's secret could have this server knock at other services.
-        guard address.port >= limits.beaconPortMin || address.port == membership.presence.port
-        else {
-            return counters.add(.beaconPortRefused)
+        let (message, link) = (ticket.message, links[id])
+        gateway.ingestCompleted(in: message.scope, isNews: outcome.isNews, now: now)
+        replicator.stored(message, outcome: outcome, from: id, links: links, now: now, &out)
+        witness.stored(
+            message, outcome: outcome, isFromAuthor: link?.node == message.author.node,
+            isDraining: departure.isDraining, &out)
+        if outcome.isNews { rights.storedNews(of: message.log, links: links, &out) }
+        delivery.stored(message.log, outcome, from: id, links: links, now: now)
+        let isSettled: Bool = replicator.settle(
+            ticket, outcome: outcome, from: id, links: links, isLargeSite: membership.isWide,
+            credentials: &credentials, now: now, &out)
+        guard isSettled else { return }
+        if outcome.isForged { links.punish(id, for: .forgery(.records), now: now, &out) }
+        if outcome.isStoreFailure { gateway.storeFailed(now: now) }
+        if let link { follow(replicator.finishRound(id, &out), on: link, now) }
+    }
+
+    /// Takes the store's result for one turn of an anti-entropy round.
+    private mutating func compared(
+        _ session: SyncSession, _ result: ComparisonResult, on id: LinkID, now: Instant
+    ) {
+        guard let link = links[id] else { return }
+        if case .refused(let refusal) = result {
+            return links.punish(id, for: .violation(.sync(refusal), .syncRefused), now: now, &out)
         }
-        guard let id = link(to: node) else {
-            dials.hear(node, incarnation, at: address, now: now)
-            return dial(now)
+        let isInSync: Bool = replicator.evaluate(result, of: session, on: link, now: now)
+        if isInSync {
+            gateway.centreConfirmed(delivery.provenInSync(id, links: links, &out), now: now)
+            departure.provenInSync(with: link, own: links.own, &out)
         }
-        // A linked node that moved has left a dead link behind; a replay has not, and costs a ping.
-        let entry = BeaconTrail.Entry(address: address, incarnation: incarnation, at: now)
-        if links[id]?.beacons.note(entry, limit: limits.beaconsHeard) == true {
-            links[id]?.liveness.hurry(now: now)
-            keepAlive(id, now)
+        let action = replicator.advanceRound(
+            result, of: session, on: link, isInSync: isInSync, &out)
+        follow(action, on: link, now)
+        replicator.pump(link, &out)
+    }
+
+    private mutating func follow(_ action: AntiEntropy.Action?, on link: Link, _ now: Instant) {
+        switch action {
+        case nil: break
+        case .rest: replicator.scheduleNextRound(on: link, entropy: &entropy, now: now)
+        // A link that is about to be left to the gateway is not worth a round.
+        case .initiate where !link.isSameSite && isRelieved(now): break
+        case .initiate, .respond:
+            let turn: SyncTurn? = if case .respond(let turn) = action { turn } else { nil }
+            delivery.roundBegan(on: link, own: links.own)
+            replicator.beginRound(on: link, answering: turn, links: links, now: now, &out)
         }
     }
-}
 
-// MARK: Links
+    private mutating func receive(_ holding: Holding, on link: Link) throws(PeerFault) {
+        guard holding.log.author.node == links.own.node else {
+            return try witness.relay(holding, from: link, &out)
+        }
+        try acknowledger.receive(
+            holding, on: link, isHolderRevoked: roster.isRevoked(holding.holder), links: links,
+            membership: membership, credentials: &credentials, &out)
+    }
 
-extension Engine {
+    private mutating func expireWrites(_ now: Instant) {
+        acknowledger.tick(links: links, now: now, &out)
+        rights.tick(links: links, now: now, &out)
+    }
+
+    // MARK: Links
+
     private mutating func linkUp(
         _ id: LinkID, _ peer: LinkMachine.Peer, origin: LinkOrigin, now: Instant
     ) {
-        guard mayLink(id, peer.certificate, origin: origin, now: now) else {
-            // Whoever is turned away is not dialled again at once.
-            if let address = origin.dialled {
-                let reason =
-                    own.isApproved
-                    ? "the server at this address was rejected"
-                    : "this server is waiting for approval"
-                let failure = DialFailure(.certificateRefused, reason)
-                dials.met(peer.certificate.node, at: address)
-                dials.failed(address, failure, now: now)
-            }
-            return
+        guard accepts(id, peer.certificate, origin: origin, now: now) else { return }
+        let link: Link = links.add(id, peer, origin: origin, now: now)
+        keepAlive.add(link, now: now)
+        replicator.add(link, links: links, now: now, &out)
+        acknowledger.linkUp(link.node)
+        admit(link.certificate, now)
+        membership.keyed(link.node, sends: nil, receives: origin.datagramKey)
+        roster.sendRevocations(to: link, membership: membership, &out)
+        out.send(.datagramKey(origin.datagramKey), to: id)
+        escrow.deposit(with: link, own: links.own, &out)
+        membership.linked(link.node, host: origin.host, now: now)
+        if let address = origin.dialled { out.emit(.remember(link.node, address: address)) }
+        credentials.add(link, &out)
+        if departure.isDeparting { out.send(.leaving(true), to: id) }
+        if link.isMetered { out.send(.metered, to: id) }
+        replicator.offerLosers(to: link, now: now, &out)
+        reportGossip.sendAll(to: link, membership: membership, now: now, &out)
+        // The neighbours learn of an uplink at once, before they start a round on one of theirs.
+        if !link.isSameSite {
+            gateway.announce(links: links, membership: &membership, plan: dialler.plan, now: now)
         }
-        guard isSamePartition(id, peer.certificate, origin: origin, now: now) else { return }
-        if let address = origin.dialled { dialReached(peer.certificate, at: address, now: now) }
-        guard links.count < limits.links else {
-            counters.add(.linkOverLimit)
-            return turnAway(id, peer.certificate, reason: .tooMany)
-        }
-        if let twin = link(to: peer.certificate.node), !resolve(id, origin, other: twin) { return }
-        let peer = regrouped(peer)
-        links[id] = LinkState(peer, origin, home: own.ticket.site, limits: limits, now: now)
-        linkIndex.add(id, to: peer.certificate)
-        resumeKeepAlive(id)
-        exchanges[peer.certificate.node, default: Exchange(peer)].version = peer.version
-        exchanges[peer.certificate.node]?.began(at: totals)
-        share(with: id)
-        // It may be back with another disk: it says anew what it holds.
-        acknowledgements.forget(peer.certificate.node)
-        join(id, peer.certificate, origin: origin, now: now)
-        // Its own, and that of a node that has its ticket too.
-        links[id]?.introductions.want(peer.certificate.node, atMost: 2)
-        receive(id, certificate: peer.certificate.encoded)
-        for change in secrets where change.secret.epoch > peer.epoch {
-            send(id, .secret(change.encoded))
-        }
-        if leaving.isLeaving { send(id, .leaving(true)) }
-        if links[id]?.isMetered == true { send(id, .metered) }
-        offerLosers(id, now)
-        tellReports(to: id, now)
-        // The neighbours hear at once that there is a link, before they compare over one of theirs.
-        if links[id]?.site != own.ticket.site { announceUplink(now) }
-        if origin.dialled != nil { beginSync(id, now) }
+        if origin.dialled != nil { follow(.initiate, on: link, now) }
     }
 
-    mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
-        calls[id] = nil
-        guard let link = links.removeValue(forKey: id) else { return }
-        linkIndex.remove(id, to: link.peer.certificate)
-        testimony.forget(id)
-        if !link.losers.isResting { losersShown[link.node] = nil }
-        exchanges[link.node]?.ended(at: totals)
-        share()
-        emit(.note(.linkEnded(with: link.peer.certificate, reason), id))
-        learnKeepAlive(from: link, reason, now: now)
-        for beacon in link.beacons.entries where now.since(beacon.at) < tuning.beaconTrust {
-            dials.hear(link.node, beacon.incarnation, at: beacon.address, now: now)
-        }
-        // A peer that knows another node by this one's ticket closes every link at once.
-        if !tickets.doubles.isEmpty, let address = link.origin.dialled,
-            tickets.doubles.values.contains(where: { $0.first.node == own.node }),
-            now.since(link.since) < tuning.shortLink
+    /// Decides whether a new connection becomes a link. The component that objects disposes of it.
+    private mutating func accepts(
+        _ id: LinkID, _ peer: Certificate, origin: LinkOrigin, now: Instant
+    ) -> Bool {
+        if roster.rejectIfRevoked(id, peer: peer, &out)
+            || enrolment.takeIfUnapproved(id, peer: peer, origin: origin, now: now, &out)
+            || roster.rejectIfTicketUsed(id, peer: peer, &out)
         {
-            dials.failed(
-                address,
-                DialFailure(.certificateRefused, "another server joined with this server's ticket"),
-                now: now)
+            dialler.rejected(peer.node, origin: origin, now: now)
+            return false
         }
-        part(link, now)
+        if centres.referIfMisplaced(
+            id, peer: peer, isDraining: departure.isDraining, enrolment: &enrolment, now: now, &out)
+        {
+            dialler.referred(by: peer.node, origin: origin, now: now)
+            return false
+        }
+        if let address = origin.dialled {
+            dialler.reached(peer, at: address, links: links, membership: membership, now: now, &out)
+        }
+        let admission = links.makeRoom(for: id, peer: peer, origin: origin, &out)
+        if case .replaces(let old) = admission { discardState(of: old) }
+        return admission != .rejected
     }
 
-    private mutating func receive(_ id: LinkID, _ bytes: [UInt8], now: Instant) {
-        guard links[id] != nil else {
-            if !hear(call: id, bytes, now) { counters.add(.messageLate) }
-            return
+    private mutating func linkDown(_ id: LinkID, _ reason: CloseReason, now: Instant) {
+        enrolment.closed(id)
+        guard let link = links.remove(id) else { return }
+        witness.linkDown(id)
+        replicator.linkDown(link, links: links, &out)
+        out.emit(.note(.linkEnded(with: link.certificate, reason), id))
+        keepAlive.linkDown(link, reason: reason, now: now, &out)
+        dialler.linkDown(link, isTicketShared: roster.isOwnTicketShared, now: now)
+        membership.unlinked(link.node, isOrderly: link.hasSaidGoodbye, now: now)
+        discardState(of: id)
+    }
+
+    private mutating func discardState(of id: LinkID) {
+        keepAlive.remove(id)
+        dialler.remove(id)
+        credentials.remove(id)
+        escrow.remove(id)
+        replicator.remove(id)
+        delivery.remove(id)
+        rights.remove(id)
+        reportGossip.remove(id)
+    }
+
+    private mutating func bytesMoved(on link: Link, _ now: Instant) {
+        keepAlive.receivedBytes(on: link.id, now: now)
+        replicator.receivedBytes(on: link.id, now: now)
+        membership.heard(link.node, now: now)
+        guard link.isCentral, !links.own.ticket.isCentral,
+            replicator.sender.recordsInFlight(link.id) > 0 || replicator.isSyncing(link.id)
+                || selfCheck.isBehindCentre
+        else { return }
+        gateway.uplinkSaturated(links: links, now: now, &out)
+    }
+
+    private mutating func checkLiveness(of link: Link, isUrgent: Bool = false, _ now: Instant) {
+        if isUrgent { keepAlive.expedite(link.id, now: now) }
+        let ping = keepAlive.check(link, membership: &membership, entropy: &entropy, now: now, &out)
+        if let ping { replicator.ping(link, number: ping, now: now, &out) }
+    }
+
+    // MARK: Topology
+
+    /// Whether this server leaves the links to other sites to the gateway.
+    private func isRelieved(_ now: Instant) -> Bool {
+        !escrow.needsCentre
+            && gateway.isRelieved(
+                links: links, keepAlive: keepAlive, membership: membership, plan: dialler.plan,
+                now: now)
+    }
+
+    private mutating func maintainTopology(_ now: Instant) {
+        if gateway.isCheckDue(now: now) { checkGateway(now) }
+        gateway.announce(links: links, membership: &membership, plan: dialler.plan, now: now)
+        centres.closeSurplusLinks(links, &out)
+        if isRelieved(now) {
+            for link in links.sorted(where: { !$0.isSameSite }) { out.close(link, .otherGateway) }
         }
-        links[id]?.liveness.heard(now: now)
-        if let node = links[id]?.node { membership.heard(node, now: now) }
-        let message: LinkMessage
-        do throws(WireError) { message = try LinkMessage(decoding: bytes) } catch {
-            counters.add(.messageMalformed)
-            return close(id, .malformed(.message, error))
+        dial(now)
+        dialler.closeSurplusLink(
+            links: links, membership: membership, isBusy: { replicator.isSyncing($0) }, now: now,
+            &out)
+    }
+
+    private mutating func checkGateway(_ now: Instant) {
+        if selfCheck.host.diskCondition != .working { gateway.storeFailed(now: now) }
+        let expected = GatewayRole.Expectations(
+            centres: centres.upstream, reports: reportGossip, lag: selfCheck.lag,
+            ledger: receivesConfirmations ? delivery.ledger : nil, now: now)
+        gateway.check(
+            expected, links: links, keepAlive: keepAlive, membership: &membership,
+            plan: dialler.plan, reports: reports,
+            names: roster.names, now: now, &out)
+    }
+
+    private mutating func dial(_ now: Instant) {
+        guard dialler.plan.mayBeDue(now: now) else { return }
+        var wan = Dialler.WANPolicy(isRelieved: isRelieved(now), isSearching: gateway.isSearching)
+        wan.isAllowed = centres.dialFilter(
+            links: links, plan: dialler.plan, isDraining: departure.isDraining,
+            isSearching: wan.isSearching, now: now)
+        dialler.dial(
+            wan, links: links, membership: membership, isRevoked: { roster.isRevoked($0) },
+            now: now, &out)
+    }
+
+    private mutating func receive(beacon: BeaconTrail.Entry, of node: NodeID) {
+        guard node != links.own.node, !isRevoked, !roster.isRevoked(node) else { return }
+        let link: Link? = links.link(to: node)
+        let result = dialler.receive(
+            beacon: beacon, of: node, link: link?.id, ownPort: membership.presence.port, &out)
+        if result == .scheduled { dial(beacon.at) }
+        if result == .moved, let link { checkLiveness(of: link, isUrgent: true, beacon.at) }
+    }
+
+    private mutating func networkChanged(_ now: Instant) {
+        beacons.hurry(now: now)
+        dialler.networkChanged(now: now)
+        for id in links.ids { keepAlive.expedite(id, now: now) }
+        nextLinkScan = now
+    }
+
+    // MARK: Members
+
+    private mutating func perform(_ effect: MembershipEffect, _ now: Instant) {
+        switch effect {
+        case .datagram(let address, let bytes): out.emit(.datagram(address: address, bytes))
+        case .ask(let node):
+            if let link = links.link(to: node) { checkLiveness(of: link, isUrgent: true, now) }
+        case .tell(let node, let rumours):
+            if let link = links.link(to: node) { out.send(.gossip(rumours), to: link.id) }
+        case .wantCertificate(let node, let source):
+            guard let link = links.link(to: source) else { return }
+            credentials.requestCertificate(of: node, on: link.id, &out)
+        case .told(let node, let address): dialler.gossiped(node, at: address, now: now, &out)
+        case .reach(let node): dialler.probe(node, membership: &membership, now: now)
+        case .changed(let node, let state):
+            roster.memberChanged(node, to: state, presence: membership.member(node)?.presence, &out)
+            reportGossip.memberChanged(node, to: state)
+            updateCentres(after: node, now)
+            rights.memberChanged(
+                node, own: links.own, membership: membership, names: roster.names, &out)
+            // The link need not wait for its own timeout.
+            if state == .away, let link = links.link(to: node) { out.close(link, .away) }
         }
-        switch message {
-        case .ping(let number):
-            send(id, .pong(number))
-            sendClock(to: id, now)
-        case .pong(let number): receive(id, pong: number, now)
-        case .goodbye:
-            links[id]?.isLeaving = true
-            close(id, .goodbye)
-        case .syncTurn(let turn): receive(id, turn: turn, now)
-        case .syncAnswer(let turn): receive(id, answer: turn, now)
-        case .syncEnd: receiveEnd(id, now)
-        case .syncPlease: wantSync(id)
-        case .commits(let bytes): receive(id, commits: bytes, now)
-        case .credit(let count):
-            links[id]?.credit.returned(Int(count))
-            links[id]?.asking?.progressed(now: now)
-            pump(id)
-        case .certificate(let bytes): receive(id, certificate: bytes)
-        case .wantCertificate(let node): show(id, node)
-        case .revocation(let bytes): receive(id, revocation: bytes)
-        case .datagramKey(let key):
-            if let node = links[id]?.node { membership.keyed(node, sends: key, receives: nil) }
-        case .rumours(let bytes): receive(id, rumours: bytes, now)
-        case .have(let log, let through): hear(id, log, through: through, now: now)
-        case .prune: prune(id)
-        case .graft: links[id]?.branch.grafted()
-        case .clock(let theirs):
-            if let ours = clock.wall(now: now) {
-                links[id]?.liveness.clock(theirs, ours: ours)
+    }
+
+    private mutating func restore(_ known: KnownNode, _ now: Instant) {
+        guard known.certificate.node != links.own.node else { return }
+        roster.restoreEarlierTickets(of: known, &out)
+        admit(known.certificate, now)
+        if let address = known.address {
+            dialler.restore(known.certificate.node, at: address, now: now)
+        }
+        reportGossip.restore(known, mesh: membership.identity.mesh, now: now)
+        membership.restoreDeparture(of: known, now: now)
+    }
+
+    private mutating func verified(_ certificate: Certificate?, on id: LinkID, _ now: Instant) {
+        credentials.verified(certificate, on: id, &out)
+        guard let certificate else {
+            return links.punish(id, for: .forgery(.certificates), now: now, &out)
+        }
+        admit(certificate, now)
+        replicator.certificateVerified(of: certificate.node, on: id, &out)
+    }
+
+    private mutating func admit(_ certificate: Certificate, _ now: Instant) {
+        let node: NodeID = certificate.node
+        guard node != links.own.node else { return }
+        enrolment.admitted(node)
+        if roster.admit(certificate, to: &membership, now: now, &out) {
+            centres.admit(certificate)
+            updateCentres(after: node, now)
+            roster.assignName(certificate, in: &membership, now: now)
+        }
+        rights.memberChanged(
+            node, own: links.own, membership: membership, names: roster.names, &out)
+    }
+
+    private mutating func updateCentres(after node: NodeID, _ now: Instant) {
+        guard let members = centres.memberChanged(node, membership: &membership) else { return }
+        dialler.centresChanged(to: members, links: links, membership: membership, now: now, &out)
+    }
+
+    private mutating func apply(_ revocation: Revocation, _ now: Instant) {
+        replicator.resume(after: .revocation, &out)
+        roster.apply(revocation, links: links, membership: &membership, now: now, &out)
+    }
+
+    private mutating func apply(_ changes: FleetState, _ now: Instant) {
+        guard let previous = links.merge(changes) else { return }
+        replicator.fleetChanged(since: previous, links: &links)
+        dialler.fleetChanged(since: previous, links: links, membership: membership, now: now, &out)
+    }
+
+    /// Sends all sites to other central servers, so that this one confirms no further record.
+    private mutating func drain(_ now: Instant) {
+        departure.drain()
+        for link in links.sorted {
+            if link.isSameSite || link.isCentral {
+                out.send(.leaving(true), to: link.id)
+                replicator.flush(to: link, &out)
+            } else {
+                centres.refer(link.id, site: link.site, &out)
+                out.emit(.close(link.id, reason: .otherPartition))
+                linkDown(link.id, .otherPartition, now: now)
             }
-        case .secret(let bytes): receive(id, secret: bytes)
-        case .window(let count):
-            links[id]?.credit.told(Int(count))
-            pump(id)
-        case .leaving(let isToLeave): links[id]?.isToLeave = isToLeave
-        case .deposit(let key): receive(id, deposit: key)
-        case .deposited(let name): receive(id, deposited: name)
-        case .wantKey(let name): receive(id, wantKey: name)
-        case .want(let bytes): receive(id, want: bytes)
-        case .holding(let bytes): receive(id, holding: bytes, now)
-        case .rights(let bytes): receive(id, rights: bytes)
-        case .report(let age, let bytes): receive(id, report: bytes, age: age, now)
-        case .meteredReport(let age, let bytes):
-            receive(id, report: bytes, age: age, isMetered: true, now)
-        case .metered: links[id]?.meter()
-        case .delivered(let positions): receive(id, delivered: positions, now)
-        case .referral(let certificates): receive(id, referral: certificates, now)
-        case .backfill(let log, let range): receive(id, backfill: log, in: range)
-        // The root document is settled before a link is one.
-        case .root, .key, .noKey, .relay, .unknown: counters.add(.messageUnknown)
         }
+    }
+
+    // MARK: Reports
+
+    private mutating func counted(_ holdings: Holdings, _ now: Instant) {
+        if holdings.isDiskFull { gateway.storeFailed(now: now) }
+        reportGossip.counted(holdings, now: now)
+        if let effect = takeUnsaved(now: now) { out.emit(effect) }
+        selfCheck.counted(
+            holdings, reports: reports, progress: replicator.progress, links: links,
+            membership: membership, now: now, &out)
+        publishReport(now)
+    }
+
+    private mutating func publishReport(_ now: Instant) {
+        let content: ServerReport.Content = selfCheck.content(
+            unsent: unsent(now: now), centre: centreReach(now: now), clock: clock.host,
+            plan: dialler.plan, links: links, membership: membership, now: now)
+        if reportGossip.publish(content, links: links, membership: membership, now: now, &out) {
+            selfCheck.diskReported()
+        }
+    }
+
+    /// The effect that stores new reports and confirmations for the next start, if any are due.
+    package mutating func takeUnsaved(now: Instant, isStopping: Bool = false) -> Effect? {
+        let reports = reportGossip.takeUnsaved(now: now, isStopping: isStopping)
+        let delivered: [LogName: UInt64] = delivery.takeUnsaved()
+        return reports.isEmpty && delivered.isEmpty
+            ? nil : .keepReports(reports, delivered: delivered)
+    }
+
+    private var receivesConfirmations: Bool {
+        DeliveryTracker.receivesConfirmations(
+            links: links, gateway: membership.gateway, reports: reports)
+    }
+}
+
+// MARK: State for operators and checks
+
+extension Engine {
+    /// What was dropped, refused or late.
+    package var counters: EngineCounters { out.counters }
+    /// The logs that cannot be stored further at present.
+    package var waits: LogWaits { replicator.receiver.waits }
+    /// The latest report of each server.
+    package var reports: ReportBook { reportGossip.book }
+    /// Every address that was ever scheduled for dialling.
+    package var addresses: [DialPlan.Target] { dialler.plan.known }
+    /// What anti-entropy has shown of every node that was ever linked.
+    package var allExchanges: [NodeID: Exchange] { replicator.progress.all }
+    /// The partitions of the centre, as far as this server knows them.
+    package var partitions: PartitionMap { centres.map }
+    /// Whether this server is revoked, in which case it keeps no links.
+    package var isRevoked: Bool { roster.isSelfRevoked }
+    /// The pairs of nodes that joined with one ticket.
+    package var doubles: [TicketDouble] { roster.doubles }
+    /// How many servers hold this server's encryption key; nil if its records are not encrypted.
+    package var keepers: (count: Int, isWithCentre: Bool)? { escrow.holders }
+    /// User records that neighbours or the centre report and this server lacks, by scope.
+    package var missing: [Scope: PendingRecords] { selfCheck.missing }
+    /// How far the right time is ahead of this host's clock; nil unless that clock is wrong.
+    package var clockError: Duration? { clock.host.verdict.error }
+
+    /// The linked peers, ordered by node.
+    package var peers: [PeerStatus] {
+        links.unordered.sorted { $0.node < $1.node }
+            .map { PeerStatus($0, liveness: keepAlive[$0.id], replicator: replicator) }
+    }
+
+    /// The name of a limit that is exceeded, which is a bug; nil if all limits hold.
+    package var brokenLimit: String? {
+        if links.isOverLimit || enrolment.isOverLimit { return "links" }
+        if replicator.sender.isOverLimit { return "streams" }
+        if replicator.receiver.isOverLimit { return "bytes" }
+        return credentials.isOverLimit ? "certificates" : nil
+    }
+
+    /// The linked peers that leave a ping unanswered.
+    package func overdue(at now: Instant) -> Set<NodeID> {
+        Set(links.unordered.filter { keepAlive.isOverdue($0.id, now: now) }.map(\.node))
+    }
+
+    /// The node that has taken over a certificate's name with a later ticket, if any has.
+    package func successor(of card: Certificate) -> NodeID? { roster.names.successor(of: card) }
+
+    /// The servers that wait for an operator's approval.
+    package func waitingBoxes(_ now: Instant) -> [WaitingBox] { enrolment.waitingRoom.waiting(now) }
+
+    /// The servers that want a key which only an operator may release.
+    package func lockedServers(_ now: Instant) -> [LockedServer] { escrow.lockedServers(now: now) }
+
+    /// Whether another process runs with this node's key.
+    package func hasTwin(_ now: Instant) -> Bool { selfCheck.hasDuplicate(now: now) }
+
+    /// This host's clock and what peers say of it; nil before the first tick.
+    package func clockReading(now: Instant) -> ClockReading? { clock.reading(now: now) }
+
+    /// This site's unconfirmed user records by scope; nil if this server cannot know them.
+    package func unsent(now: Instant) -> [Scope: PendingRecords]? {
+        delivery.ledger.isComplete && receivesConfirmations
+            ? delivery.ledger.backlog(now: now) : nil
+    }
+
+    /// Whether this server reaches a central server, directly or through the gateway.
+    package func centreReach(now: Instant) -> CentreReach {
+        CentreReach(
+            centres: centres.centres.values, links: links, membership: membership, reports: reports,
+            overdue: overdue(at: now), now: now)
+    }
+
+    /// What this server knows of its clock and its peers, for deciding what to purge.
+    package func purgeEvidence(now: Instant) -> PurgeEvidence {
+        PurgeEvidence(
+            clock: clock.host, links: links, keepAlive: keepAlive, progress: replicator.progress,
+            membership: membership, reports: reports, at: now)
     }
 }

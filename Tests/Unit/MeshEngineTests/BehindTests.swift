@@ -22,10 +22,10 @@ import Testing
     }
 
     /// Links, is told that the peer lacks so many, and parts again.
-    private func parted(lacking count: UInt64) -> Bench {
+    private func parted(lacking count: UInt64) throws -> Bench {
         var bench = Bench(own)
-        let (id, _) = bench.link(peer, dialled: true)
-        bench.engine.exchanges[peer.node]?.compared(lacks: count)
+        let (id, _) = bench.link(peer, dialled: false)
+        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: count)
         _ = bench.give(.linkDown(id, reason: .transport("closed")))
         return bench
     }
@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test func `grows with every commit that it may hold, from when its link ended`() throws {
-        var bench = parted(lacking: 3)
+        var bench = try parted(lacking: 3)
         #expect(behind(bench) == 3)
         let mine = try mesh.message(own)
         _ = bench.give(.committed([mine]))
@@ -46,7 +46,7 @@ import Testing
     }
 
     @Test func `is not forgotten by a link that ends before both were compared`() throws {
-        var bench = parted(lacking: 0)
+        var bench = try parted(lacking: 0)
         let mine = try mesh.message(own)
         _ = bench.give(.committed([mine]))
         let (id, _) = bench.link(peer, dialled: true)
@@ -56,8 +56,8 @@ import Testing
         _ = bench.give(.committed([mine]))
         #expect(behind(bench) == 1, "it is sent what is new while it is linked")
         _ = bench.give(.linkDown(again, reason: .transport("closed")))
-        let (next, _) = bench.link(peer, dialled: true)
-        bench.engine.exchanges[peer.node]?.agreed(now: bench.now)
+        let (next, _) = bench.link(peer, dialled: false)
+        bench.finish(try bench.beginRound(on: next), on: next, peerLacks: 0)
         #expect(behind(bench) == 0)
         _ = bench.give(.linkDown(next, reason: .transport("closed")))
         _ = bench.give(.committed([mine]))

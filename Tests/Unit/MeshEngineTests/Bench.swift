@@ -8,6 +8,7 @@ import MeshMembership
 import MeshReplication
 import MeshTesting
 import MeshTrust
+import Testing
 
 /// An engine with a hand on its inputs and an eye on its effects.
 struct Bench {
@@ -53,6 +54,20 @@ struct Bench {
         let bytes = LinkMessage.commits(message.encoded).encoded
         guard let ticket = give(.message(id, bytes)).ingested.first else { return [] }
         return give(.ingested(id, ticket, outcome))
+    }
+
+    /// The peer, which has dialled, begins an anti-entropy round.
+    mutating func beginRound(on id: LinkID) throws -> SyncSession {
+        let summary = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
+        return try #require(give(.message(id, LinkMessage.syncTurn(summary.encoded).encoded)).session)
+    }
+
+    /// The store finds that the peer lacks so many records; zero proves that both are in sync.
+    mutating func finish(_ session: SyncSession, on id: LinkID, peerLacks count: UInt64) {
+        var outcome = SyncSession.Outcome()
+        (outcome.theyLack, outcome.isInStep) = (count, count == 0)
+        if count > 0 { outcome.reply = SyncTurn([.summary([UInt8](repeating: 1, count: 16), .all)]) }
+        _ = give(.compared(id, session, .outcome(outcome)))
     }
 
     /// Time goes by, and whoever is dialled is that peer, whose link ends at once.

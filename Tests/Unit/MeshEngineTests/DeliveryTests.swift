@@ -102,15 +102,15 @@ import Testing
         #expect(positions(bench.give(.message(id, delivered(0))), to: id) == [1])
     }
 
-    @Test func `are confirmed by a round with a version 1 centre that began after them`() {
+    @Test func `are confirmed by a round with a version 1 centre that began after them`() throws {
         var bench = Bench(own)
-        let (id, _) = bench.link(centre, dialled: true)
+        let (id, _) = bench.link(centre, dialled: false)
+        let earlier = try bench.beginRound(on: id)
         _ = bench.give(.committed([write]))
         #expect(positions(bench.wait(1), to: id).isEmpty)
-        bench.engine.confirmBySync(id, bench.now)
+        bench.finish(earlier, on: id, peerLacks: 0)
         #expect(count(bench) == 1)
-        bench.engine.noteSyncStart(id)
-        bench.engine.confirmBySync(id, bench.now)
+        bench.finish(try bench.beginRound(on: id), on: id, peerLacks: 0)
         #expect(count(bench) == 0)
     }
 

@@ -73,7 +73,9 @@ import Testing
         _ = bench.give(.committed([try mesh.message(own)]))
         var dialled: [Address] = []
         for frontier in 1...17 as ClosedRange<UInt64> {
-            bench.engine.track(theirs.log, to: frontier, from: near, bench.now)
+            var outcome = IngestOutcome()
+            (outcome.frontier, outcome.hasAdvanced, outcome.authorSite) = (frontier, true, "s1")
+            _ = bench.judge(near, theirs, outcome)
             dialled +=
                 wait(&bench, 1, on: near, hearing: .delivered([theirs.log: frontier])).dialled
         }

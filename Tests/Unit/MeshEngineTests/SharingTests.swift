@@ -121,12 +121,10 @@ import Testing
         var outcome = IngestOutcome()
         outcome.hasPurged = true
         _ = bench.judge(id, message, outcome)
-        let summary = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
-        let session = bench.give(.message(id, LinkMessage.syncTurn(summary.encoded).encoded))
-            .session
-        #expect(session?.withoutDescent == (wireVersion < 3 ? [message.scope] : []))
-        let later = bench.now.advanced(by: DescentPauses.length)
-        let paused = bench.engine.links[id]?.descentPauses.scopes(at: later)
-        #expect(paused == [])
+        let session = try bench.beginRound(on: id)
+        #expect(session.withoutDescent == (wireVersion < 3 ? [message.scope] : []))
+        bench.finish(session, on: id, peerLacks: 0)
+        bench.now = bench.now.advanced(by: DescentPauses.length)
+        #expect(try bench.beginRound(on: id).withoutDescent == [])
     }
 }

@@ -127,7 +127,7 @@ import Testing
             let minted = mesh.identity("till", serial: first.ticket.serial).certificate
             #expect(bench.link(minted, dialled: false).1.closed.count == 1)
         }
-        #expect(bench.engine.revoked.count == 1)
+        #expect(bench.engine.roster.revocations.count == 1)
         #expect(bench.engine.membership.members.isEmpty)
     }
 

@@ -28,41 +28,43 @@ package enum CentreReach: Hashable, Sendable {
     }
 }
 
-extension Engine {
+extension CentreReach {
     /// The only place that decides whether the centre is reachable.
-    package func centreReach(now: Instant) -> CentreReach {
-        let centres = self.centres.certificates.values
-            .filter { own.ticket.isCentral || $0.ticket.serves(site: own.ticket.site) }
+    ///
+    /// - Parameter overdue: the linked peers that leave a ping unanswered.
+    init(
+        centres: some Sequence<Certificate>, links: LinkTable, membership: Membership,
+        reports: ReportBook, overdue: Set<NodeID>, now: Instant
+    ) {
+        let own: Ticket = links.own.ticket
+        let centres: [Member] = centres.filter { own.isCentral || $0.ticket.serves(site: own.site) }
             .compactMap { membership.member($0.node) }
-            .filter { $0.state != .left && $0.state != .revoked }.sorted { $0.node < $1.node }
-        let late = overdue(at: now)
+            .filter { !$0.isFormer }.sorted { $0.node < $1.node }
         func responds(_ member: Member) -> Bool {
-            member.state == .alive && !member.isDoubtful && !late.contains(member.node)
+            member.state == .alive && !member.isDoubtful && !overdue.contains(member.node)
+        }
+        // A vouch outlives the link that brought it, and another site's server carries none of this
+        // site's records. So a voucher counts only if it is a neighbour with a working WAN path,
+        // and is linked with this server or still passes on the centre's reports.
+        func relays(to centre: Member) -> [Member] {
+            let isHeard: Bool =
+                reports.all[centre.node]?.isFresh(now: now) == true
+                && links.unordered.contains(where: \.isSameSite)
+            return centre.vouchers.compactMap { membership.member($0) }.filter {
+                $0.site == own.site && $0.presence?.wan != .broken && ($0.isLinked || isHeard)
+            }
         }
         var doubtful: NodeID?
         for centre in centres where centre.state != .away {
-            let isDirect = centre.isLinked || own.ticket.isCentral
-            let witnesses = isDirect ? [centre] : relays(to: centre, now)
-            if responds(centre), witnesses.contains(where: responds) { return .reachable }
+            let witnesses: [Member] =
+                centre.isLinked || own.isCentral ? [centre] : relays(to: centre)
+            if responds(centre), witnesses.contains(where: responds) {
+                self = .reachable
+                return
+            }
             if !witnesses.isEmpty { doubtful = doubtful ?? centre.node }
         }
-        if let doubtful { return .doubtful(doubtful) }
-        let last = centres.max { $0.inStateSince < $1.inStateSince }
-        return last.map { .unreachable($0.node) } ?? .unknown
-    }
-
-    /// The neighbours through which this server reaches a central server.
-    ///
-    /// A vouch outlives the link that brought it, and another site's server carries none of this
-    /// site's records. So a voucher counts only if it is a neighbour with a working WAN path, and
-    /// is linked with this server or still passes on the centre's reports.
-    private func relays(to centre: Member, _ now: Instant) -> [Member] {
-        let home = own.ticket.site
-        let isHeard =
-            reporting.book.all[centre.node]?.isFresh(now: now) == true
-            && links.values.contains { $0.site == home }
-        return centre.vouchers.compactMap { membership.member($0) }.filter {
-            $0.site == home && $0.presence?.wan != .broken && ($0.isLinked || isHeard)
-        }
+        let last: Member? = centres.max { $0.inStateSince < $1.inStateSince }
+        self = doubtful.map(Self.doubtful) ?? last.map { .unreachable($0.node) } ?? .unknown
     }
 }

@@ -6,15 +6,66 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// The state behind the choice of who carries a site's links to other sites.
+/// Decides whether this server needs its own links to other sites, or relies on the gateway.
+///
+/// `Membership` elects the gateway. This type feeds the election with the state of this server's
+/// `Uplink`, and overrides it if `GatewayMonitor` finds that data stalls at the gateway.
 struct GatewayRole {
+    /// Records that are younger are in transit, and a slower gateway is not responsive.
+    private static let transitTime: Duration = .seconds(2)
     private static let noticeInterval: Duration = .seconds(2)
 
-    var uplink: Uplink = Uplink()
-    var monitor: GatewayMonitor = GatewayMonitor()
+    private var uplink: Uplink = Uplink()
+    private var monitor: GatewayMonitor = GatewayMonitor()
     /// The bytes that have arrived of each release that is being downloaded.
-    private(set) var releases: [Digest: UInt64] = [:]
+    private var releases: [Digest: UInt64] = [:]
     private var lastNotice: Instant?
+
+    /// Whether this server also dials the central servers that it has no link to.
+    var isSearching: Bool { monitor.isSearching }
+
+    func isCheckDue(now: Instant) -> Bool { monitor.isDue(now: now) }
+
+    /// Whether this server can do without links to other sites.
+    func isRelieved(
+        links: LinkTable, keepAlive: KeepAlive, membership: Membership, plan: DialPlan, now: Instant
+    ) -> Bool {
+        guard membership.isRelieved, !monitor.isInTrial else { return false }
+        if Self.hasUplink(links, membership, plan: plan),
+            !Self.isResponsive(
+                membership.gateway, links, keepAlive: keepAlive, membership: membership, now: now)
+        {
+            return false
+        }
+        return !(membership.hasPriorityOverGateway && uplink.mayReclaim(now: now))
+    }
+
+    /// Gossips the state of this server's uplink, by which the site elects its gateway.
+    mutating func announce(
+        links: LinkTable, membership: inout Membership, plan: DialPlan, now: Instant
+    ) {
+        let needsLink: Bool =
+            membership.gateway == links.own.node
+            && Self.hasUplinkAddress(home: links.own.ticket.site, membership, plan: plan)
+        let hasLink: Bool = Self.hasUplink(links, membership, plan: plan)
+        membership.declare(
+            wan: uplink.state(hasLink: hasLink, needsLink: needsLink, now: now), now: now)
+    }
+
+    // MARK: Evidence
+
+    mutating func storeFailed(now: Instant) { uplink.storeFailed(now: now) }
+
+    mutating func ingestSubmitted() { uplink.ingestSubmitted() }
+
+    mutating func ingestCompleted(in scope: Scope, isNews: Bool, now: Instant) {
+        uplink.ingestCompleted()
+        if isNews { monitor.progressed(.download(scope), now: now) }
+    }
+
+    mutating func centreConfirmed(_ logs: [LogName], now: Instant) {
+        for log in logs { monitor.progressed(.upload(log), now: now) }
+    }
 
     /// The gateway fetches one release after another, so the progress of any counts for all.
     mutating func downloading(_ current: [Digest: UInt64], now: Instant) {
@@ -24,173 +75,139 @@ struct GatewayRole {
         releases = current
     }
 
-    /// Whether to tell the neighbours now that the WAN link is saturated.
-    mutating func isNoticeDue(now: Instant) -> Bool {
-        if let lastNotice, now.since(lastNotice) < Self.noticeInterval { return false }
+    /// Records that a backlog is moving to or from the centre, and tells the neighbours with an
+    /// empty confirmation, so that they do not mistake the delay for a stall.
+    mutating func uplinkSaturated(links: LinkTable, now: Instant, _ out: inout Output) {
+        monitor.saturated(now: now)
+        if let lastNotice, now.since(lastNotice) < Self.noticeInterval { return }
         lastNotice = now
-        return true
-    }
-}
-
-/// Gives `Uplink` and `GatewayMonitor` their inputs, and applies their decisions.
-extension Engine {
-    /// Records that are younger are in transit, and a slower gateway is not responsive.
-    private static let transitTime: Duration = .seconds(2)
-
-    /// Announces this server's uplink, checks the gateway, and closes links that it makes needless.
-    mutating func steer(_ now: Instant) {
-        if gateway.monitor.isDue(now: now) { checkGateway(now) }
-        announceUplink(now)
-        keepOnePartition()
-        guard isRelieved(now) else { return }
-        let home: String = own.ticket.site
-        for id in links.filter({ $0.value.site != home }).keys.sorted() { close(id, .otherGateway) }
-    }
-
-    mutating func announceUplink(_ now: Instant) {
-        let needsLink: Bool = membership.gateway == own.node && hasUplinkAddress
-        let state = gateway.uplink.state(hasLink: hasUplink, needsLink: needsLink, now: now)
-        membership.declare(wan: state, now: now)
-    }
-
-    /// Whether this server neither dials other sites nor keeps links to them.
-    func isRelieved(_ now: Instant) -> Bool {
-        guard membership.isRelieved, !gateway.monitor.isInTrial else { return false }
-        if hasUplink, !isResponsive(membership.gateway, now) { return false }
-        if membership.hasPriorityOverGateway, gateway.uplink.mayReclaim(now: now) { return false }
-        // If the whole site loses power, only the centre can return a sealed server's key.
-        return keeping.own == nil || keeping.isWithCentre
-    }
-
-    /// A link that is about to be closed is not worth a round of anti-entropy.
-    func mayCompare(_ id: LinkID, _ now: Instant) -> Bool {
-        links[id]?.site == own.ticket.site || !isRelieved(now)
-    }
-
-    /// Bytes have moved on a link. If they belong to a backlog on the way to or from the centre,
-    /// the neighbours are told with an empty confirmation.
-    mutating func noteTransfer(on id: LinkID, _ now: Instant) {
-        guard !own.ticket.isCentral, let link = links[id], link.peer.certificate.ticket.isCentral,
-            link.credit.recordsInFlight > 0 || link.isSyncing || reporting.isBehindCentre
-        else { return }
-        gateway.monitor.saturated(now: now)
-        guard gateway.isNoticeDue(now: now) else { return }
-        for (other, link) in links.sorted(by: { $0.key < $1.key })
-        where link.site == own.ticket.site && link.peer.wireVersion >= 2 {
-            send(other, .delivered([:]))
+        for link in links.sorted(where: { $0.isSameSite && $0.peer.wireVersion >= 2 }) {
+            out.send(.delivered([:]), to: link.id)
         }
     }
 
-    // MARK: This server's uplink
-
-    /// Whether only a central server counts as the far end. Another site on the same LAN does
-    /// not carry this site's records.
-    private var needsCentre: Bool {
-        !own.ticket.isCentral
-            && dials.known.contains { $0.node.flatMap(membership.member)?.isCentral == true }
+    mutating func receiveSaturationNotice(from neighbour: NodeID, now: Instant) {
+        if monitor.bypassed[neighbour] == nil { monitor.saturated(now: now) }
     }
 
-    private var hasUplink: Bool {
-        let home: String = own.ticket.site
-        guard links.values.contains(where: { $0.site != home }) else { return false }
-        return own.ticket.isCentral
-            || links.values.contains { $0.site != home && $0.peer.certificate.ticket.isCentral }
-            || !(needsCentre || hasUnreachedSeed)
-    }
+    // MARK: Checking the gateway
 
-    private var hasUnreachedSeed: Bool {
-        dials.known.contains {
-            $0.node == nil && $0.rung == .seed && $0.lastFailure?.cause != .ownAddress
+    /// What this server expects from the WAN, apart from releases.
+    struct Expectations {
+        private(set) var demands: Set<Demand>
+        let centreCount: Int
+
+        /// - Parameters:
+        ///   - centres: the central servers that serve this site.
+        ///   - ledger: nil if no confirmations can reach this server.
+        init(
+            centres: [Certificate], reports: ReportGossip, lag: LagWatch, ledger: DeliveryLedger?,
+            now: Instant
+        ) {
+            centreCount = centres.count
+            demands = Set(lag.missing.keys.map(Demand.download))
+            if reports.areStale(centres, now: now) { demands.insert(.centreReport) }
+            // No other route helps if the centre cannot write, and trials would give it a link from
+            // every server of the fleet.
+            guard let ledger, !reports.areUnwritable(centres, now: now) else { return }
+            demands.formUnion(ledger.logs(waiting: transitTime, now: now).map(Demand.upload))
         }
     }
 
-    private var hasUplinkAddress: Bool {
-        let home: String = own.ticket.site
-        return dials.known.contains { $0.node.flatMap(membership.site) ?? home != home }
-            || hasUnreachedSeed
-    }
-
-    // MARK: The gateway
-
-    private mutating func checkGateway(_ now: Instant) {
-        if reporting.host.diskCondition != .working { gateway.uplink.storeFailed(now: now) }
+    /// Bypasses a gateway at which data stalls, and restores one that has recovered.
+    mutating func check(
+        _ expected: Expectations, links: LinkTable, keepAlive: KeepAlive,
+        membership: inout Membership, plan: DialPlan, reports: ReportBook, names: NameHolders,
+        now: Instant, _ out: inout Output
+    ) {
         // The centre's queue is long whenever many sites catch up at once.
-        if !own.ticket.isCentral { gateway.uplink.checkIngestDelay(now: now) }
-        let members: Membership = membership
-        let isWorking: Bool = gateway.uplink.isStoreWorking(now: now)
-        gateway.monitor.cancelTrial { !isWorking || !members.claimsUplink($0) }
+        if !links.own.ticket.isCentral { uplink.checkIngestDelay(now: now) }
+        let isWorking: Bool = uplink.isStoreWorking(now: now)
+        monitor.cancelTrial { !isWorking || !membership.claimsUplink($0) }
+        func isResponsive(_ node: NodeID) -> Bool {
+            Self.isResponsive(node, links, keepAlive: keepAlive, membership: membership, now: now)
+        }
 
+        let hasUplink: Bool = Self.hasUplink(links, membership, plan: plan)
         var observation = GatewayMonitor.Observation(hasUplink: hasUplink)
         // A server whose own store fails receives nothing, whatever the gateway does.
         if isWorking, membership.isRelieved { observation.gateway = membership.gateway }
         observation.hasOtherCentre =
-            isWorking && hasUplink && !membership.isRelieved && servingCentres.count > 1
-        if observation.gateway != nil || observation.hasOtherCentre || gateway.monitor.isActive {
-            observation.demands = demands(through: observation.gateway, now)
-            observation.isIndirect = membership.isWide && link(to: membership.gateway) == nil
+            isWorking && hasUplink && !membership.isRelieved && expected.centreCount > 1
+        if observation.gateway != nil || observation.hasOtherCentre || monitor.isActive {
+            observation.demands = expected.demands.union(releases.keys.map(Demand.release))
+            if observation.gateway.map(isResponsive) == false { observation.demands.insert(.route) }
+            observation.isIndirect = membership.isWide && links.link(to: membership.gateway) == nil
         }
         var evidence: [NodeID: GatewayMonitor.Evidence] = [:]
-        for node in gateway.monitor.bypassed.keys { evidence[node] = self.evidence(of: node, now) }
-        for event in gateway.monitor.step(observation, evidence: evidence, now: now) {
-            emit(.note(notice(of: event), nil))
+        for node in monitor.bypassed.keys {
+            evidence[node] = Self.evidence(
+                state: membership.member(node)?.state, isResponsive: isResponsive(node),
+                report: reports.all[node], now: now)
         }
-        membership.bypass(Set(gateway.monitor.bypassed.keys))
-    }
-
-    private func demands(through neighbour: NodeID?, _ now: Instant) -> Set<Demand> {
-        var demands: Set<Demand> = Set(gateway.releases.keys.map(Demand.release))
-        if let neighbour, !isResponsive(neighbour, now) { demands.insert(.route) }
-        if receivesConfirmations, !isCentreUnwritable(now) {
-            let logs: [LogName] = reporting.ledger.logs(waiting: Self.transitTime, now: now)
-            demands.formUnion(logs.map(Demand.upload))
+        for event in monitor.step(observation, evidence: evidence, now: now) {
+            out.emit(.note(Self.notice(of: event, names: names), nil))
         }
-        demands.formUnion(reporting.lag.missing.keys.map(Demand.download))
-        let reports = servingCentres.compactMap { reporting.book.all[$0.node] }
-        if !reports.isEmpty, !reports.contains(where: { $0.isFresh(now: now) }) {
-            demands.insert(.centreReport)
+        membership.bypass(Set(monitor.bypassed.keys))
+    }
+
+    private static func isResponsive(
+        _ node: NodeID, _ links: LinkTable, keepAlive: KeepAlive, membership: Membership,
+        now: Instant
+    ) -> Bool {
+        guard links.own.ticket.isCentral || !membership.isCentreSilent(at: node) else {
+            return false
         }
-        return demands
-    }
-
-    private var servingCentres: [Certificate] {
-        own.ticket.isCentral ? [] : centres.serving(own.ticket.site)
-    }
-
-    /// Whether every central server says that it stores nothing. No other route would help then,
-    /// and a trial would give the centre a link from every server of the fleet.
-    private func isCentreUnwritable(_ now: Instant) -> Bool {
-        let entries: [ReportBook.Entry?] = servingCentres.map { reporting.book.all[$0.node] }
-        return !entries.isEmpty
-            && entries.allSatisfy { entry in
-                guard let entry, entry.isFresh(now: now) else { return false }
-                return entry.report.content.troubles.contains(where: \.stopsWrites)
-            }
-    }
-
-    private func isResponsive(_ node: NodeID, _ now: Instant) -> Bool {
-        guard own.ticket.isCentral || !membership.isCentreSilent(at: node) else { return false }
-        guard let liveness = link(to: node).flatMap({ links[$0]?.liveness }) else {
-            return membership.isWide && links.values.contains { $0.site == own.ticket.site }
+        guard let id = links.link(to: node)?.id else {
+            return membership.isWide && links.unordered.contains(where: \.isSameSite)
         }
-        return !liveness.isOverdue(tuning, now: now)
-            && liveness.roundTrip ?? .zero < Self.transitTime
+        return !keepAlive.isOverdue(id, now: now) && keepAlive[id]?.roundTrip ?? .zero < transitTime
     }
 
-    private func evidence(of node: NodeID, _ now: Instant) -> GatewayMonitor.Evidence {
-        let state: Member.State? = membership.member(node)?.state
+    private static func evidence(
+        state: Member.State?, isResponsive: Bool, report: ReportBook.Entry?, now: Instant
+    ) -> GatewayMonitor.Evidence {
         guard state == .alive || state == .suspect else { return .absent }
-        guard isResponsive(node, now) else { return .unresponsive }
-        guard let entry = reporting.book.all[node], entry.isFresh(now: now), entry.lacked == 0
-        else { return .responsive }
-        return .inSync(entry.said)
+        guard isResponsive else { return .unresponsive }
+        guard let report, report.isFresh(now: now), report.lacked == 0 else { return .responsive }
+        return .inSync(report.said)
     }
 
-    private func notice(of event: GatewayMonitor.Event) -> Notice {
+    private static func notice(of event: GatewayMonitor.Event, names: NameHolders) -> Notice {
         func name(_ node: NodeID) -> String { names.name(of: node) ?? node.description }
         switch event {
         case .bypassed(let node, let demand):
             return .gatewayBypassed(name: name(node), reason: demand.description)
         case .restored(let node): return .gatewayRestored(name: name(node))
         }
+    }
+
+    // MARK: This server's uplink
+
+    /// If a central server is or may be known, only a link to one counts. Another site on the same
+    /// LAN does not carry this site's records.
+    private static func hasUplink(
+        _ links: LinkTable, _ membership: Membership, plan: DialPlan
+    ) -> Bool {
+        guard links.unordered.contains(where: { !$0.isSameSite }) else { return false }
+        return links.own.ticket.isCentral
+            || links.unordered.contains { !$0.isSameSite && $0.isCentral }
+            || !plan.known.contains {
+                $0.isUnreachedSeed || $0.node.flatMap(membership.member)?.isCentral == true
+            }
+    }
+
+    private static func hasUplinkAddress(
+        home: String, _ membership: Membership, plan: DialPlan
+    ) -> Bool {
+        plan.known.contains {
+            $0.isUnreachedSeed || $0.node.flatMap(membership.site) ?? home != home
+        }
+    }
+}
+
+extension DialPlan.Target {
+    fileprivate var isUnreachedSeed: Bool {
+        node == nil && rung == .seed && lastFailure?.cause != .ownAddress
     }
 }

@@ -3,67 +3,98 @@
 internal import MeshCore
 internal import MeshLink
 internal import MeshMembership
-internal import MeshTrust
 
-/// Links that stay: a ping where a peer is silent, an end where it stays so.
-extension Engine {
-    /// Closes a connection that is no link of this node, and says why: nothing is left of it that
-    /// could say so when it ends.
-    mutating func turnAway(_ id: LinkID, _ card: Certificate, reason: CloseReason) {
-        emit(.note(.linkEnded(with: card, reason), id))
-        emit(.close(id, reason: reason))
+/// Pings idle links, closes silent ones, and measures each peer's round trip and clock offset.
+struct KeepAlive {
+    private let tuning: EngineTuning
+    private let learnedMax: Int
+    private var states: [LinkID: (liveness: Liveness, isSameSite: Bool)] = [:]
+    /// What earlier metered links have shown about the NAT timeout on the path to a peer.
+    private var learned: [NodeID: KeepAliveInterval] = [:]
+
+    init(limits: EngineLimits, tuning: EngineTuning) {
+        self.tuning = tuning
+        learnedMax = limits.links
     }
 
-    /// The end that asked for metering adapts the ping interval, starting from what it has learnt.
-    mutating func resumeKeepAlive(_ id: LinkID) {
-        guard let link = links[id], link.isMetered, link.origin.isMetered else { return }
-        let initial = KeepAliveInterval(longest: tuning.meteredPingInterval)
-        links[id]?.liveness.keepAlive = keepAlives[link.node] ?? initial
+    subscript(id: LinkID) -> Liveness? { states[id]?.liveness }
+
+    mutating func add(_ link: Link, now: Instant) {
+        var liveness = Liveness(estimate: link.origin.roundTrip, now: now)
+        liveness.isMetered = link.isMetered
+        // Only the end that asked for metering adapts the ping interval.
+        if link.isMetered {
+            liveness.keepAlive =
+                learned[link.node] ?? KeepAliveInterval(longest: tuning.meteredPingInterval)
+        }
+        states[link.id] = (liveness, link.isSameSite)
     }
 
-    mutating func learnKeepAlive(from link: LinkState, _ reason: CloseReason, now: Instant) {
-        guard let before = link.liveness.keepAlive else { return }
-        var after = before
-        if reason.isLoss { after.lost(idle: now.since(link.liveness.lastHeard)) }
-        if keepAlives[link.node] == nil, keepAlives.count >= limits.links { keepAlives = [:] }
-        keepAlives[link.node] = after
+    mutating func remove(_ id: LinkID) { states[id] = nil }
+
+    /// Remembers the ping interval for the next link, shortened if this one was lost while idle.
+    mutating func linkDown(_ link: Link, reason: CloseReason, now: Instant, _ out: inout Output) {
+        guard let liveness = self[link.id], let before = liveness.keepAlive else { return }
+        var after: KeepAliveInterval = before
+        if reason.isLoss { after.lost(idle: now.since(liveness.lastHeard)) }
+        if learned[link.node] == nil, learned.count >= learnedMax { learned = [:] }
+        learned[link.node] = after
         if after.current < before.current {
-            emit(.note(.keepAliveShortened(to: after.current), nil))
+            out.emit(.note(.keepAliveShortened(to: after.current), nil))
         }
     }
 
-    func isDue(_ id: LinkID, _ now: Instant) -> Bool {
-        guard let link = links[id] else { return false }
-        return link.isDue(isNear: link.site == own.ticket.site, tuning, now: now)
+    mutating func meter(_ link: Link) { states[link.id]?.liveness.isMetered = link.isMultiplexed }
+
+    mutating func receivedMessage(on id: LinkID, now: Instant) {
+        states[id]?.liveness.heard(now: now)
     }
 
-    /// Moving bytes prove that the peer is alive, and explain why a comparison is waiting.
-    mutating func progressed(_ id: LinkID, _ now: Instant) {
-        links[id]?.liveness.progressed(now: now)
-        links[id]?.asking?.progressed(now: now)
-        if let node = links[id]?.node { membership.heard(node, now: now) }
+    mutating func receivedBytes(on id: LinkID, now: Instant) {
+        states[id]?.liveness.progressed(now: now)
     }
 
-    mutating func receive(_ id: LinkID, pong number: UInt64, _ now: Instant) {
-        let isMultiplexed = links[id]?.isMultiplexed == true
-        if isMultiplexed, number == LinkMessage.orderedPing { return noteLosersShown(id, now) }
-        if links[id]?.liveness.pong(number, now: now) == false { counters.add(.pongUnasked) }
-        if !isMultiplexed { noteLosersShown(id, now) }
+    mutating func sent(_ message: LinkMessage, on id: LinkID) { states[id]?.liveness.sent(message) }
+
+    mutating func receive(pong number: UInt64, on id: LinkID, now: Instant, _ out: inout Output) {
+        if states[id]?.liveness.pong(number, now: now) == false { out.count(.pongUnasked) }
     }
 
-    mutating func keepAlive(_ id: LinkID, _ now: Instant) {
-        guard let link = links[id] else { return }
-        let isNear = link.site == own.ticket.site
-        if let reason = link.liveness.verdict(isNear: isNear, tuning, now: now) {
-            return close(id, reason)
+    /// Both clocks are in milliseconds since 1970.
+    mutating func receive(clock theirs: UInt64, ours: UInt64?, on id: LinkID) {
+        if let ours { states[id]?.liveness.clock(theirs, ours: ours) }
+    }
+
+    /// Discards a peer's clock offset, and measures it again.
+    mutating func remeasureClock(on id: LinkID, now: Instant) {
+        states[id]?.liveness.forgetClock()
+        expedite(id, now: now)
+    }
+
+    /// Makes the next ping due at once.
+    mutating func expedite(_ id: LinkID, now: Instant) { states[id]?.liveness.hurry(now: now) }
+
+    func isDue(_ id: LinkID, now: Instant) -> Bool {
+        states[id].map { $0.liveness.isDue(isNear: $0.isSameSite, tuning, now: now) } ?? false
+    }
+
+    /// Whether the peer leaves a ping unanswered.
+    func isOverdue(_ id: LinkID, now: Instant) -> Bool {
+        self[id]?.isOverdue(tuning, now: now) ?? false
+    }
+
+    /// Closes the link if it is dead, and otherwise tells the failure detector how it responds.
+    ///
+    /// - Returns: the number of the ping to send, if one is due.
+    mutating func check(
+        _ link: Link, membership: inout Membership, entropy: inout SeededGenerator, now: Instant,
+        _ out: inout Output
+    ) -> UInt64? {
+        if let reason = self[link.id]?.verdict(isNear: link.isSameSite, tuning, now: now) {
+            out.close(link, reason)
+            return nil
         }
-        membership.note(
-            link.node, isSilent: link.liveness.isOverdue(tuning, now: now), now: now)
-        if let number = links[id]?.liveness.ping(isNear: isNear, tuning, &entropy, now: now) {
-            if link.isMultiplexed, link.losers.isSent { send(id, .ping(LinkMessage.orderedPing)) }
-            links[id]?.losers.pinged()
-            send(id, .ping(number))
-            offerLosers(id, now)
-        }
+        membership.note(link.node, isSilent: isOverdue(link.id, now: now), now: now)
+        return states[link.id]?.liveness.ping(isNear: link.isSameSite, tuning, &entropy, now: now)
     }
 }

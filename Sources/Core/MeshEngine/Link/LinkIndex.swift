@@ -11,8 +11,6 @@ struct LinkIndex {
     private var fleetWide: Set<LinkID> = []
     /// A node has one link: a second replaces the first or is refused.
     private var byNode: [NodeID: LinkID] = [:]
-    /// Includes every link that has parked messages.
-    var parking: Set<LinkID> = []
 
     mutating func add(_ id: LinkID, to peer: Certificate) {
         byNode[peer.node] = id
@@ -23,7 +21,6 @@ struct LinkIndex {
     mutating func remove(_ id: LinkID, to peer: Certificate) {
         if byNode[peer.node] == id { byNode[peer.node] = nil }
         fleetWide.remove(id)
-        parking.remove(id)
         for site in Self.sites(of: peer) ?? [] {
             bySite[site]?.remove(id)
             if bySite[site]?.isEmpty == true { bySite[site] = nil }

@@ -14,11 +14,3 @@ struct Strikes {
         return at.count
     }
 }
-
-extension Engine {
-    /// Three messages in a minute that break their own signatures close a link.
-    mutating func strike(_ id: LinkID, _ forgery: CloseReason.Forgery, now: Instant) {
-        guard let count = links[id]?.strikes.add(now: now) else { return }
-        if count >= limits.strikes { close(id, .strikes(forgery)) }
-    }
-}

@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
-internal import MeshLink
-internal import MeshMembership
-internal import MeshTrust
+internal import MeshCore
 
 /// What this host's clock shows, and whether its peers say that it is wrong.
 ///
@@ -66,73 +63,5 @@ struct HostClock {
         guard change > .seconds(1) || change < .seconds(-1) else { return nil }
         correction = wanted
         return wanted
-    }
-}
-
-extension Engine {
-    /// How far the right time is ahead of this host's clock; nil unless that clock is wrong.
-    package var clockError: Duration? { clock.verdict.error }
-
-    /// Nil before the first tick.
-    package func clockReading(now: Instant) -> ClockReading? {
-        clock.wall(now: now).map {
-            ClockReading(wall: $0, at: now, standing: clock.verdict.standing)
-        }
-    }
-
-    /// Compares clocks with every peer again if this host's has been set.
-    mutating func look(atClock wall: UInt64, _ now: Instant) {
-        guard clock.shows(wall, now: now) else { return }
-        for id in links.keys.sorted() {
-            links[id]?.liveness.forgetClock()
-            links[id]?.liveness.hurry(now: now)
-            sendClock(to: id, now)
-        }
-    }
-
-    /// Weighs the peers' clocks, and passes a new result on to the servers that rely on this one.
-    mutating func judgeClock(_ now: Instant) {
-        let witnesses = links.values.compactMap { witness($0) }
-        if let correction = clock.judge(witnesses.map(\.offset)) {
-            emit(.correctClock(by: correction))
-        }
-        let (isCentral, ownNode) = (own.ticket.isCentral, own.node)
-        let waited = now.since(clock.steadySince ?? now)
-        let isAlone = waited >= .seconds(1) && membership.byNode.keys.allSatisfy { $0 == ownNode }
-        let isAnswered = links.isEmpty ? isAlone : witnesses.count == links.count
-        let before = clock.servedOffset
-        clock.verdict.update(
-            witnesses, isCentral: isCentral,
-            isComplete: waited >= HostClock.checkTimeout || (isCentral && isAnswered))
-        clock.isTimeSource =
-            isCentral || clock.verdict.source == .central
-            || links.values.contains { $0.peer.certificate.ticket.isCentral }
-        guard let after = clock.servedOffset,
-            before.map({ HostClock.agrees((after - $0) * 4) }) != true
-        else { return }
-        for id in links.keys.sorted() { sendClock(to: id, now) }
-    }
-
-    /// A central server gets the raw clock, so that it can name a wrong one. Any other peer gets
-    /// the corrected time, so that a gateway's wrong clock does not spread through its site.
-    mutating func sendClock(to id: LinkID, _ now: Instant) {
-        guard let wall = clock.wall(now: now), let link = links[id],
-            let offset = link.peer.certificate.ticket.isCentral ? .zero : clock.servedOffset
-        else { return }
-        let corrected = Int64(clamping: wall) &+ offset.nanoseconds / 1_000_000
-        send(id, .clock(UInt64(clamping: corrected)))
-    }
-
-    private func witness(_ link: LinkState) -> ClockVerdict.Witness? {
-        guard let offset = link.liveness.clockOffset else { return nil }
-        var rank = ClockVerdict.Witness.Rank.other
-        if link.peer.certificate.ticket.isCentral {
-            rank = .central
-        } else if link.site == own.ticket.site,
-            membership.member(link.node)?.presence?.wan == .linked
-        {
-            rank = .relay
-        }
-        return ClockVerdict.Witness(offset: offset, site: link.site, rank: rank)
     }
 }

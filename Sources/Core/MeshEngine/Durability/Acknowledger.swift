@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Collects the replica acknowledgements that this server's writes wait for.
+///
+/// A request is a `WantMessage`, and an acknowledgement is a signed `Holding`. `ReplicaWitness` is
+/// the other end. The article `Acknowledgements` has the rules.
+struct Acknowledger {
+    private var writes: Acknowledgements
+    /// This server's logs whose end the store is looking up.
+    private var measuring: Set<LogName> = []
+
+    init(own: Certificate, mesh: MeshID) {
+        writes = Acknowledgements(own: own.node, isCentral: own.ticket.isCentral, mesh: mesh)
+    }
+
+    mutating func committed(_ message: CommitsMessage) {
+        for commit in message.commits { writes.wrote(commit.header) }
+    }
+
+    /// A peer that links again may have another disk, so its acknowledgements are void.
+    mutating func linkUp(_ node: NodeID) { writes.forget(node) }
+
+    /// Makes a write wait. If too many are waiting, it is answered with what it has reached.
+    mutating func wait(
+        for want: Acknowledgements.Want, links: LinkTable, now: Instant, _ out: inout Output
+    ) {
+        if let effects = writes.want(want, now: now) { return perform(effects, links: links, &out) }
+        out.count(.ackOverLimit)
+        let reached = writes.reached(want.log, want.through, level: want.level)
+        out.emit(.acknowledged(want.number, reached))
+    }
+
+    mutating func tick(links: LinkTable, now: Instant, _ out: inout Output) {
+        perform(writes.tick(now: now), links: links, &out)
+    }
+
+    mutating func measured(_ log: LogName, end: HeldRun?) {
+        measuring.remove(log)
+        if let end { writes.ends(log, at: end.through, with: end.commit) }
+    }
+
+    /// Takes an acknowledgement of one of this server's logs.
+    mutating func receive(
+        _ holding: Holding, on link: Link, isHolderRevoked: Bool, links: LinkTable,
+        membership: Membership, credentials: inout CredentialExchange, _ out: inout Output
+    ) throws(PeerFault) {
+        if writes.knows(holding) { return }
+        guard writes.isWaiting(holding.log), !isHolderRevoked else {
+            return out.count(.holdingUnasked)
+        }
+        // The link authenticates its peer. Only a relayed acknowledgement needs a signature check.
+        var standing = Acknowledgements.Standing(isNear: link.isSameSite, isCentral: link.isCentral)
+        if link.node != holding.holder {
+            guard let member = membership.member(holding.holder) else {
+                out.count(.holdingUnknown)
+                return credentials.requestCertificate(of: holding.holder, on: link.id, &out)
+            }
+            guard member.state != .revoked else { return out.count(.holdingUnknown) }
+            try holding.verify(in: membership.identity.mesh, &out)
+            standing = Acknowledgements.Standing(
+                isNear: member.site == links.own.ticket.site, isCentral: member.isCentral)
+        }
+        let (verdict, effects) = writes.hear(holding, from: standing)
+        if verdict == .otherCommit { out.count(.holdingOther) }
+        perform(effects, links: links, &out)
+    }
+
+    private mutating func perform(
+        _ effects: [Acknowledgements.Effect], links: LinkTable, _ out: inout Output
+    ) {
+        for effect in effects {
+            switch effect {
+            case .ask(let log, let through, let level):
+                request(log, through: through, level: level, links: links, &out)
+            case .measure(let log):
+                if measuring.insert(log).inserted { out.emit(.measure(nil, log, 0)) }
+            case .answer(let number, let reached):
+                out.count(reached.isMet ? .ackMet : .ackLate)
+                out.emit(.acknowledged(number, reached))
+            }
+        }
+    }
+
+    private func request(
+        _ log: LogName, through: UInt64, level: AckLevel, links: LinkTable, _ out: inout Output
+    ) {
+        let replicas: [Link] = links.sorted { $0.peer.replicates(log.scope) }
+        var targets: [Link] = replicas.filter(\.isSameSite)
+        var want = WantMessage(log, through: through, .receiver)
+        switch level {
+        case .local: return
+        case .site: break
+        case .central where replicas.contains(where: \.isCentral):
+            targets = replicas.filter(\.isCentral)
+        // The neighbour that is the gateway relays the request.
+        case .central: want = WantMessage(log, through: through, .centre)
+        }
+        for link in targets { out.send(.want(want.encoded), to: link.id) }
+    }
+}
+
+extension Holding {
+    func verify(in mesh: MeshID, _ out: inout Output) throws(PeerFault) {
+        if isAuthentic(in: mesh) { return }
+        out.count(.holdingForged)
+        throw .forgery(.holdings)
+    }
+}

@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Decides when to ask for delivery confirmations, and about which logs.
+struct DeliveryPolling {
+    private static let promptInterval = Duration.seconds(1)
+    private static let slowInterval = Duration.seconds(5)
+    /// How long after a write confirmations are requested at `promptInterval`.
+    private static let promptPeriod = Duration.seconds(10)
+    /// After this long without a confirmation, an anti-entropy round checks for the records.
+    private static let syncDelay = Duration.seconds(4)
+
+    var lastWrite: Instant?
+    private var lastPoll: Instant?
+    private var polls = 0
+    private var syncedFor: Instant?
+
+    mutating func isDue(now: Instant) -> Bool {
+        let isPrompt = lastWrite.map { now.since($0) < Self.promptPeriod } ?? false
+        let interval = isPrompt ? Self.promptInterval : Self.slowInterval
+        if let lastPoll, now.since(lastPoll) < interval { return false }
+        lastPoll = now
+        polls += 1
+        return true
+    }
+
+    /// At most `limit` of `logs`; successive polls cover all of them.
+    func page(of logs: [LogName], limit: Int) -> [LogName] {
+        let pages = max(1, (logs.count + limit - 1) / limit)
+        return Array(logs.dropFirst(polls % pages * limit).prefix(limit))
+    }
+
+    /// True once for each oldest record, so a centre that refuses records is not asked in a loop.
+    mutating func needsSync(oldest: Instant, now: Instant) -> Bool {
+        guard now.since(oldest) >= Self.syncDelay, syncedFor != oldest else { return false }
+        syncedFor = oldest
+        return true
+    }
+}
+
+/// Learns how much of this site's logs the centre holds. The protocol is in `ServerReports`.
+struct DeliveryTracker {
+    /// Keeps a poll across a WAN link to about a kilobyte.
+    private static let logsPerWANPoll: Int = 16
+
+    private(set) var ledger: DeliveryLedger = DeliveryLedger()
+    private var polling: DeliveryPolling = DeliveryPolling()
+    /// The ends of the unconfirmed logs when the current rounds with a central server began.
+    private var frontiersAtRound: [LinkID: [LogName: UInt64]] = [:]
+
+    /// False at the centre, and behind a gateway of wire version 1, which passes on none.
+    static func receivesConfirmations(
+        links: LinkTable, gateway: NodeID, reports: ReportBook
+    ) -> Bool {
+        guard !links.own.ticket.isCentral else { return false }
+        if links.unordered.contains(where: \.isCentral) { return true }
+        if let link = links.link(to: gateway) { return link.peer.wireVersion != 1 }
+        return reports.all[gateway].map { $0.report.content.wireVersion != nil } ?? true
+    }
+
+    mutating func remove(_ id: LinkID) { frontiersAtRound[id] = nil }
+
+    mutating func restore(_ logs: [StoredDelivery], now: Instant) {
+        for log in logs { ledger.restore(log, now: now) }
+    }
+
+    mutating func takeUnsaved() -> [LogName: UInt64] { ledger.takeUnsaved() }
+
+    /// Records that a log of this site has grown here.
+    mutating func extend(
+        _ log: LogName, to frontier: UInt64, isFromCentre: Bool = false, own: Certificate,
+        now: Instant
+    ) {
+        guard !own.ticket.isCentral, !log.scope.isOfMesh, !log.author.life.isSeal else { return }
+        ledger.extend(log, to: frontier, now: now)
+        polling.lastWrite = now
+        if isFromCentre { _ = ledger.confirm(log, through: frontier) }
+    }
+
+    mutating func stored(
+        _ log: LogName, _ outcome: IngestOutcome, from id: LinkID, links: LinkTable, now: Instant
+    ) {
+        guard outcome.authorSite == links.own.ticket.site else { return }
+        if outcome.hasAdvanced {
+            let isFromCentre: Bool = links[id]?.isCentral == true
+            extend(log, to: outcome.frontier, isFromCentre: isFromCentre, own: links.own, now: now)
+        }
+        if outcome.isFork, outcome.refusal == nil { ledger.truncate(log, to: outcome.frontier) }
+    }
+
+    // MARK: Polling
+
+    /// Asks the neighbours and the centre about the unconfirmed logs, and requests an anti-entropy
+    /// round with the centre if a confirmation is overdue. Revoked authors' logs are given up.
+    mutating func poll(
+        links: LinkTable, gateway: NodeID, isRevoked: (NodeID) -> Bool,
+        replicator: inout Replicator, keepAlive: inout KeepAlive, now: Instant, _ out: inout Output
+    ) {
+        guard !ledger.isEmpty, polling.isDue(now: now) else { return }
+        ledger.abandon(where: isRevoked)
+        guard let oldest = ledger.oldest else { return }
+        let logs: [LogName] = ledger.frontiers.keys.sorted()
+        for link in links.sorted(where: { $0.isSameSite || $0.isCentral }) {
+            if link.isCentral || link.node == gateway {
+                replicator.send(withdrawn: withdrawnTails(for: link, links: links), to: link, &out)
+            }
+            let limit: Int = link.isSameSite ? LinkMessage.deliveredMax : Self.logsPerWANPoll
+            sendPositions(of: polling.page(of: logs, limit: limit), to: link, links: links, &out)
+        }
+        let centres: [Link] = links.sorted(where: \.isCentral)
+        guard !centres.isEmpty, polling.needsSync(oldest: oldest, now: now) else { return }
+        for link in centres {
+            replicator.requestRound(link.id)
+            // An idle metered link would otherwise notice its own death only at the next ping.
+            keepAlive.expedite(link.id, now: now)
+        }
+    }
+
+    /// The unconfirmed records of groups that this site has left.
+    private func withdrawnTails(for link: Link, links: LinkTable) -> [LogTail] {
+        let wasShared = links.everShared(on: link)
+        return ledger.frontiers.sorted { $0.key < $1.key }
+            .filter { links.fleet.withdraws($0.key.scope, from: links.own.ticket) }
+            .filter { wasShared($0.key.scope) }
+            .map { LogTail(log: $0.key, after: ledger.confirmed[$0.key] ?? 0, through: $0.value) }
+    }
+
+    // MARK: Confirmations
+
+    /// Adopts the positions that are ahead of ours, and answers those that are behind.
+    ///
+    /// - Parameter seen: how far this server has each log, from which a central server answers.
+    /// - Returns: the logs of which more is confirmed.
+    mutating func receive(
+        _ positions: [LogName: UInt64], on link: Link, seen: HeardLogs, links: LinkTable,
+        isLargeSite: Bool, _ out: inout Output
+    ) -> [LogName] {
+        let wasShared = links.everShared(on: link)
+        let positions = positions.filter {
+            link.certificate.allows(.read, $0.key.scope) || wasShared($0.key.scope)
+        }
+        if links.own.ticket.isCentral {
+            var newer: [LogName: UInt64] = [:]
+            for (log, theirs) in positions where seen.frontier(of: log) > theirs {
+                newer[log] = seen.frontier(of: log)
+            }
+            if !newer.isEmpty { out.send(.delivered(newer), to: link.id) }
+            return []
+        }
+        guard link.isCentral || link.isSameSite else { return [] }
+        // In a small site the gateway reaches every server itself.
+        let isRelayed: Bool = link.isCentral || isLargeSite
+        let news = confirm(positions, from: link.id, isRelayed: isRelayed, links: links, &out)
+        if !link.isCentral {
+            let behind = positions.filter { ledger.confirmed[$0.key] ?? 0 > $0.value }
+            sendPositions(of: behind.map(\.key), to: link, links: links, &out)
+        }
+        return news
+    }
+
+    /// If this round or a later one ends in sync, the centre holds what is here at its start.
+    mutating func roundBegan(on link: Link, own: Certificate) {
+        guard link.isCentral, frontiersAtRound[link.id] == nil else { return }
+        frontiersAtRound[link.id] = ledger.frontiers.filter { own.allows(.read, $0.key.scope) }
+    }
+
+    /// - Returns: the logs of which more is confirmed.
+    mutating func provenInSync(_ id: LinkID, links: LinkTable, _ out: inout Output) -> [LogName] {
+        guard let frontiers = frontiersAtRound.removeValue(forKey: id) else { return [] }
+        // A round does not cover a group that this site has left.
+        let covered = frontiers.filter { links.own.allows(.read, $0.key.scope) }
+        return confirm(covered, from: id, isRelayed: true, links: links, &out)
+    }
+
+    private mutating func confirm(
+        _ positions: [LogName: UInt64], from source: LinkID, isRelayed: Bool, links: LinkTable,
+        _ out: inout Output
+    ) -> [LogName] {
+        var news: [LogName] = []
+        for (log, end) in positions where ledger.confirm(log, through: end) { news.append(log) }
+        guard isRelayed, !news.isEmpty else { return news }
+        for link in links.sorted(where: { $0.id != source && $0.isSameSite && !$0.isCentral }) {
+            sendPositions(of: news, to: link, links: links, &out)
+        }
+        return news
+    }
+
+    private func sendPositions(
+        of logs: [LogName], to link: Link, links: LinkTable, _ out: inout Output
+    ) {
+        guard link.peer.wireVersion >= 2 else { return }
+        let wasShared = links.everShared(on: link)
+        var rest = logs.filter { link.peer.replicates($0.scope) || wasShared($0.scope) }.sorted()[
+            ...]
+        while !rest.isEmpty {
+            var positions: [LogName: UInt64] = [:]
+            for log in rest.prefix(LinkMessage.deliveredMax) {
+                positions[log] = ledger.confirmed[log] ?? 0
+            }
+            out.send(.delivered(positions), to: link.id)
+            rest = rest.dropFirst(LinkMessage.deliveredMax)
+        }
+    }
+}

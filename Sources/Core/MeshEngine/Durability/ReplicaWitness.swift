@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Acknowledges to peers what is durable on this server's disk. As a gateway it also relays its
+/// neighbours' requests to the centre, and the centre's acknowledgements back.
+///
+/// A server that drains acknowledges nothing, because its handover does not cover later records.
+struct ReplicaWitness {
+    private static let runsMax: Int = 1024
+
+    private let identity: Membership.Identity
+    /// The latest gapless run of each log, which answers most requests without the store.
+    private var runs: [LogName: HeldRun] = [:]
+    private var requests: HoldingQuestions<LinkID> = HoldingQuestions()
+    private var relayed: HoldingQuestions<LinkID> = HoldingQuestions()
+    /// The logs that the store is looking up.
+    private var measuring: Set<LogName> = []
+    /// Several peers ask for the same acknowledgement, which is signed only once.
+    private var lastSigned: Holding?
+
+    init(identity: Membership.Identity) { self.identity = identity }
+
+    mutating func linkDown(_ id: LinkID) {
+        requests.forget(id)
+        relayed.forget(id)
+    }
+
+    mutating func receive(
+        request bytes: [UInt8], on link: Link, isRevoked: Bool, isDraining: Bool, links: LinkTable,
+        membership: Membership, _ out: inout Output
+    ) throws(PeerFault) {
+        let want: WantMessage
+        do { want = try WantMessage(decoding: bytes) } catch { throw .malformed(error) }
+        let log: LogName = want.log
+        // A server asks about its own writes, and a gateway also about its neighbours'.
+        guard !isRevoked,
+            link.node == log.author.node || membership.member(log.author.node)?.site == link.site,
+            links.own.allows(.read, log.scope), link.peer.replicates(log.scope)
+        else { return out.count(.wantRefused) }
+        guard want.whose == .receiver || links.own.ticket.isCentral else {
+            return relay(want, from: link.id, links: links, &out)
+        }
+        guard requests.ask(log, through: want.through, by: link.id) else {
+            return out.count(.wantOverLimit)
+        }
+        if let run = runs[log], run.holds(want.through) {
+            if !isDraining { acknowledge(run, of: log, &out) }
+        } else if measuring.insert(log).inserted {
+            out.emit(.measure(link.id, log, want.through))
+        }
+    }
+
+    mutating func measured(_ log: LogName, end: HeldRun?, isDraining: Bool, _ out: inout Output) {
+        measuring.remove(log)
+        if let end, !isDraining { acknowledge(end, of: log, &out) }
+    }
+
+    /// Acknowledges the commits that the store has taken, if they are complete.
+    ///
+    /// A sender omits records that it claims are superseded. Only the author is trusted with that
+    /// claim, so a log that advances without its records is not acknowledged.
+    mutating func stored(
+        _ message: CommitsMessage, outcome: IngestOutcome, isFromAuthor: Bool, isDraining: Bool,
+        _ out: inout Output
+    ) {
+        guard message.isRun, outcome.hasAdvanced, outcome.frontier > outcome.before else { return }
+        let log: LogName = message.log
+        var next: UInt64 = outcome.before + 1
+        let isComplete: Bool = message.commits.allSatisfy { commit in
+            let header = commit.header
+            if header.last < next { return true }
+            defer { next = header.last + 1 }
+            return header.first <= next && (isFromAuthor || commit.records.count == header.count)
+        }
+        guard isComplete, message.through == outcome.frontier, let commit = outcome.commit else {
+            return runs[log] = nil
+        }
+        let start: UInt64? = runs[log].flatMap { $0.through == outcome.before ? $0.after : nil }
+        if runs[log] == nil, runs.count >= Self.runsMax { runs = [:] }
+        let run = HeldRun(after: start ?? outcome.before, through: outcome.frontier, commit: commit)
+        runs[log] = run
+        if !isDraining { acknowledge(run, of: log, &out) }
+    }
+
+    /// Answers the open requests that a durable run satisfies.
+    mutating func acknowledge(_ run: HeldRun, of log: LogName, _ out: inout Output) {
+        guard !requests.isEmpty else { return }
+        let requesters: [LinkID] = requests.take(log, through: run.through)
+        guard !requesters.isEmpty else { return }
+        let cached: Holding? = lastSigned.flatMap { $0.log == log && $0.run == run ? $0 : nil }
+        let holding = cached ?? Holding(of: log, run, key: identity.key, mesh: identity.mesh)
+        lastSigned = holding
+        for id in requesters { out.send(.holding(holding.encoded), to: id) }
+    }
+
+    private mutating func relay(
+        _ want: WantMessage, from id: LinkID, links: LinkTable, _ out: inout Output
+    ) {
+        let centres: [Link] = links.sorted {
+            $0.isCentral && $0.id != id && $0.peer.replicates(want.log.scope)
+        }
+        guard !centres.isEmpty else { return out.count(.wantRefused) }
+        guard relayed.ask(want.log, through: want.through, by: id) else {
+            return out.count(.wantOverLimit)
+        }
+        let forwarded = WantMessage(want.log, through: want.through, .receiver)
+        for centre in centres { out.send(.want(forwarded.encoded), to: centre.id) }
+    }
+
+    /// Passes the centre's acknowledgement of a neighbour's log to those who asked for it.
+    mutating func relay(_ holding: Holding, from link: Link, _ out: inout Output) throws(PeerFault)
+    {
+        guard link.node == holding.holder, link.isCentral, !relayed.isEmpty else {
+            return out.count(.holdingUnasked)
+        }
+        try holding.verify(in: identity.mesh, &out)
+        let requesters: [LinkID] = relayed.take(holding.log, through: holding.run.through)
+        guard !requesters.isEmpty else { return out.count(.holdingUnasked) }
+        for id in requesters { out.send(.holding(holding.encoded), to: id) }
+    }
+}

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshMembership
+
+/// Decides when to stop waiting for peers to repair corrupt records, and to sign them again.
+struct DamageWatch {
+    private let rewriteInterval: Duration
+    /// The store's count of corruption events, and when it last changed.
+    private var lastDamage: (count: Int, at: Instant)?
+    private var lastRewrite: Instant?
+
+    init(rewriteInterval: Duration) { self.rewriteInterval = rewriteInterval }
+
+    /// Has the records rewritten that lost their proof, once every linked peer has been in sync
+    /// since the damage and so has no proof either.
+    ///
+    /// An unreachable server may still prove or have replaced a record, so its site is excepted. An
+    /// unreachable central server may have written anywhere.
+    ///
+    /// - Returns: whether there is damage that a peer may still repair.
+    mutating func check(
+        _ holdings: Holdings, links: LinkTable, progress: PeerProgress, membership: Membership,
+        now: Instant, _ out: inout Output
+    ) -> Bool {
+        guard holdings.damaged > 0 else { return false }
+        if lastDamage?.count != holdings.damageMet { lastDamage = (holdings.damageMet, now) }
+        let since: Instant = lastDamage?.at ?? now
+        guard !links.isEmpty,
+            links.unordered.allSatisfy({ progress.lastInSync($0.node) ?? since > since })
+        else { return true }
+        let absent: [Member] = membership.members.filter { [.suspect, .away].contains($0.state) }
+        let isDue: Bool = lastRewrite.map { now.since($0) >= rewriteInterval } ?? true
+        if isDue, !absent.contains(where: \.isCentral) {
+            lastRewrite = now
+            out.emit(.rewriteUnproven(exceptOf: Set(absent.map(\.site))))
+        }
+        return false
+    }
+}

@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshTrust
+
+/// Signs this server's reports, and floods every server's reports to the peers that may see them.
+///
+/// The article `ServerReports` has the rules.
+struct ReportGossip {
+    private(set) var book: ReportBook
+    private let ownNode: NodeID
+    private var throttles: [LinkID: ReportThrottle] = [:]
+
+    init(own: NodeID, now: Instant) {
+        ownNode = own
+        book = ReportBook(now: now)
+    }
+
+    mutating func remove(_ id: LinkID) { throttles[id] = nil }
+
+    /// Asks the store for its counts if they are due, and returns whether it did.
+    mutating func requestCounts(now: Instant, _ out: inout Output) -> Bool {
+        guard book.isLookDue(now: now) else { return false }
+        out.emit(.look)
+        return true
+    }
+
+    mutating func counted(_ holdings: Holdings, now: Instant) {
+        book.look(holdings.known, now: now)
+    }
+
+    mutating func memberChanged(_ node: NodeID, to state: Member.State) {
+        if state == .away { book.lost(node) }
+        if state == .left || state == .revoked { book.forget(node) }
+    }
+
+    /// A stored report is verified like one from a peer, and ignored if that fails.
+    mutating func restore(_ known: KnownNode, mesh: MeshID, now: Instant) {
+        guard let (bytes, age) = known.report, let report = try? ServerReport(decoding: bytes),
+            report.node == known.certificate.node, report.isAuthentic(in: mesh)
+        else { return }
+        book.recall(report, age: age, now: now)
+    }
+
+    /// The reports that are due to be stored for the next start.
+    mutating func takeUnsaved(
+        now: Instant, isStopping: Bool
+    ) -> [(node: NodeID, report: [UInt8], age: Duration)] {
+        book.takeUnkept(now: now, isStopping: isStopping).map { entry in
+            (entry.report.node, entry.report.encoded, now.since(entry.said))
+        }
+    }
+
+    /// Whether there are central servers, and all of them report that they cannot store records.
+    func areUnwritable(_ centres: [Certificate], now: Instant) -> Bool {
+        !centres.isEmpty
+            && centres.allSatisfy { centre in
+                guard let entry = book.all[centre.node], entry.isFresh(now: now) else {
+                    return false
+                }
+                return entry.report.content.troubles.contains(where: \.stopsWrites)
+            }
+    }
+
+    /// Whether some of these servers have reported, but none recently.
+    func areStale(_ centres: [Certificate], now: Instant) -> Bool {
+        let entries: [ReportBook.Entry] = centres.compactMap { book.all[$0.node] }
+        return !entries.isEmpty && !entries.contains { $0.isFresh(now: now) }
+    }
+
+    /// Signs and floods a report, unless the book finds that none is due.
+    ///
+    /// - Returns: whether the latest signed report has the health issues of `content`.
+    mutating func publish(
+        _ content: ServerReport.Content, links: LinkTable, membership: Membership, now: Instant,
+        _ out: inout Output
+    ) -> Bool {
+        if let report = book.speak(
+            content, as: membership.identity, incarnation: membership.presence.version.incarnation,
+            isWide: membership.isWide, now: now)
+        {
+            flood(report, from: nil, links: links, membership: membership, now: now, &out)
+        }
+        return book.own?.report.content.troubles == content.troubles
+    }
+
+    /// Sends a new peer this server's report, and the fresh ones of others that it may see.
+    func sendAll(to link: Link, membership: Membership, now: Instant, _ out: inout Output) {
+        if let own = book.own, membership.mayKnow(link.node, about: ownNode) {
+            resend(own.report, to: link, now: now, &out)
+        }
+        for (node, entry) in book.all.sorted(by: { $0.key < $1.key })
+        where node != link.node && entry.isFresh(now: now)
+            && membership.mayKnow(link.node, about: node)
+        {
+            resend(entry.report, to: link, now: now, &out)
+        }
+    }
+
+    /// An undecodable report may be of a later version, so it does not close the link.
+    ///
+    /// - Parameter age: in milliseconds.
+    mutating func receive(
+        _ bytes: [UInt8], age: UInt32, isMetered: Bool, on link: Link, links: LinkTable,
+        membership: Membership, now: Instant, _ out: inout Output
+    ) throws(PeerFault) {
+        guard let report = try? ServerReport(decoding: bytes) else {
+            return out.count(.reportMalformed)
+        }
+        let mesh: MeshID = membership.identity.mesh
+        guard report.node != ownNode else {
+            if report.isAuthentic(in: mesh) { book.goOn(after: report) }
+            return
+        }
+        guard let member = membership.member(report.node), member.state != .revoked else {
+            return out.count(.reportUnknown)
+        }
+        let age: Duration = .milliseconds(Int64(age))
+        // The other end sends its first reports before it learns that the link is metered.
+        let isMetered: Bool = isMetered || link.isMetered
+        switch book.news(report, age: age, now: now) {
+        case .known: if isMetered { book.markMetered(report.node) }
+        case .hasty: out.count(.reportOverLimit)
+        case .old(let newer):
+            out.count(.reportOld)
+            // A server that was restored from a snapshot does not know its latest version.
+            if link.node == report.node { resend(newer, to: link, now: now, &out) }
+        case .new:
+            guard report.isAuthentic(in: mesh) else {
+                out.count(.reportForged)
+                throw .forgery(.reports)
+            }
+            book.hear(report, ofSite: member.site, age: age, isMetered: isMetered, now: now)
+            flood(report, from: link.id, links: links, membership: membership, now: now, &out)
+        }
+    }
+
+    private mutating func flood(
+        _ report: ServerReport, from source: LinkID?, links: LinkTable, membership: Membership,
+        now: Instant, _ out: inout Output
+    ) {
+        let bytes: [UInt8] = report.encoded
+        let candidates: [LinkID] =
+            if report.node != ownNode, let member = membership.member(report.node),
+                !member.isCentral
+            {
+                links.ids(concerning: member.site)
+            } else {
+                links.ids
+            }
+        for id in candidates where id != source {
+            guard let link = links[id], link.node != report.node,
+                membership.mayKnow(link.node, about: report.node),
+                !link.isMetered || throttles[id, default: ReportThrottle()].admits(report, now: now)
+            else { continue }
+            send(bytes, of: report.node, age: 0, to: link, &out)
+        }
+    }
+
+    private func resend(_ report: ServerReport, to link: Link, now: Instant, _ out: inout Output) {
+        let signed: Instant? = report.node == ownNode ? book.own?.at : book.all[report.node]?.said
+        let age = signed.map { now.since($0).nanoseconds / 1_000_000 } ?? 0
+        send(report.encoded, of: report.node, age: UInt32(clamping: age), to: link, &out)
+    }
+
+    private func send(
+        _ bytes: [UInt8], of node: NodeID, age: UInt32, to link: Link, _ out: inout Output
+    ) {
+        let isMetered: Bool =
+            link.isMetered || (link.peer.wireVersion >= 2 && book.all[node]?.isMetered == true)
+        out.send(
+            isMetered ? .meteredReport(age: age, bytes) : .report(age: age, bytes), to: link.id)
+    }
+}

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshDiscovery
+internal import MeshLink
+internal import MeshMembership
+internal import MeshTrust
+
+/// Works out the content of this server's own report: its record counts and its health issues.
+struct SelfCheck {
+    /// A disk is low when less than one part in this many is free.
+    private static let lowDiskDivisor: UInt64 = 20
+    /// How long a duplicate's beacon counts as evidence that it runs. Some beacons get lost.
+    private static let duplicateMemory: Duration = .seconds(60)
+
+    var host: HostState = HostState() {
+        didSet { if host.diskCondition != oldValue.diskCondition { isDiskUnreported = true } }
+    }
+    /// When the TLS certificate expires, in seconds since 1970.
+    var certificateExpiry: UInt64?
+    /// Whether the disk's condition has changed since the last report.
+    private(set) var isDiskUnreported: Bool = false
+    /// Whether a central server reported more records than this one held at the last count.
+    private(set) var isBehindCentre: Bool = false
+    private(set) var lag: LagWatch = LagWatch()
+    /// The store's latest counts, which a report repeats while the disk gives no newer ones.
+    private var store: (holdings: Holdings, isDamaged: Bool)?
+    private var damage: DamageWatch
+    private var blocked: BlockedNeighbours = BlockedNeighbours()
+    private var lastDuplicateBeacon: Instant?
+
+    init(tuning: EngineTuning) { damage = DamageWatch(rewriteInterval: tuning.rewriteInterval) }
+
+    /// User records that neighbours or the centre report and this server lacks, by scope.
+    var missing: [Scope: PendingRecords] { lag.missing.filter { !$0.key.isOfMesh } }
+
+    /// Whether another process runs with this node's key.
+    func hasDuplicate(now: Instant) -> Bool {
+        lastDuplicateBeacon.map { now.since($0) < Self.duplicateMemory } ?? false
+    }
+
+    mutating func receiveDuplicateBeacon(now: Instant) { lastDuplicateBeacon = now }
+
+    mutating func diskReported() { isDiskUnreported = false }
+
+    /// Takes the store's counts, and compares them with those that other servers report.
+    mutating func counted(
+        _ holdings: Holdings, reports: ReportBook, progress: PeerProgress, links: LinkTable,
+        membership: Membership, now: Instant, _ out: inout Output
+    ) {
+        // The highest counts in current reports that no later anti-entropy round has settled. Of
+        // the system scopes, those for all servers count: they carry releases and revocations.
+        func highestCounts(by isSource: (Member) -> Bool) -> [Scope: UInt64] {
+            var counts: [Scope: UInt64] = [:]
+            for (node, entry) in reports.all where entry.isFresh(now: now) {
+                guard let member = membership.member(node), member.state == .alive,
+                    isSource(member), progress.lastInSync(node).map({ $0 < entry.said }) ?? true
+                else { continue }
+                counts.merge(entry.report.content.known) { max($0, $1) }
+            }
+            return counts.filter { scope, _ in
+                (!scope.isOfMesh || scope.audience == .all) && links.own.allows(.read, scope)
+            }
+        }
+        let central: [Scope: UInt64] = highestCounts(by: \.isCentral)
+        let local: [Scope: UInt64] = highestCounts { $0.site == links.own.ticket.site }
+        isBehindCentre = central.contains { $0.value > holdings.known[$0.key] ?? 0 }
+        lag.observe(own: holdings.known, reported: central.merging(local) { max($0, $1) }, now: now)
+        let isDamaged: Bool = damage.check(
+            holdings, links: links, progress: progress, membership: membership, now: now, &out)
+        store = (holdings, isDamaged)
+    }
+
+    /// - Parameter unsent: this site's records that the centre has not confirmed, if that is known.
+    mutating func content(
+        unsent: [Scope: PendingRecords]?, centre: CentreReach, clock: HostClock, plan: DialPlan,
+        links: LinkTable, membership: Membership, now: Instant
+    ) -> ServerReport.Content {
+        let (own, targets) = (links.own, plan.known)
+        var content = ServerReport.Content()
+        let unlinked: [NodeID] = Self.undiallableNeighbours(targets, membership)
+        content.blockedNeighbour = blocked.observe(unlinked, now: now)?.short
+        content.certificateExpiry = certificateExpiry
+        content.unsent = unsent.map { PendingRecords(sum: $0.values) }
+        content.program = host.program
+        content.wireVersion = LinkSpecification.versions.upperBound
+        content.disk = host.disk
+
+        var troubles: [ServerReport.Trouble] = hostTroubles(clock: clock, now: now)
+        if hasDuplicate(now: now) { troubles.append(.copied) }
+        if content.unsent?.isStalled == true { troubles.append(.unsent) }
+        if missing.values.contains(where: \.isStalled) { troubles.append(.behind) }
+        if content.blockedNeighbour != nil { troubles.append(.linkBlocked) }
+        // A server that leaves the WAN to its gateway does not learn that a seed answers again.
+        if targets.contains(where: { $0.rung == .seed && $0.failures >= Engine.seedFailuresMax }),
+            membership.gateway == own.node,
+            centre.needsSeed(isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)
+        {
+            troubles.append(.seedSilent)
+        }
+        content.troubles = troubles.sorted()
+
+        // Other sites' scopes are left out: each site reports its own.
+        let known: [Scope: UInt64] = store?.holdings.known ?? [:]
+        let listed = known.keys.sorted().filter { scope in
+            if case .site(let site) = scope.audience { return site == own.ticket.site }
+            return !links.fleet.withdraws(scope, from: own.ticket)
+        }.prefix(ServerReport.scopesMax - ServerReport.reservedScopes)
+        content.known = known.filter { listed.contains($0.key) }
+        let held: Int = known.keys.count { !links.fleet.withdraws($0, from: own.ticket) }
+        content.isWhole = store != nil && content.known.count == held
+        return content
+    }
+
+    private func hostTroubles(clock: HostClock, now: Instant) -> [ServerReport.Trouble] {
+        var troubles: [ServerReport.Trouble] = []
+        switch host.diskCondition {
+        case .working: break
+        case .stalled: troubles.append(.diskStalled)
+        case .readOnly: troubles.append(.diskReadOnly)
+        }
+        if store?.holdings.isDiskFull == true {
+            troubles.append(.diskFull)
+        } else if let disk = host.disk, disk.free < disk.total / Self.lowDiskDivisor {
+            troubles.append(.diskLow)
+        }
+        if host.lacksDescriptors { troubles.append(.noDescriptors) }
+        if store?.isDamaged == true { troubles.append(.damaged) }
+        if clock.verdict.error != nil { troubles.append(.clockWrong) }
+        if let certificateExpiry, let wall = clock.wall(now: now) {
+            // Clients judge the certificate by their own clocks, so a wrong one here is corrected.
+            let time: Duration = .milliseconds(wall) + (clock.verdict.error ?? .zero)
+            let left: Duration = .seconds(certificateExpiry) - time
+            if left < ReportTuning.certificateWarning {
+                troubles.append(left < .zero ? .certificateExpired : .certificateExpiring)
+            }
+        }
+        return troubles
+    }
+
+    /// Servers of this site that are alive and should be linked, but cannot be dialled.
+    private static func undiallableNeighbours(
+        _ targets: [DialPlan.Target], _ membership: Membership
+    ) -> [NodeID] {
+        let failed: [DialPlan.Target] = targets.filter { $0.lastFailure?.cause == .unreachable }
+        guard !failed.isEmpty else { return [] }
+        return membership.roll.neighbours.filter { node in
+            guard let member = membership.member(node), member.state == .alive, !member.isLinked,
+                membership.isNeighbour(node)
+            else { return false }
+            // A seed has no known server if that server always dialled first.
+            return failed.contains { $0.node == node || $0.address == member.address }
+        }
+    }
+}

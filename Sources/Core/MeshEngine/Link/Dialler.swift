@@ -1,0 +1,281 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshDiscovery
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Chooses the addresses to dial, from seeds, beacons, gossip and earlier links.
+struct Dialler {
+    /// Limits which servers of other sites are dialled.
+    struct WANPolicy {
+        /// Whether the gateway carries the site's links, so that this server needs none.
+        var isRelieved: Bool = false
+        /// Whether the uplink has stalled, so that further central servers are tried.
+        var isSearching: Bool = false
+        var isAllowed: (Member) -> Bool = { _ in true }
+    }
+
+    private(set) var plan: DialPlan
+    private let own: Certificate
+    private let limits: EngineLimits
+    private let tuning: EngineTuning
+    private var seeds: SeedSelection
+    /// The networks that a gossiped address must be in; nil allows any.
+    private var networks: [IPNetwork]?
+    private var beaconTrails: [LinkID: BeaconTrail] = [:]
+    private var nextDialWhileRevoked: Instant?
+
+    init(
+        own: Certificate, plan: DialPlan, seeds: SeedSelection, limits: EngineLimits,
+        tuning: EngineTuning
+    ) {
+        (self.own, self.plan, self.seeds) = (own, plan, seeds)
+        (self.limits, self.tuning) = (limits, tuning)
+    }
+
+    /// Dials the overlay neighbours that are due, and one server of each other site.
+    mutating func dial(
+        _ wan: WANPolicy, links: LinkTable, membership: Membership, isRevoked: (NodeID) -> Bool,
+        now: Instant, _ out: inout Output
+    ) {
+        let home: String = own.ticket.site
+        let linkedSites: Set<String> = Set(links.unordered.map(\.site))
+        let hasFewLinks: Bool = links.unordered.count(where: \.isSameSite) < tuning.linksWanted
+        let linked: Set<NodeID> = Set(links.unordered.map(\.node))
+        let due: [Address] = plan.due(now: now, linked: linked, atMost: limits.dialsAtOnce) {
+            node in
+            if isRevoked(node) { return .never }
+            let site: String? = membership.site(of: node)
+            if let site, site != home {
+                if membership.member(node).map(wan.isAllowed) == false { return .later }
+                if wan.isSearching, membership.member(node)?.isCentral == true { return .wanted }
+                return wan.isRelieved || linkedSites.contains(site) ? .notNow : .wanted
+            }
+            return membership.isNeighbour(node) || (site == nil && hasFewLinks) ? .wanted : .later
+        }
+        for address in due { out.emit(.dial(address)) }
+    }
+
+    /// Dials one address now and then. A newer root document may have withdrawn this server's
+    /// revocation, and peers present it in the handshake.
+    mutating func dialWhileRevoked(
+        entropy: inout SeededGenerator, now: Instant, _ out: inout Output
+    ) {
+        guard let next = nextDialWhileRevoked else {
+            return nextDialWhileRevoked = now.advanced(by: tuning.revokedAskFirst)
+        }
+        guard next <= now else { return }
+        nextDialWhileRevoked = now.advanced(by: entropy.jittered(tuning.revokedAsk, by: 0.2))
+        for address in plan.due(now: now, linked: [], atMost: 1) { out.emit(.dial(address)) }
+    }
+
+    /// Closes one link of a large site that the overlay rings do not need. The lower node does it.
+    func closeSurplusLink(
+        links: LinkTable, membership: Membership, isBusy: (LinkID) -> Bool, now: Instant,
+        _ out: inout Output
+    ) {
+        guard membership.isWide,
+            links.unordered.count(where: \.isSameSite) > MembershipSpecification.rings
+        else { return }
+        let surplus: [Link] = links.sorted { link in
+            link.isSameSite && own.node < link.node && now.since(link.since) > tuning.linkRest
+                && !isBusy(link.id) && !membership.isNeighbour(link.node)
+        }
+        if let link = surplus.first { out.close(link, .noNeighbour) }
+    }
+
+    mutating func networkChanged(now: Instant) { plan.hurry(now: now) }
+
+    // MARK: Results of dials
+
+    /// Records that a dial met an acceptable server, whether or not its link stays.
+    mutating func reached(
+        _ peer: Certificate, at address: Address, links: LinkTable, membership: Membership,
+        now: Instant, _ out: inout Output
+    ) {
+        plan.linked(address, to: peer.node, now: now)
+        guard peer.ticket.isCentral else { return }
+        confirmSeed(address, links: links, membership: membership, now: now, &out)
+    }
+
+    mutating func failed(
+        _ address: Address, with failure: DialFailure, links: LinkTable,
+        membership: inout Membership,
+        now: Instant, _ out: inout Output
+    ) {
+        if let node = plan.failed(address, failure, now: now) {
+            membership.unreachable(node, isHostThere: !failure.cause.isOfPath, now: now)
+        }
+        guard failure.cause == .ownAddress, own.ticket.isCentral else { return }
+        confirmSeed(address, links: links, membership: membership, now: now, &out)
+    }
+
+    /// Backs off from an address whose server may not be linked.
+    mutating func rejected(_ node: NodeID, origin: LinkOrigin, now: Instant) {
+        let reason: String =
+            own.isApproved
+            ? "the server at this address was rejected" : "this server is waiting for approval"
+        backOff(from: node, origin: origin, reason: reason, now: now)
+    }
+
+    /// Backs off from an address whose server belongs to another partition.
+    mutating func referred(by node: NodeID, origin: LinkOrigin, now: Instant) {
+        let reason = "the server at this address does not serve this site, and referred it on"
+        backOff(from: node, origin: origin, reason: reason, now: now)
+    }
+
+    private mutating func backOff(
+        from node: NodeID, origin: LinkOrigin, reason: String, now: Instant
+    ) {
+        guard let address = origin.dialled else { return }
+        plan.met(node, at: address)
+        plan.failed(address, DialFailure(.certificateRefused, reason), now: now)
+    }
+
+    /// Schedules the peer's recent beacon addresses.
+    ///
+    /// - Parameter isTicketShared: whether another server has used this server's ticket. A peer
+    ///   that met the other one first closes every link at once, so this backs off.
+    mutating func linkDown(_ link: Link, isTicketShared: Bool, now: Instant) {
+        for beacon in beaconTrails[link.id]?.entries ?? []
+        where now.since(beacon.at) < tuning.beaconTrust {
+            plan.hear(link.node, beacon.incarnation, at: beacon.address, now: now)
+        }
+        guard isTicketShared, let address = link.origin.dialled,
+            now.since(link.since) < tuning.shortLink
+        else { return }
+        let reason = "another server joined with this server's ticket"
+        plan.failed(address, DialFailure(.certificateRefused, reason), now: now)
+    }
+
+    mutating func remove(_ id: LinkID) { beaconTrails[id] = nil }
+
+    // MARK: Sources of addresses
+
+    enum BeaconResult: Equatable {
+        case ignored
+        /// The node has no link, and its address is scheduled.
+        case scheduled
+        /// A linked node is at a new address. Either it has moved and its link is dead, or the
+        /// beacon is a replay. A ping tells which.
+        case moved
+    }
+
+    mutating func receive(
+        beacon: BeaconTrail.Entry, of node: NodeID, link: LinkID?, ownPort: UInt16,
+        _ out: inout Output
+    ) -> BeaconResult {
+        // Anyone with the mesh's secret could otherwise make this server connect to other services.
+        guard beacon.address.port >= limits.beaconPortMin || beacon.address.port == ownPort else {
+            out.count(.beaconPortRefused)
+            return .ignored
+        }
+        guard let link else {
+            plan.hear(node, beacon.incarnation, at: beacon.address, now: beacon.at)
+            return .scheduled
+        }
+        let isNew: Bool = beaconTrails[link, default: BeaconTrail()]
+            .note(beacon, limit: limits.beaconsHeard)
+        return isNew ? .moved : .ignored
+    }
+
+    mutating func restore(_ node: NodeID, at address: Address, now: Instant) {
+        plan.tell(node, at: address, rung: .remembered, now: now)
+    }
+
+    mutating func restrictGossip(to networks: [IPNetwork]) { self.networks = networks }
+
+    mutating func gossiped(_ node: NodeID, at address: Address, now: Instant, _ out: inout Output) {
+        guard isAllowed(gossiped: address) else { return out.count(.toldOutside) }
+        plan.tell(node, at: address, rung: .told, now: now)
+    }
+
+    /// Dials a member for the failure detector, or tells it that the member has no usable address.
+    mutating func probe(_ node: NodeID, membership: inout Membership, now: Instant) {
+        guard let address = membership.member(node)?.address, isAllowed(gossiped: address) else {
+            return membership.unreachable(node, isHostThere: false, now: now)
+        }
+        plan.reach(node, at: address, now: now)
+    }
+
+    /// A false address could make every server dial a third party, or leak through a DNS lookup.
+    private func isAllowed(gossiped address: Address) -> Bool {
+        guard let networks, !plan.knows(address) else { return true }
+        guard let host = IPAddress(address.bareHost) else { return false }
+        return networks.contains { $0.contains(host) }
+    }
+
+    /// Follows the arrival or departure of a central server.
+    mutating func centresChanged(
+        to centres: [Certificate], links: LinkTable, membership: Membership, now: Instant,
+        _ out: inout Output
+    ) {
+        if links.fleet.seedChange != nil, seeds.isOnlyCentre != isOnlyCentre(membership) {
+            adoptFleetSeeds(links: links, membership: membership, now: now)
+            emitReceipt(for: links.fleet, &out)
+        }
+        // The enrol key signed these addresses, so `mesh.networks` need not allow them.
+        for centre in centres where centre.node != own.node {
+            for address in centre.ticket.partition?.addresses ?? [] {
+                plan.tell(centre.node, at: address, rung: .remembered, now: now)
+                // A replacement has the address of a former member.
+                plan.met(centre.node, at: address)
+            }
+        }
+    }
+
+    // MARK: Seeds
+
+    mutating func fleetChanged(
+        since previous: FleetState, links: LinkTable, membership: Membership, now: Instant,
+        _ out: inout Output
+    ) {
+        if links.fleet.seedChange != previous.seedChange {
+            adoptFleetSeeds(links: links, membership: membership, now: now)
+        }
+        emitReceipt(for: links.fleet, &out)
+    }
+
+    /// The only central server has nobody to dial. It would report the address of a former central
+    /// server as down, or its own if that is not yet in use or is unreachable from the inside.
+    private func isOnlyCentre(_ membership: Membership) -> Bool {
+        own.ticket.isCentral && !membership.members.contains { $0.isCentral && !$0.isFormer }
+    }
+
+    private mutating func adoptFleetSeeds(links: LinkTable, membership: Membership, now: Instant) {
+        seeds.isOnlyCentre = isOnlyCentre(membership)
+        if !seeds.isOnlyCentre {
+            seeds.announce(links.fleet.seeds)
+            for link in links.unordered where link.isCentral {
+                if let address = link.origin.dialled { _ = seeds.reachedCentre(at: address) }
+            }
+        }
+        scheduleSeeds(links: links, membership: membership, now: now)
+    }
+
+    private mutating func confirmSeed(
+        _ address: Address, links: LinkTable, membership: Membership, now: Instant,
+        _ out: inout Output
+    ) {
+        guard seeds.reachedCentre(at: address) else { return }
+        scheduleSeeds(links: links, membership: membership, now: now)
+        emitReceipt(for: links.fleet, &out)
+    }
+
+    private mutating func scheduleSeeds(links: LinkTable, membership: Membership, now: Instant) {
+        let linked: Set<Address> = Set(links.unordered.compactMap(\.origin.dialled))
+        // Without multicast, a ticket's seeds may be how a server finds its neighbours.
+        plan.setSeeds(seeds.active, testing: seeds.candidates.subtracting(linked), now: now) {
+            membership.member($0)?.isCentral == false
+        }
+    }
+
+    private func emitReceipt(for fleet: FleetState, _ out: inout Output) {
+        // A central server may be unable to dial its own public address, and has no need to.
+        let isWaiting: Bool = !seeds.candidates.isEmpty && !own.ticket.isCentral
+        let receipt = FleetReceipt(fleet, site: own.ticket.site, keepsPreviousSeeds: isWaiting)
+        out.emit(.fleetApplied(receipt, seeds))
+    }
+}

@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshReplication
+internal import MeshTrust
+
+/// An authenticated connection to a peer. Each protocol keeps its own state under the link's `id`.
+struct Link {
+    let id: LinkID
+    /// The certificate has the peer's current groups, which may differ from those in its ticket.
+    fileprivate(set) var peer: LinkMachine.Peer
+    let origin: LinkOrigin
+    let since: Instant
+    let isSameSite: Bool
+    /// Whether the transport interleaves scopes and lets control messages overtake them.
+    let isMultiplexed: Bool
+    /// Whether either end pays for the traffic. Only a multiplexed link can be metered: traffic
+    /// within a site is free, and a version 1 peer would time out.
+    fileprivate(set) var isMetered: Bool
+    fileprivate(set) var hasSaidGoodbye: Bool = false
+    /// Whether the peer is about to leave the mesh for good, so that nobody may hand over to it.
+    fileprivate(set) var isDeparting: Bool = false
+
+    var certificate: Certificate { peer.certificate }
+    var node: NodeID { peer.certificate.node }
+    var site: String { peer.certificate.ticket.site }
+    var isCentral: Bool { peer.certificate.ticket.isCentral }
+}
+
+/// The established links, at most one for each peer, and the scopes that their ends may read.
+///
+/// The article `FleetChangeFormat` has the rules by which fleet changes regroup both ends.
+struct LinkTable {
+    enum Admission: Equatable {
+        case accepted
+        /// The new link takes the place of this one, which has been removed and closed.
+        case replaces(LinkID)
+        case rejected
+    }
+
+    /// This server's certificate, with its current groups.
+    private(set) var own: Certificate
+    private(set) var fleet: FleetState = FleetState()
+    private let limits: EngineLimits
+    private var links: [LinkID: Link] = [:]
+    private var index: LinkIndex = LinkIndex()
+    private var strikes: [LinkID: Strikes] = [:]
+
+    init(own: Certificate, limits: EngineLimits) {
+        self.own = own
+        self.limits = limits
+    }
+
+    var count: Int { links.count }
+    var isEmpty: Bool { links.isEmpty }
+    var isOverLimit: Bool { links.count > limits.links }
+    /// The order differs between processes, so no effect may depend on it.
+    var unordered: Dictionary<LinkID, Link>.Values { links.values }
+    var ids: [LinkID] { links.keys.sorted() }
+    var sorted: [Link] { links.values.sorted { $0.id < $1.id } }
+
+    subscript(id: LinkID) -> Link? { links[id] }
+
+    func link(to node: NodeID) -> Link? { index.link(to: node).flatMap { links[$0] } }
+
+    func sorted(where isIncluded: (Link) -> Bool) -> [Link] {
+        links.values.filter(isIncluded).sorted { $0.id < $1.id }
+    }
+
+    /// Includes every link that may carry a site's records or reports, in ascending order.
+    func ids(concerning site: String) -> [LinkID] { index.links(concerning: site) }
+
+    /// Decides whether a new connection may become a link, and closes the one that may not.
+    ///
+    /// Of two links between the same servers, both ends keep the one that the lower node dialled.
+    mutating func makeRoom(
+        for id: LinkID, peer: Certificate, origin: LinkOrigin, _ out: inout Output
+    ) -> Admission {
+        guard links.count < limits.links else {
+            out.count(.linkOverLimit)
+            out.reject(id, peer: peer, .tooMany)
+            return .rejected
+        }
+        guard let old = link(to: peer.node) else { return .accepted }
+        out.count(.linkDuplicate)
+        // A peer that dials again has lost the first link, even if this end has not noticed.
+        let isSameDirection: Bool = (old.origin.dialled == nil) == (origin.dialled == nil)
+        let isDialledByLower: Bool = (own.node < old.node) == (origin.dialled != nil)
+        guard isSameDirection || isDialledByLower else {
+            out.reject(id, peer: old.certificate, .twin)
+            return .rejected
+        }
+        _ = remove(old.id)
+        out.reject(old.id, peer: old.certificate, .twin)
+        return .replaces(old.id)
+    }
+
+    mutating func add(
+        _ id: LinkID, _ peer: LinkMachine.Peer, origin: LinkOrigin, now: Instant
+    ) -> Link {
+        let isMultiplexed: Bool = peer.isMultiplexed(from: own.ticket.site)
+        let link = Link(
+            id: id, peer: regrouped(peer), origin: origin, since: now,
+            isSameSite: peer.certificate.ticket.site == own.ticket.site,
+            isMultiplexed: isMultiplexed, isMetered: origin.isMetered && isMultiplexed)
+        links[id] = link
+        index.add(id, to: link.certificate)
+        return link
+    }
+
+    mutating func remove(_ id: LinkID) -> Link? {
+        guard let link = links.removeValue(forKey: id) else { return nil }
+        index.remove(id, to: link.certificate)
+        strikes[id] = nil
+        return link
+    }
+
+    mutating func meter(_ link: Link) { links[link.id]?.isMetered = link.isMultiplexed }
+
+    mutating func setDeparting(_ id: LinkID, _ isDeparting: Bool) {
+        links[id]?.isDeparting = isDeparting
+    }
+
+    mutating func receiveGoodbye(on link: Link, _ out: inout Output) {
+        links[link.id]?.hasSaidGoodbye = true
+        out.close(link, .goodbye)
+    }
+
+    mutating func punish(_ id: LinkID, for fault: PeerFault, now: Instant, _ out: inout Output) {
+        guard let link = links[id] else { return }
+        switch fault {
+        case .violation(let reason, let event):
+            out.count(event)
+            out.close(link, reason)
+        case .forgery(let kind):
+            let count: Int = strikes[id, default: Strikes()].add(now: now)
+            if count >= limits.strikes { out.close(link, .strikes(kind)) }
+        }
+    }
+
+    /// Merges fleet changes, and updates this server's groups. Call `regroup` next.
+    ///
+    /// - Returns: the previous state, or nil if no change was new.
+    mutating func merge(_ changes: FleetState) -> FleetState? {
+        let previous: FleetState = fleet
+        fleet.merge(changes)
+        guard fleet.changes.count > previous.changes.count else { return nil }
+        own = fleet.current(own)
+        return previous
+    }
+
+    /// Updates the peers' groups, and returns the links on which other scopes may be shared.
+    mutating func regroup(since previous: FleetState, all: Bool) -> [LinkID] {
+        func hasChanged(_ site: String) -> Bool {
+            fleet.groupsVersion(of: site) != previous.groupsVersion(of: site)
+        }
+        let affectsAll: Bool = all || hasChanged(own.ticket.site)
+        let affected: [Link] = sorted { affectsAll || hasChanged($0.site) }
+        for link in affected {
+            let peer: LinkMachine.Peer = regrouped(link.peer)
+            links[link.id]?.peer = peer
+        }
+        return affected.map(\.id)
+    }
+
+    /// Returns a test for the scopes that both ends of a link may have held at some time.
+    func everShared(on link: Link) -> @Sendable (Scope) -> Bool {
+        let known: FleetState = link.peer.followsFleetChanges ? fleet : FleetState()
+        let ends: [Certificate] = [known.cumulative(own), known.cumulative(link.certificate)]
+        return { scope in ends.allSatisfy { $0.allows(.read, scope) } }
+    }
+
+    private func regrouped(_ peer: LinkMachine.Peer) -> LinkMachine.Peer {
+        var peer = peer
+        peer.certificate = fleet.current(peer.certificate)
+        guard !peer.followsFleetChanges else { return peer }
+        // An older server closes a link that mentions a group outside either ticket. Removals
+        // apply all the same, or a stolen server could keep a group by claiming to be old.
+        var groups: [String: Bool] = peer.certificate.groupOverrides.filter { !$0.value }
+        for group in own.groups where !own.ticket.groups.contains(group) { groups[group] = false }
+        peer.certificate = peer.certificate.overriding(groups: groups)
+        return peer
+    }
+}

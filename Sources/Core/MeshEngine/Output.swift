@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshReplication
+internal import MeshTrust
+
+/// Collects the effects of one step in order, and counts events across steps.
+struct Output {
+    private(set) var counters: EngineCounters = EngineCounters()
+    private var effects: [Effect] = []
+
+    mutating func emit(_ effect: Effect) { effects.append(effect) }
+
+    mutating func send(_ message: LinkMessage, to id: LinkID) { emit(.send(id, message)) }
+
+    mutating func count(_ event: EngineEvent, _ count: UInt64 = 1) { counters.add(event, count) }
+
+    mutating func count(refused refusal: Refusal) { counters.add(refused: refusal) }
+
+    /// Closes an established link. It stays in the link table until the host reports `linkDown`.
+    mutating func close(_ link: Link, _ reason: CloseReason) {
+        count(.linkClosed)
+        emit(.close(link.id, reason: reason))
+    }
+
+    /// Closes a connection that is not in the link table. Its `linkDown` will be ignored, so the
+    /// reason is logged here.
+    mutating func reject(_ id: LinkID, peer: Certificate, _ reason: CloseReason) {
+        emit(.note(.linkEnded(with: peer, reason), id))
+        emit(.close(id, reason: reason))
+    }
+
+    mutating func takeEffects() -> [Effect] {
+        defer { effects = [] }
+        return effects
+    }
+}
+
+/// A peer's message that the engine punishes.
+enum PeerFault: Error, Equatable {
+    /// The message breaks the protocol. The event is counted, and the link closes at once.
+    case violation(CloseReason, EngineEvent)
+    /// A signature does not verify. The link closes if that happens repeatedly.
+    case forgery(CloseReason.Forgery)
+
+    static func malformed(_ error: WireError) -> PeerFault {
+        .violation(.malformed(.message, error), .messageMalformed)
+    }
+}
+
+extension LinkMessage {
+    init(fromPeer bytes: [UInt8]) throws(PeerFault) {
+        do { try self.init(decoding: bytes) } catch { throw .malformed(error) }
+    }
+}
+
+extension Holding {
+    init(fromPeer bytes: [UInt8]) throws(PeerFault) {
+        do { try self.init(decoding: bytes) } catch { throw .malformed(error) }
+    }
+}

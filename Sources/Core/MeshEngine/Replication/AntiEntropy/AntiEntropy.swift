@@ -1,0 +1,304 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshReplication
+internal import MeshTrust
+
+/// Runs the rounds that find what either end of a link lacks. This is how a network partition
+/// heals: the first round begins as soon as a link is up.
+///
+/// The end that dialled is the initiator, and the other can only request a round. In a round:
+///
+/// 1. The ends exchange turns, which narrow a summary of all shared scopes down to the logs that
+///    differ. The store computes each turn with `SyncSession`, on the effect `compare`.
+/// 2. Each end streams the commits that the other lacks, and then sends `syncEnd`.
+/// 3. Once the initiator has stored what it received, it begins another round if this one moved
+///    anything. Otherwise it waits for the next interval.
+///
+/// Equal summaries prove that both ends are in sync. A summary covers one window of scopes, so
+/// with many scopes the proof takes several rounds in a row.
+struct AntiEntropy {
+    /// What the caller has to do next on a link.
+    enum Action: Equatable {
+        /// Call `begin`, if the link is worth a round.
+        case initiate
+        /// Call `begin` with the initiator's first turn.
+        case respond(to: SyncTurn)
+        /// Call `schedule`.
+        case rest
+    }
+
+    /// What a turn has shown.
+    enum Finding: Equatable {
+        case inSync
+        case peerLacks(records: UInt64)
+        case undecided
+    }
+
+    private struct State {
+        /// Exactly one of the two roles is set.
+        var initiator: Asking?
+        var responder: Answering?
+        var request: Wish = Wish()
+        var coverage: Coverage = Coverage()
+        var descentPauses: DescentPauses = DescentPauses()
+        var pushed: PushedRuns = PushedRuns()
+        /// Whether the round in progress began too early to prove anything for a handover.
+        var isRoundStale: Bool = false
+
+        var isInRound: Bool { initiator?.isResting == false || responder?.isResting == false }
+    }
+
+    private let limits: EngineLimits
+    private let tuning: EngineTuning
+    private var states: [LinkID: State] = [:]
+
+    init(limits: EngineLimits, tuning: EngineTuning) {
+        self.limits = limits
+        self.tuning = tuning
+    }
+
+    mutating func add(_ link: Link, now: Instant) {
+        let isInitiator: Bool = link.origin.dialled != nil
+        states[link.id] =
+            isInitiator ? State(initiator: Asking(now: now)) : State(responder: Answering())
+    }
+
+    mutating func remove(_ id: LinkID) { states[id] = nil }
+
+    func isInRound(_ id: LinkID) -> Bool { states[id]?.isInRound ?? false }
+
+    // MARK: Scheduling
+
+    /// Asks for a round soon. Requests within `syncPause` of each other share one round.
+    mutating func requestRound(_ id: LinkID) { states[id]?.request.open() }
+
+    mutating func requestRoundsEverywhere() {
+        for id in Array(states.keys) { requestRound(id) }
+    }
+
+    /// Whether `tick` may have something to do.
+    func isDue(_ id: LinkID, now: Instant) -> Bool {
+        guard let state = states[id] else { return false }
+        return state.request.isDue(pause: tuning.syncPause, now: now)
+            || state.initiator.map { !$0.isResting || $0.isDue(now: now) } == true
+    }
+
+    /// Abandons a round that the peer leaves unanswered, or starts one that is due or requested.
+    ///
+    /// - Parameter isTransferring: whether commits are being sent or stored, which explains the
+    ///   peer's silence.
+    mutating func tick(
+        _ id: LinkID, isTransferring: Bool, liveness: Liveness, now: Instant, _ out: inout Output
+    ) -> Action? {
+        let timeout: Duration = liveness.timeout(atLeast: tuning.syncSilenceMax)
+        if !isTransferring, states[id]?.initiator?.giveUp(after: timeout, now: now) == true {
+            out.count(.syncUnanswered)
+            states[id]?.coverage.restart()
+            return .rest
+        }
+        let isRequested: Bool = states[id]?.request.isDue(pause: tuning.syncPause, now: now) == true
+        if let initiator = states[id]?.initiator {
+            return initiator.isResting && (isRequested || initiator.isDue(now: now))
+                ? .initiate : nil
+        }
+        if isRequested {
+            states[id]?.request.grant(now: now)
+            out.send(.syncPlease, to: id)
+        }
+        return nil
+    }
+
+    /// Sets the time of the next periodic round. A metered link that is in sync waits longer.
+    mutating func schedule(
+        on link: Link, isInSync: Bool, entropy: inout SeededGenerator, now: Instant
+    ) {
+        var tuning: EngineTuning = tuning
+        if link.isMetered, isInSync { tuning.syncInterval = tuning.meteredSyncInterval }
+        states[link.id]?.initiator?.rest(tuning, &entropy, now: now)
+    }
+
+    // MARK: Exchanging turns
+
+    /// - Parameters:
+    ///   - turn: the initiator's first turn; nil if this end initiates.
+    ///   - logs: those that cannot be stored at present, and that the peer should not send.
+    mutating func begin(
+        on link: Link, answering turn: SyncTurn?, skipping logs: Set<LogName>, links: LinkTable,
+        now: Instant, _ out: inout Output
+    ) {
+        guard var state = states[link.id] else { return }
+        (state.pushed, state.isRoundStale) = (PushedRuns(), false)
+        if turn == nil {
+            state.initiator?.begin(now: now)
+            state.request.grant(now: now)
+        }
+        states[link.id] = state
+        let (own, peer) = (links.own, link.peer)
+        var session = SyncSession(
+            role: turn == nil ? .initiator : .responder, salt: peer.salt,
+            round: state.initiator?.begun ?? 0, held: logs, wasShared: links.everShared(on: link),
+            mayShare: { own.allows(.read, $0) && peer.replicates($0) })
+        session.sites = peer.certificate.readableSites
+        session.withoutDescent = state.descentPauses.scopes(at: now)
+        out.emit(.compare(link.id, session, turn))
+    }
+
+    /// Takes a turn of the initiator.
+    mutating func receive(
+        turn bytes: [UInt8], on link: Link, _ out: inout Output
+    ) throws(PeerFault) -> Action? {
+        guard states[link.id]?.responder != nil else {
+            throw .violation(.turnUnasked, .syncRefused)
+        }
+        let turn: SyncTurn = try Self.decode(bytes)
+        return respond(
+            to: states[link.id]?.responder?.receive(turn, limits: limits), on: link, &out)
+    }
+
+    /// Takes the responder's answer to this end's turn.
+    mutating func receive(
+        answer bytes: [UInt8], on id: LinkID, now: Instant, _ out: inout Output
+    ) throws(PeerFault) {
+        switch states[id]?.initiator?.answered(now: now) {
+        case .answer(let session): out.emit(.compare(id, session, try Self.decode(bytes)))
+        case .late: out.count(.syncLate)
+        case .unasked, nil: throw .violation(.turnUnasked, .syncRefused)
+        }
+    }
+
+    /// Adds the outcome of a turn to the proof that both ends are in sync, or restarts the proof.
+    mutating func evaluate(_ outcome: SyncSession.Outcome, on id: LinkID) -> Finding {
+        if states[id]?.isRoundStale == true {
+            states[id]?.coverage.restart()
+        } else if outcome.isInStep {
+            if states[id]?.coverage.add(of: outcome.windows) == true { return .inSync }
+        } else if !outcome.reply.parts.isEmpty {
+            states[id]?.coverage.restart()
+            if outcome.theyLack > 0 { return .peerLacks(records: outcome.theyLack) }
+        }
+        return .undecided
+    }
+
+    /// Sends the turn that the store has computed, or ends the exchange of turns.
+    ///
+    /// - Parameters:
+    ///   - isInSync: whether `evaluate` found that.
+    ///   - isDrained: whether all streams for the peer have been sent.
+    mutating func advance(
+        _ result: ComparisonResult, of session: SyncSession, on link: Link, isInSync: Bool,
+        isDrained: Bool, _ out: inout Output
+    ) -> Action? {
+        let id: LinkID = link.id
+        guard case .outcome(let outcome) = result else {
+            out.count(.syncFailed)
+            states[id]?.coverage.restart()
+            if session.role == .responder { return answer(SyncTurn(), next: nil, on: link, &out) }
+            return follow(states[id]?.initiator?.failed(), on: id, &out)
+        }
+        if session.role == .responder {
+            return answer(outcome.reply, next: outcome.isInStep ? nil : session, on: link, &out)
+        }
+        let next = states[id]?.initiator?.compared(session, outcome, areAllEqual: isInSync)
+        if next == .wait, isDrained { streamsSent(on: id, &out) }
+        return follow(next, on: id, &out)
+    }
+
+    private mutating func answer(
+        _ reply: SyncTurn, next session: SyncSession?, on link: Link, _ out: inout Output
+    ) -> Action? {
+        out.send(.syncAnswer(reply.encoded), to: link.id)
+        let queued: Answering.Arrival? = states[link.id]?.responder?.answered(
+            session, limits: limits)
+        return respond(to: queued, on: link, &out)
+    }
+
+    private func respond(
+        to arrival: Answering.Arrival?, on link: Link, _ out: inout Output
+    ) -> Action? {
+        switch arrival {
+        case .begins(let turn): return .respond(to: turn)
+        case .goesOn(let session, let turn): out.emit(.compare(link.id, session, turn))
+        case .refused(let reason):
+            out.count(.syncRefused)
+            out.close(link, reason)
+        case .waits, nil: break
+        }
+        return nil
+    }
+
+    private func follow(_ next: Asking.Next?, on id: LinkID, _ out: inout Output) -> Action? {
+        switch next {
+        case .begin: return .initiate
+        case .rest: return .rest
+        case .ask(let turn): out.send(.syncTurn(turn.encoded), to: id)
+        case .wait, nil: break
+        }
+        return nil
+    }
+
+    private static func decode(_ bytes: [UInt8]) throws(PeerFault) -> SyncTurn {
+        do { return try SyncTurn(decoding: bytes) } catch {
+            throw .violation(.malformed(.turn, error), .syncRefused)
+        }
+    }
+
+    // MARK: Ending a round
+
+    /// Sends each `syncEnd` that was waiting for this end's streams.
+    mutating func streamsSent(on id: LinkID, _ out: inout Output) {
+        if states[id]?.initiator?.isSending == true {
+            states[id]?.initiator?.sentAll()
+            out.send(.syncEnd, to: id)
+        }
+        for _ in 0..<(states[id]?.responder?.sentAll() ?? 0) { out.send(.syncEnd, to: id) }
+    }
+
+    /// - Returns: false if the `syncEnd` belongs to no round in progress.
+    mutating func receiveEnd(on id: LinkID, _ out: inout Output) throws(PeerFault) -> Bool {
+        if states[id]?.initiator?.heardEnd() == false {
+            out.count(.syncLate)
+            return false
+        }
+        if states[id]?.responder?.heardEnd(limits: limits) == false {
+            throw .violation(.turnsTooMany, .syncRefused)
+        }
+        return true
+    }
+
+    /// Call this whenever the store has processed all that the peer has sent.
+    mutating func finishRound(on id: LinkID, _ out: inout Output) -> Action? {
+        let next: Asking.Next? = states[id]?.initiator?.judged(tuning)
+        if next == .rest { out.count(.syncFruitless) }
+        return follow(next, on: id, &out)
+    }
+
+    // MARK: Events during a round
+
+    /// Restarts the timeout of the round.
+    mutating func peerIsActive(_ id: LinkID, now: Instant) {
+        states[id]?.initiator?.progressed(now: now)
+    }
+
+    mutating func receivedNews(on id: LinkID) { states[id]?.initiator?.moved() }
+
+    /// Remembers a commit that was broadcast during a round, so that no stream repeats it.
+    mutating func pushed(_ message: CommitsMessage, on id: LinkID) {
+        if isInRound(id) { states[id]?.pushed.add(message) }
+    }
+
+    func withoutPushed(_ streams: [StreamRequest], on id: LinkID) -> [StreamRequest] {
+        streams.map { states[id]?.pushed.trim($0) ?? $0 }
+    }
+
+    mutating func pauseDescent(into scope: Scope, on id: LinkID, now: Instant) {
+        states[id]?.descentPauses.pause(scope, now: now)
+    }
+
+    mutating func invalidateRound(on id: LinkID) {
+        let isStale: Bool = isInRound(id)
+        states[id]?.coverage.restart()
+        states[id]?.isRoundStale = isStale
+    }
+}

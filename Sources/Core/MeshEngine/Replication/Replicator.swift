@@ -1,0 +1,412 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Replicates commits to peers: quickly by broadcast, and reliably by anti-entropy.
+///
+/// A commit reaches a neighbour in four steps:
+///
+/// 1. `committed` hands it to `Broadcast`, which picks the links.
+/// 2. `CommitSender` sends it on each of them that has flow-control credit.
+/// 3. The neighbour's `CommitReceiver` passes it to the store with the effect `ingest`.
+/// 4. `settle` takes the store's result, returns the credit, and broadcasts what was new.
+///
+/// Broadcast never retransmits. What a peer has missed, for instance during a network partition,
+/// `AntiEntropy` finds when the link is back. It yields streams of the missing commits, which
+/// `pump` reads from the store and sends by steps 2 to 4.
+struct Replicator {
+    private(set) var broadcast: Broadcast
+    private(set) var antiEntropy: AntiEntropy
+    private(set) var sender: CommitSender
+    private(set) var receiver: CommitReceiver
+    private(set) var progress: PeerProgress = PeerProgress()
+    private var losers: ForkLosers
+
+    init(limits: EngineLimits, tuning: EngineTuning) {
+        broadcast = Broadcast(limits: limits, tuning: tuning)
+        antiEntropy = AntiEntropy(limits: limits, tuning: tuning)
+        sender = CommitSender(limits: limits)
+        receiver = CommitReceiver(limits: limits, tuning: tuning)
+        losers = ForkLosers(limits: limits, tuning: tuning)
+    }
+
+    /// Whether an anti-entropy round or a stream is in progress.
+    func isSyncing(_ id: LinkID) -> Bool { antiEntropy.isInRound(id) || !sender.isDrained(id) }
+
+    // MARK: Links
+
+    mutating func add(_ link: Link, links: LinkTable, now: Instant, _ out: inout Output) {
+        broadcast.add(link.id)
+        antiEntropy.add(link, now: now)
+        sender.add(link)
+        receiver.add(link.id)
+        losers.add(link.id)
+        progress.linkUp(link.peer)
+        divideWindow(among: links, newLink: link.id, &out)
+    }
+
+    mutating func linkDown(_ link: Link, links: LinkTable, _ out: inout Output) {
+        losers.linkDown(link)
+        progress.linkDown(link.node)
+        divideWindow(among: links, newLink: nil, &out)
+    }
+
+    mutating func remove(_ id: LinkID) {
+        broadcast.remove(id)
+        antiEntropy.remove(id)
+        sender.remove(id)
+        receiver.remove(id)
+        losers.remove(id)
+    }
+
+    private mutating func divideWindow(
+        among links: LinkTable, newLink: LinkID?, _ out: inout Output
+    ) {
+        let hasChanged: Bool = sender.divideBudget(among: links.count)
+        for id in hasChanged ? links.ids : newLink.map({ [$0] }) ?? [] {
+            if sender.updateWindow(id, &out), let link = links[id] { pump(link, &out) }
+        }
+    }
+
+    /// Handles a message of the broadcast, flow-control or anti-entropy protocol.
+    mutating func receive(
+        _ message: LinkMessage, on link: Link, own: Certificate, now: Instant, _ out: inout Output
+    ) throws(PeerFault) -> AntiEntropy.Action? {
+        let id: LinkID = link.id
+        switch message {
+        case .commits(let bytes):
+            try receiver.receive(commits: bytes, on: link, now: now, &out)
+            antiEntropy.peerIsActive(id, now: now)
+        case .credit(let byteCount):
+            sender.receive(credit: Int(byteCount), on: id)
+            antiEntropy.peerIsActive(id, now: now)
+            pump(link, &out)
+        case .window(let byteCount):
+            sender.receive(window: Int(byteCount), on: id)
+            pump(link, &out)
+        case .backfill(let log, let range):
+            if sender.receive(backfill: log, range, on: link, own: own, &out) { pump(link, &out) }
+        case .have(let log, let through) where own.allows(.read, log.scope):
+            broadcast.receive(have: log, through: through, on: id, now: now, &out)
+        case .prune: broadcast.receivePrune(on: link, &out)
+        case .graft: broadcast.receiveGraft(on: id)
+        case .syncPlease: antiEntropy.requestRound(id)
+        case .syncTurn(let bytes): return try antiEntropy.receive(turn: bytes, on: link, &out)
+        case .syncAnswer(let bytes): try antiEntropy.receive(answer: bytes, on: id, now: now, &out)
+        case .syncEnd:
+            guard try antiEntropy.receiveEnd(on: id, &out) else { break }
+            if sender.isDrained(id) { antiEntropy.streamsSent(on: id, &out) }
+            return finishRound(id, &out)
+        default: break
+        }
+        return nil
+    }
+
+    // MARK: Broadcast
+
+    /// Broadcasts a commit that this server has written and made durable.
+    mutating func committed(
+        _ message: CommitsMessage, links: LinkTable, isLargeSite: Bool, _ out: inout Output
+    ) {
+        broadcast.markSeen(message, &out)
+        push(message, from: nil, links: links, isLargeSite: isLargeSite, &out)
+        resume(after: .log(message.log, frontier: message.through), &out)
+        if message.scope == NamespacePolicy.scope { resume(after: .policy, &out) }
+    }
+
+    private mutating func push(
+        _ message: CommitsMessage, from source: Broadcast.Source?, links: LinkTable,
+        isLargeSite: Bool, _ out: inout Output
+    ) {
+        guard message.through > message.after else { return }
+        progress.count(message, &out)
+        var encoded: [UInt8]?
+        for id in Broadcast.candidates(for: message.scope, in: links) {
+            guard let link = links[id] else { continue }
+            switch broadcast.mode(of: message, from: source, on: link, isLargeSite: isLargeSite) {
+            case nil: break
+            case .lazy: out.send(.have(message.log, through: message.through), to: id)
+            case .eager where sender.hasCredit(id, for: message.scope):
+                out.count(.commitsPushed)
+                if link.isMultiplexed { antiEntropy.pushed(message, on: id) }
+                let bytes: [UInt8] = encoded ?? message.encoded
+                encoded = bytes
+                sender.send(message, encoded: bytes, to: id, &out)
+            case .eager:
+                // The next round delivers it. On a metered link that could be minutes away.
+                out.count(.pushOverLimit)
+                if link.isMetered { antiEntropy.requestRound(id) }
+                progress.missed(message, by: link.node)
+            }
+        }
+    }
+
+    // MARK: Results of the store
+
+    /// Retries the commits that were waiting for something that has arrived.
+    mutating func resume(after arrival: CommitReceiver.Arrival, _ out: inout Output) {
+        if receiver.resume(after: arrival, &out) { antiEntropy.requestRoundsEverywhere() }
+    }
+
+    mutating func certificateVerified(of node: NodeID, on id: LinkID, _ out: inout Output) {
+        if receiver.resume(author: node, on: id, &out) { antiEntropy.requestRound(id) }
+    }
+
+    /// Acts on the part of a peer's message that was stored, even if the rest has to wait.
+    mutating func stored(
+        _ message: CommitsMessage, outcome: IngestOutcome, from id: LinkID, links: LinkTable,
+        now: Instant, _ out: inout Output
+    ) {
+        if outcome.isNews { antiEntropy.receivedNews(on: id) }
+        if outcome.hasPurged, links[id]?.peer.canPurge == false {
+            antiEntropy.pauseDescent(into: message.scope, on: id, now: now)
+        }
+        if outcome.hasAdvanced {
+            resume(after: .log(message.log, frontier: outcome.frontier), &out)
+        }
+        if outcome.isNews, message.scope == NamespacePolicy.scope { resume(after: .policy, &out) }
+        if outcome.needsBackfill, let author = links.link(to: message.author.node) {
+            antiEntropy.requestRound(author.id)
+        }
+    }
+
+    /// Returns the credit for a peer's message and passes on what was new, or parks the message
+    /// until its dependency arrives.
+    ///
+    /// - Returns: false if the message was parked.
+    mutating func settle(
+        _ ticket: IngestTicket, outcome: IngestOutcome, from id: LinkID, links: LinkTable,
+        isLargeSite: Bool, credentials: inout CredentialExchange, now: Instant, _ out: inout Output
+    ) -> Bool {
+        let message: CommitsMessage = ticket.message
+        if let end = outcome.provenTo { resume(after: .headers(message.log, through: end), &out) }
+        if message.author.life.isSeal, outcome.isNews || outcome.isFork {
+            resume(after: .lineageSummary(message.log), &out)
+        }
+        guard
+            receiver.settle(
+                ticket, outcome: outcome, on: id, credentials: &credentials, now: now, &out)
+        else { return false }
+        let link: Link? = links[id]
+        if outcome.isFork { out.emit(.note(.fork, id)) }
+        if outcome.isNews, outcome.frontier >= message.through {
+            let source = Broadcast.Source(id: id, site: link?.site, authorSite: outcome.authorSite)
+            push(message, from: source, links: links, isLargeSite: isLargeSite, &out)
+        }
+        if outcome.isStoreFailure { antiEntropy.requestRound(id) }
+        guard outcome.refusal == nil, outcome.waits == nil else { return true }
+        if outcome.hasGap {
+            out.count(.commitsGap)
+            // A log in back-off is requested when that ends.
+            if !receiver.waits.holds(message.log, now: now) { antiEntropy.requestRound(id) }
+        } else {
+            broadcast.markSeen(message, &out)
+        }
+        if outcome.isDuplicate {
+            out.count(.commitsDuplicate)
+            // A duplicate during a round may belong to a stream, and says nothing about the tree.
+            if isLargeSite, let link, !antiEntropy.isInRound(id) { broadcast.prune(link, &out) }
+        }
+        for loser in outcome.outvoted { forward(loser: loser, from: id, links: links, &out) }
+        if let link, !outcome.evidence.isEmpty { stream(outcome.evidence, to: link, &out) }
+        return true
+    }
+
+    // MARK: Anti-entropy
+
+    mutating func requestRound(_ id: LinkID) { antiEntropy.requestRound(id) }
+
+    /// A message that arrives slowly explains why a round is waiting.
+    mutating func receivedBytes(on id: LinkID, now: Instant) {
+        antiEntropy.peerIsActive(id, now: now)
+    }
+
+    /// - Parameter turn: the initiator's first turn; nil if this end initiates.
+    mutating func beginRound(
+        on link: Link, answering turn: SyncTurn?, links: LinkTable, now: Instant,
+        _ out: inout Output
+    ) {
+        let skipped: Set<LogName> = receiver.waits.held(now: now)
+        antiEntropy.begin(
+            on: link, answering: turn, skipping: skipped, links: links, now: now, &out)
+    }
+
+    /// Records what the store found in one turn, and returns whether both ends are proven in sync.
+    mutating func evaluate(
+        _ result: ComparisonResult, of session: SyncSession, on link: Link, now: Instant
+    ) -> Bool {
+        guard let outcome = result.findings(in: session) else { return false }
+        switch antiEntropy.evaluate(outcome, on: link.id) {
+        case .inSync:
+            progress.provenInSync(link.node, now: now)
+            return true
+        case .peerLacks(let count): progress.compared(link.node, lacks: count)
+        case .undecided: break
+        }
+        return false
+    }
+
+    /// Queues the commits that the peer lacks, and takes the round one turn further.
+    mutating func advanceRound(
+        _ result: ComparisonResult, of session: SyncSession, on link: Link, isInSync: Bool,
+        _ out: inout Output
+    ) -> AntiEntropy.Action? {
+        if let outcome = result.findings(in: session) {
+            for (log, range) in outcome.backfills.sorted(by: { $0.key < $1.key })
+            where log.author.node == link.node { out.send(.backfill(log, range), to: link.id) }
+            sender.queue(antiEntropy.withoutPushed(outcome.streams, on: link.id), to: link.id, &out)
+        }
+        return antiEntropy.advance(
+            result, of: session, on: link, isInSync: isInSync,
+            isDrained: sender.isDrained(link.id), &out)
+    }
+
+    /// Ends a round if the store has processed everything that the peer sent in it.
+    mutating func finishRound(_ id: LinkID, _ out: inout Output) -> AntiEntropy.Action? {
+        receiver.isIdle(id) ? antiEntropy.finishRound(on: id, &out) : nil
+    }
+
+    mutating func scheduleNextRound(on link: Link, entropy: inout SeededGenerator, now: Instant) {
+        let isInSync: Bool = progress.lastInSync(link.node) == now
+        antiEntropy.schedule(on: link, isInSync: isInSync, entropy: &entropy, now: now)
+    }
+
+    /// Applies fleet changes to the links, and requests rounds where other scopes may be shared.
+    mutating func fleetChanged(since previous: FleetState, links: inout LinkTable) {
+        progress.regroup(by: links.fleet)
+        let isUnblocked: Bool = receiver.unblockGroups()
+        for id in links.regroup(since: previous, all: isUnblocked) { antiEntropy.requestRound(id) }
+    }
+
+    // MARK: Timers
+
+    func isDue(_ id: LinkID, now: Instant) -> Bool {
+        antiEntropy.isDue(id, now: now) || broadcast.isAwaiting(on: id) || receiver.hasParked(id)
+    }
+
+    /// Gives up on announced commits and on dependencies that have not arrived in time.
+    mutating func expire(
+        on id: LinkID, liveness: Liveness, credentials: inout CredentialExchange, now: Instant,
+        _ out: inout Output
+    ) -> AntiEntropy.Action? {
+        if broadcast.graftIfOverdue(id, now: now, &out) { antiEntropy.requestRound(id) }
+        let hasDropped: Bool = receiver.dropExpired(
+            on: id, liveness: liveness, credentials: &credentials, now: now, &out)
+        return hasDropped ? finishRound(id, &out) : nil
+    }
+
+    mutating func pollRound(
+        on id: LinkID, liveness: Liveness, now: Instant, _ out: inout Output
+    ) -> AntiEntropy.Action? {
+        let isBusy: Bool = !sender.isDrained(id) || !receiver.isIdle(id)
+        return antiEntropy.tick(id, isTransferring: isBusy, liveness: liveness, now: now, &out)
+    }
+
+    // MARK: Streams
+
+    /// Has the store read the next chunk for a peer, if it has credit. Losing commits go last.
+    mutating func pump(_ link: Link, _ out: inout Output) {
+        guard !losers.isReading(link.id) else { return }
+        sender.readNext(for: link, &out)
+        guard sender.isDrained(link.id) else { return }
+        antiEntropy.streamsSent(on: link.id, &out)
+        if sender.hasCredit(link.id) { losers.readNext(for: link, &out) }
+    }
+
+    /// Sends a chunk that the store has read.
+    mutating func send(
+        chunk: [CommitsMessage], rest: StreamRequest?, to link: Link, _ out: inout Output
+    ) {
+        if losers.isReading(link.id) {
+            losers.didRead(rest: rest, for: link.id)
+        } else {
+            sender.didRead(rest: rest, for: link.id)
+        }
+        for message in chunk {
+            sender.send(message, encoded: message.encoded, to: link.id, &out)
+            progress.sent(message, to: link.node)
+        }
+        pump(link, &out)
+    }
+
+    /// Sends what this site wrote to groups before it left them, which no round covers.
+    mutating func send(withdrawn tails: [LogTail], to link: Link, _ out: inout Output) {
+        for tail in tails where sender.queue(withdrawn: tail, to: link.id, &out) {
+            pump(link, &out)
+        }
+    }
+
+    private mutating func stream(_ requests: [StreamRequest], to link: Link, _ out: inout Output) {
+        sender.queue(requests, to: link.id, &out)
+        pump(link, &out)
+    }
+
+    // MARK: Leaving the mesh
+
+    /// Makes a round in progress count for nothing, because it may have missed the last write.
+    mutating func invalidateRound(on id: LinkID) { antiEntropy.invalidateRound(on: id) }
+
+    /// Sends a peer everything that it lacks. That includes the losing commits of forks, which are
+    /// in no digest and of which this server may have the only copy.
+    mutating func flush(to link: Link, _ out: inout Output) {
+        antiEntropy.requestRound(link.id)
+        stream(losers.allStreams, to: link, &out)
+    }
+
+    // MARK: Forks
+
+    mutating func restoreLosers(of authors: [NodeID]) { losers.restore(authors) }
+
+    mutating func offerLosers(to link: Link, now: Instant, _ out: inout Output) {
+        if losers.offer(to: link, now: now) { pump(link, &out) }
+    }
+
+    /// Sends a keep-alive ping, whose pong also confirms the losing commits sent before it.
+    mutating func ping(_ link: Link, number: UInt64, now: Instant, _ out: inout Output) {
+        losers.requestConfirmation(on: link, &out)
+        out.send(.ping(number), to: link.id)
+        offerLosers(to: link, now: now, &out)
+    }
+
+    /// Takes a pong that cannot have overtaken the commits that were sent before its ping.
+    mutating func receiveOrderedPong(on link: Link, now: Instant) {
+        losers.confirmed(on: link, now: now)
+    }
+
+    private mutating func forward(
+        loser: CommitsMessage, from source: LinkID, links: LinkTable, _ out: inout Output
+    ) {
+        let author: NodeID = loser.author.node
+        guard losers.record(of: author, link: links.link(to: author)?.id, &out) else { return }
+        let encoded: [UInt8] = loser.encoded
+        for link in links.sorted {
+            // The author may have sent the winner without knowing what it displaced.
+            if link.node == author {
+                pump(link, &out)
+            } else if link.id != source, link.peer.replicates(loser.scope),
+                sender.hasCredit(link.id)
+            {
+                sender.send(loser, encoded: encoded, to: link.id, &out)
+            }
+        }
+    }
+}
+
+extension IngestOutcome {
+    var isNews: Bool { stored > 0 || hasAdvanced }
+    var isForged: Bool { refusal == .badSignature || refusal == .malformed }
+    var isStoreFailure: Bool { refusal == .unavailable }
+}
+
+extension ComparisonResult {
+    /// Returns nil if the turn failed, or was the initiator's first, which compares nothing.
+    fileprivate func findings(in session: SyncSession) -> SyncSession.Outcome? {
+        guard case .outcome(let outcome) = self, session.role == .responder || session.turns > 0
+        else { return nil }
+        return outcome
+    }
+}

@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshReplication
+internal import MeshTrust
+
+/// Passes peers' commits to the store, and retries those that arrive before a dependency.
+///
+/// Such a message is first parked, because its dependency is probably on its way over another
+/// link. If that takes too long, the message is dropped and its log backs off in `waits`, after
+/// which anti-entropy fetches it again.
+struct CommitReceiver {
+    /// Something that commits may have been waiting for.
+    enum Arrival {
+        /// A log is stored up to a sequence number.
+        case log(LogName, frontier: UInt64)
+        /// Headers prove how far a log goes, although its commits are waiting or lost.
+        case headers(LogName, through: UInt64)
+        /// A summary stands for its author's old logs in a scope, which no peer sends any more.
+        case lineageSummary(LogName)
+        case policy
+        case revocation
+
+        fileprivate func satisfies(_ dependency: Dependency) -> Bool {
+            switch (self, dependency) {
+            case (.log(let log, let end), .place(let needed, let sequence)),
+                (.headers(let log, let end), .place(let needed, let sequence)):
+                log == needed && sequence <= end
+            case (.lineageSummary(let summary), .place(let needed, _)):
+                needed.scope == summary.scope && needed.author.node == summary.author.node
+            case (.policy, .policy), (.revocation, .revocation): true
+            default: false
+            }
+        }
+    }
+
+    private struct State {
+        var window: ReceiveWindow
+        var parked: ParkedMessages = ParkedMessages()
+    }
+
+    private(set) var waits: LogWaits
+    private let windowMax: Int
+    private let tuning: EngineTuning
+    private var states: [LinkID: State] = [:]
+    /// Includes every link with parked messages, so that an arrival does not visit all links.
+    private var parking: Set<LinkID> = []
+
+    init(limits: EngineLimits, tuning: EngineTuning) {
+        waits = LogWaits(limit: limits.logsHeld)
+        windowMax = limits.bytesInFlight
+        self.tuning = tuning
+    }
+
+    var isOverLimit: Bool { states.values.contains { $0.window.pending.bytes > 2 * windowMax } }
+
+    /// Whether none of the peer's messages is in the store's queue or parked.
+    func isIdle(_ id: LinkID) -> Bool { states[id]?.window.pending.messages == 0 }
+
+    func hasParked(_ id: LinkID) -> Bool { states[id]?.parked.isEmpty == false }
+
+    mutating func add(_ id: LinkID) { states[id] = State(window: ReceiveWindow(limit: windowMax)) }
+
+    mutating func remove(_ id: LinkID) {
+        states[id] = nil
+        parking.remove(id)
+    }
+
+    mutating func receive(
+        commits bytes: [UInt8], on link: Link, now: Instant, _ out: inout Output
+    ) throws(PeerFault) {
+        let message: CommitsMessage
+        do { message = try CommitsMessage(decoding: bytes) } catch {
+            throw .violation(.malformed(.records, error), .commitsMalformed)
+        }
+        guard states[link.id]?.window.received(bytes.count) == true else {
+            throw .violation(.overCredit, .commitsOverCredit)
+        }
+        let relay: ReceivedCommits.Sender = link.isSameSite ? .neighbour : .otherSite
+        let ticket = IngestTicket(
+            message: message, byteCount: bytes.count,
+            sender: link.node == message.author.node ? .author : relay)
+        // A message may not overtake a parked one of the same log.
+        if let need = states[link.id]?.parked.holds(message) {
+            park(ticket, until: need, on: link.id, now: now)
+        } else {
+            out.emit(.ingest(link.id, ticket))
+        }
+    }
+
+    /// Takes the store's result for a message, and either returns its credit or parks it.
+    ///
+    /// - Returns: false if the message was parked.
+    mutating func settle(
+        _ ticket: IngestTicket, outcome: IngestOutcome, on id: LinkID,
+        credentials: inout CredentialExchange, now: Instant, _ out: inout Output
+    ) -> Bool {
+        let log: LogName = ticket.message.log
+        if let need = need(of: log, outcome, on: id, credentials: &credentials, &out) {
+            park(ticket, until: need, on: id, now: now)
+            return false
+        }
+        returnCredit(for: ticket, on: id, &out)
+        if let dependency = outcome.waits {
+            backOff(log, cause: .waits(dependency), now: now, &out)
+        }
+        if let refusal = outcome.refusal {
+            out.count(refused: refusal)
+            if refusal.blocksLog { backOff(log, cause: .blocked(refusal), now: now, &out) }
+        }
+        return true
+    }
+
+    /// Returns what a message should be parked for, and requests it if it is a certificate.
+    private func need(
+        of log: LogName, _ outcome: IngestOutcome, on id: LinkID,
+        credentials: inout CredentialExchange, _ out: inout Output
+    ) -> ParkedMessages.Need? {
+        guard states[id] != nil else { return nil }
+        guard outcome.refusal == .authorUnknown else {
+            // If the log has backed off before, its dependency is not on its way.
+            return outcome.waits.flatMap { waits.all[log] == nil ? .other($0) : nil }
+        }
+        let author: NodeID = log.author.node
+        // The peer's certificate for this author did not help, so asking again would loop.
+        guard !credentials.hasReceivedCertificate(of: author, on: id) else {
+            out.count(.certificateInVain)
+            return nil
+        }
+        if states[id]?.parked.waits(for: .certificate(author)) == false {
+            credentials.requestCertificate(of: author, on: id, &out)
+        }
+        return .certificate(author)
+    }
+
+    /// Retries the parked messages that an arrival satisfies, and ends the back-off of such logs.
+    ///
+    /// - Returns: whether a back-off ended, so that anti-entropy should fetch its log.
+    mutating func resume(after arrival: Arrival, _ out: inout Output) -> Bool {
+        for id in parking.sorted() {
+            retry(on: id, &out) { need in
+                if case .other(let dependency) = need {
+                    arrival.satisfies(dependency)
+                } else {
+                    false
+                }
+            }
+            if !hasParked(id) { parking.remove(id) }
+        }
+        if case .log(let log, let frontier) = arrival { return waits.advanced(log, to: frontier) }
+        return waits.free { _, cause in
+            if case .waits(let dependency) = cause { arrival.satisfies(dependency) } else { false }
+        }
+    }
+
+    /// Does the same for an author whose certificate a peer has sent. The grants of an author's
+    /// certificates add up, so its blocked logs may be allowed too.
+    mutating func resume(author: NodeID, on id: LinkID, _ out: inout Output) -> Bool {
+        guard states[id] != nil else { return false }
+        retry(on: id, &out) { $0 == .certificate(author) }
+        return waits.free { log, cause in
+            if case .blocked = cause { log.author.node == author } else { false }
+        }
+    }
+
+    /// After a fleet change, a refused author may belong to a group, and so may this server.
+    ///
+    /// - Returns: whether any log was blocked.
+    mutating func unblockGroups() -> Bool {
+        waits.free { log, cause in
+            if case .blocked = cause { log.scope.isOfGroup } else { false }
+        }
+    }
+
+    /// Drops the messages that have been parked for too long, and returns whether there were any.
+    mutating func dropExpired(
+        on id: LinkID, liveness: Liveness, credentials: inout CredentialExchange, now: Instant,
+        _ out: inout Output
+    ) -> Bool {
+        guard hasParked(id) else { return false }
+        let expired: [ParkedMessages.Entry] =
+            states[id]?.parked.takeLate(
+                now: now, certificates: liveness.timeout(atLeast: tuning.parkedMax),
+                others: tuning.parkedPlaceMax) ?? []
+        for entry in expired {
+            switch entry.need {
+            case .certificate(let node):
+                out.count(refused: .authorUnknown)
+                credentials.cancelRequest(for: node, on: id)
+            case .other(let dependency):
+                backOff(entry.log, cause: .waits(dependency), now: now, &out)
+            }
+            returnCredit(for: entry.ticket, on: id, &out)
+        }
+        return !expired.isEmpty
+    }
+
+    private mutating func park(
+        _ ticket: IngestTicket, until need: ParkedMessages.Need, on id: LinkID, now: Instant
+    ) {
+        states[id]?.parked.add(ticket, need, now: now)
+        parking.insert(id)
+    }
+
+    private mutating func retry(
+        on id: LinkID, _ out: inout Output, where isReady: (ParkedMessages.Need) -> Bool
+    ) {
+        for ticket in states[id]?.parked.take(where: isReady) ?? [] {
+            out.emit(.ingest(id, ticket))
+        }
+    }
+
+    private mutating func backOff(
+        _ log: LogName, cause: LogWaits.Cause, now: Instant, _ out: inout Output
+    ) {
+        if case .waits = cause { out.count(.logWaits) }
+        if !waits.hold(log, cause, now: now) { out.count(.logsHeldOverLimit) }
+    }
+
+    private mutating func returnCredit(for ticket: IngestTicket, on id: LinkID, _ out: inout Output)
+    {
+        guard let credit = states[id]?.window.processed(ticket.byteCount) else { return }
+        out.send(.credit(UInt32(clamping: credit)), to: id)
+    }
+}

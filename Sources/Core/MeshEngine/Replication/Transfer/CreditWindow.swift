@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshReplication
+
+/// The sender's half of a link's credit-based flow control. All sizes are in bytes.
+struct SendWindow {
+    /// This link's share of this server's budget for all links.
+    var share: Int
+    /// What was sent and has not been credited.
+    private(set) var inFlight: Int = 0
+    private let limit: Int
+    /// The window that the peer has advertised.
+    private var advertised: Int
+    /// The messages in flight, oldest first. Small ones are merged.
+    private var batches: [(bytes: Int, records: UInt64)] = []
+
+    init(limit: Int) { (self.limit, share, advertised) = (limit, limit, limit) }
+
+    var hasCredit: Bool { inFlight < min(share, advertised) }
+
+    /// Whether the window is exceeded by less than 3/8. Two more messages of the largest size then
+    /// still fit within what the peer tolerates.
+    var hasReserve: Bool { inFlight < min(share, advertised) / 8 * 11 }
+
+    /// Zero while so little is in flight that the peer may have stored it and withheld the credit.
+    var recordsInFlight: UInt64 {
+        inFlight < SyncSpecification.creditKeptMax ? 0 : batches.reduce(0) { $0 &+ $1.records }
+    }
+
+    mutating func advertise(_ byteCount: Int) { advertised = min(byteCount, limit) }
+
+    mutating func sent(_ byteCount: Int, records: UInt64) {
+        inFlight += byteCount
+        if let last = batches.last, last.bytes < SyncSpecification.creditKeptMax {
+            batches[batches.count - 1] = (last.bytes + byteCount, last.records &+ records)
+        } else {
+            batches.append((byteCount, records))
+        }
+    }
+
+    /// Credit beyond what is in flight is ignored.
+    mutating func credit(_ byteCount: Int) {
+        var left: Int = min(byteCount, inFlight)
+        inFlight -= left
+        while let first = batches.first, first.bytes <= left {
+            left -= first.bytes
+            batches.removeFirst()
+        }
+        if left > 0, let first = batches.first { batches[0].bytes = first.bytes - left }
+    }
+}
+
+/// The receiver's half. It tolerates twice the largest window, so no peer can fill its memory.
+struct ReceiveWindow {
+    /// The messages that are in the store's queue or parked.
+    private(set) var pending: (messages: Int, bytes: Int) = (0, 0)
+    private let limit: Int
+    private var withheld: Int = 0
+
+    init(limit: Int) { self.limit = limit }
+
+    /// - Returns: false if the peer has exceeded its credit.
+    mutating func received(_ byteCount: Int) -> Bool {
+        guard byteCount <= 2 * limit - pending.bytes else { return false }
+        pending = (pending.messages + 1, pending.bytes + byteCount)
+        return true
+    }
+
+    /// - Returns: the credit to send; nil while it is too little to be worth a message.
+    mutating func processed(_ byteCount: Int) -> Int? {
+        precondition(
+            pending.messages > 0 && pending.bytes >= byteCount, "the message was never received")
+        pending = (pending.messages - 1, pending.bytes - byteCount)
+        withheld += byteCount
+        guard withheld >= SyncSpecification.creditKeptMax else { return nil }
+        defer { withheld = 0 }
+        return withheld
+    }
+}
+
+extension EngineLimits {
+    /// Each link's share of the budget for commits in flight, in bytes. It changes by halves, so
+    /// that peers are seldom told of a new window.
+    func part(ofLinks count: Int) -> Int {
+        var part: Int = bytesInFlight
+        while part > bytesInFlightLeast, part > bytesInFlightAll / max(1, count) { part /= 2 }
+        return part
+    }
+}

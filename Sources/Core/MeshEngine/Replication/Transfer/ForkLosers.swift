@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshReplication
+
+/// Returns the losing commits of forks to their authors, which then write the records again.
+///
+/// No digest covers a losing commit, so anti-entropy does not deliver it.
+struct ForkLosers {
+    private let forwardedMax: Int
+    private let resendInterval: Duration
+    /// The nodes for which the store keeps losing commits.
+    private var authors: Set<NodeID> = []
+    /// Per author, the number of losing commits already forwarded to peers.
+    private var forwarded: [NodeID: Int] = [:]
+    /// When an author last confirmed that it had received all of them.
+    private var confirmedAt: [NodeID: Instant] = [:]
+    private var offers: [LinkID: LosersOffer] = [:]
+
+    init(limits: EngineLimits, tuning: EngineTuning) {
+        forwardedMax = limits.losersTold
+        resendInterval = tuning.losersPause
+    }
+
+    var allStreams: [StreamRequest] { authors.sorted().map { .losers(of: $0) } }
+
+    func isReading(_ id: LinkID) -> Bool { offers[id]?.isReading ?? false }
+
+    mutating func restore(_ stored: [NodeID]) { authors.formUnion(stored) }
+
+    mutating func add(_ id: LinkID) { offers[id] = LosersOffer() }
+
+    mutating func remove(_ id: LinkID) { offers[id] = nil }
+
+    /// An interrupted transfer starts again on the next link.
+    mutating func linkDown(_ link: Link) {
+        if offers[link.id]?.isResting == false { confirmedAt[link.node] = nil }
+    }
+
+    /// Records a new losing commit, and returns whether to forward it to peers.
+    ///
+    /// A store keeps a limited number per author. One that it has discarded would be new to it
+    /// again and circulate forever, so no more are forwarded than a store keeps.
+    ///
+    /// - Parameter link: the link to the author, if there is one.
+    mutating func record(of author: NodeID, link: LinkID?, _ out: inout Output) -> Bool {
+        authors.insert(author)
+        if link == nil { confirmedAt[author] = nil }
+        guard forwarded[author, default: 0] < forwardedMax else {
+            out.count(.losersOverLimit)
+            return false
+        }
+        forwarded[author, default: 0] += 1
+        if let link { offers[link]?.add() }
+        return true
+    }
+
+    /// Starts a transfer of a peer's losing commits, unless it has confirmed them recently.
+    ///
+    /// - Returns: whether one was started.
+    mutating func offer(to link: Link, now: Instant) -> Bool {
+        guard authors.contains(link.node), offers[link.id]?.isResting == true else { return false }
+        if let last = confirmedAt[link.node], now.since(last) < resendInterval { return false }
+        offers[link.id]?.begin()
+        return true
+    }
+
+    mutating func readNext(for link: Link, _ out: inout Output) {
+        if let page = offers[link.id]?.next(of: link.node) { out.emit(.read(link.id, page)) }
+    }
+
+    mutating func didRead(rest: StreamRequest?, for id: LinkID) { offers[id]?.read(rest: rest) }
+
+    /// Call this before sending a ping. On a multiplexed link an ordinary ping may overtake
+    /// commits, so an ordered one is added.
+    mutating func requestConfirmation(on link: Link, _ out: inout Output) {
+        if link.isMultiplexed, offers[link.id]?.isSent == true {
+            out.send(.ping(LinkMessage.orderedPing), to: link.id)
+        }
+        offers[link.id]?.pinged()
+    }
+
+    mutating func confirmed(on link: Link, now: Instant) {
+        if offers[link.id]?.answered() == true { confirmedAt[link.node] = now }
+    }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshTrust
+
+/// Compares this host's clock with its peers' clocks, and serves the time to them.
+struct ClockMonitor {
+    private(set) var host: HostClock = HostClock()
+
+    func reading(now: Instant) -> ClockReading? {
+        host.wall(now: now).map { ClockReading(wall: $0, at: now, standing: host.verdict.standing) }
+    }
+
+    /// Takes the host's time in milliseconds since 1970. If the clock was set, every comparison
+    /// starts again.
+    mutating func read(
+        wall: UInt64, links: LinkTable, keepAlive: inout KeepAlive, now: Instant,
+        _ out: inout Output
+    ) {
+        guard host.shows(wall, now: now) else { return }
+        for link in links.sorted {
+            keepAlive.remeasureClock(on: link.id, now: now)
+            sendTime(to: link, now: now, &out)
+        }
+    }
+
+    /// Weighs the peers' clocks, and passes a new result on to the servers that rely on this one.
+    mutating func evaluate(
+        links: LinkTable, keepAlive: KeepAlive, membership: Membership, now: Instant,
+        _ out: inout Output
+    ) {
+        let witnesses: [ClockVerdict.Witness] = links.unordered.compactMap { link in
+            keepAlive[link.id]?.clockOffset.map {
+                ClockVerdict.Witness(offset: $0, site: link.site, rank: Self.rank(link, membership))
+            }
+        }
+        if let correction = host.judge(witnesses.map(\.offset)) {
+            out.emit(.correctClock(by: correction))
+        }
+        let (isCentral, ownNode) = (links.own.ticket.isCentral, links.own.node)
+        let waited: Duration = now.since(host.steadySince ?? now)
+        let isAlone = waited >= .seconds(1) && membership.byNode.keys.allSatisfy { $0 == ownNode }
+        let isAnswered: Bool = links.isEmpty ? isAlone : witnesses.count == links.count
+        let before: Duration? = host.servedOffset
+        host.verdict.update(
+            witnesses, isCentral: isCentral,
+            isComplete: waited >= HostClock.checkTimeout || (isCentral && isAnswered))
+        host.isTimeSource =
+            isCentral || host.verdict.source == .central
+            || links.unordered.contains(where: \.isCentral)
+        guard let after = host.servedOffset,
+            before.map({ HostClock.agrees((after - $0) * 4) }) != true
+        else { return }
+        for link in links.sorted { sendTime(to: link, now: now, &out) }
+    }
+
+    /// A central server gets the raw clock, so that it can name a wrong one. Any other peer gets
+    /// the corrected time, so that a gateway's wrong clock does not spread through its site.
+    func sendTime(to link: Link, now: Instant, _ out: inout Output) {
+        guard let wall = host.wall(now: now),
+            let offset = link.isCentral ? .zero : host.servedOffset
+        else { return }
+        let corrected: Int64 = Int64(clamping: wall) &+ offset.nanoseconds / 1_000_000
+        out.send(.clock(UInt64(clamping: corrected)), to: link.id)
+    }
+
+    private static func rank(_ link: Link, _ membership: Membership) -> ClockVerdict.Witness.Rank {
+        if link.isCentral { return .central }
+        let isRelay: Bool =
+            link.isSameSite && membership.member(link.node)?.presence?.wan == .linked
+        return isRelay ? .relay : .other
+    }
+}

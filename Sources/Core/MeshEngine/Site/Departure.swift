@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshTrust
+
+/// Decides when a server may leave the mesh for good: once a peer is proven to hold all its data.
+///
+/// Only an anti-entropy round that began after the last write is proof, so the host accepts no
+/// writes from before `handOver` until `stay`. A departing server announces itself before that
+/// round and is nobody's handover target, or two that leave together could rely on each other.
+struct Departure {
+    private enum Phase {
+        case staying
+        case handingOver(scopes: [Scope], isForced: Bool, deadline: Instant)
+        /// Its sites move to other partitions, which the host then asks what they hold.
+        case draining
+        case released
+    }
+
+    private var phase: Phase = .staying
+
+    var isDeparting: Bool { if case .staying = phase { false } else { true } }
+    var isHandingOver: Bool { if case .handingOver = phase { true } else { false } }
+    var isDraining: Bool { if case .draining = phase { true } else { false } }
+
+    /// - Parameters:
+    ///   - scopes: every scope of which this server holds records.
+    ///   - isForced: whether it leaves at the deadline even if no peer holds them all.
+    mutating func handOver(
+        _ scopes: [Scope], isForced: Bool, deadline: Instant, links: LinkTable,
+        replicator: inout Replicator, _ out: inout Output
+    ) {
+        phase = .handingOver(scopes: scopes, isForced: isForced, deadline: deadline)
+        for link in links.sorted {
+            out.send(.leaving(true), to: link.id)
+            replicator.invalidateRound(on: link.id)
+            replicator.flush(to: link, &out)
+        }
+    }
+
+    mutating func drain() { phase = .draining }
+
+    mutating func stay(links: LinkTable, _ out: inout Output) {
+        phase = .staying
+        for id in links.ids { out.send(.leaving(false), to: id) }
+    }
+
+    /// A round covers only the scopes that both ends may read, so those must include all.
+    mutating func provenInSync(with link: Link, own: Certificate, _ out: inout Output) {
+        guard case .handingOver(let scopes, _, _) = phase, !link.isDeparting,
+            scopes.allSatisfy({ own.allows(.read, $0) && link.certificate.allows(.read, $0) })
+        else { return }
+        phase = .released
+        out.emit(.handedOver(.to(link.node)))
+    }
+
+    mutating func tick(links: LinkTable, now: Instant, _ out: inout Output) {
+        guard case .handingOver(_, let isForced, let deadline) = phase, deadline <= now else {
+            return
+        }
+        out.emit(.handedOver(isForced ? .toNobody : .refused))
+        if isForced { phase = .released } else { stay(links: links, &out) }
+    }
+}

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshTrust
+
+extension Member {
+    /// Whether the member has left the mesh or was revoked, as opposed to being unreachable.
+    var isFormer: Bool { state == .left || state == .revoked }
+}
+
+extension Membership {
+    /// Takes the gossip that a peer has sent over its link.
+    mutating func receive(
+        rumours bytes: [UInt8], from peer: NodeID, now: Instant
+    ) throws(PeerFault) {
+        do throws(WireError) {
+            var reader = WireReader(bytes)
+            let rumours: [Rumour] = try Rumour.decode(from: &reader)
+            try reader.finish()
+            for rumour in rumours { hear(rumour, from: peer, now) }
+        } catch {
+            throw .violation(.malformed(.rumours, error), .rumoursMalformed)
+        }
+    }
+
+    /// Replays the stored presence with which a node left. If that is unreadable, the node only
+    /// counts as unreachable.
+    mutating func restoreDeparture(of known: KnownNode, now: Instant) {
+        guard let bytes = known.farewell else { return }
+        var reader = WireReader(bytes)
+        guard let presence = try? Presence(from: &reader) else { return }
+        hear(.presence(presence, address: nil), from: known.certificate.node, now)
+    }
+}
+
+extension LinkMessage {
+    static func gossip(_ rumours: [Rumour]) -> LinkMessage {
+        var writer = WireWriter()
+        Rumour.encode(rumours, to: &writer)
+        return .rumours(writer.bytes)
+    }
+}

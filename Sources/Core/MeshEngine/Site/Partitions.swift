@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshDiscovery
+internal import MeshLink
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Keeps each site linked to one partition of the centre, and refers it there from any other.
+///
+/// A partition here is a shard: the central servers that hold one range of sites.
+struct Partitions {
+    /// How long a site without a centre asks one other partition before it asks the next.
+    private static let referrerTurn: Duration = .seconds(5)
+
+    /// The newest certificate of each known central server, this one included.
+    private(set) var centres: [NodeID: Certificate] = [:]
+    private(set) var map: PartitionMap = PartitionMap([:]) { _ in false }
+    private let own: Certificate
+
+    init(own: Certificate) {
+        self.own = own
+        guard own.ticket.isCentral else { return }
+        centres[own.node] = own
+        map = PartitionMap(centres.mapValues(\.ticket)) { _ in true }
+    }
+
+    /// The central servers that may hold this site; none if this server is central itself.
+    var upstream: [Certificate] { own.ticket.isCentral ? [] : serving(own.ticket.site) }
+
+    /// The oldest partition's servers come first.
+    private func serving(_ site: String) -> [Certificate] {
+        map.partitions.filter { $0.range.contains(site: site) }.flatMap(\.servers)
+            .compactMap { centres[$0] }
+    }
+
+    mutating func admit(_ certificate: Certificate) {
+        guard certificate.ticket.isCentral else { return }
+        let known: [UInt8] = centres[certificate.node]?.ticket.serial ?? []
+        if known.lexicographicallyPrecedes(certificate.ticket.serial) {
+            centres[certificate.node] = certificate
+        }
+    }
+
+    /// Rebuilds the map if a member that has changed is central.
+    ///
+    /// - Returns: the central servers that are members, or nil if the map was left alone.
+    mutating func memberChanged(_ node: NodeID, membership: inout Membership) -> [Certificate]? {
+        guard centres[node] != nil else { return nil }
+        let members = centres.filter {
+            $0.key == own.node || membership.member($0.key)?.isFormer == false
+        }
+        map = PartitionMap(centres.mapValues(\.ticket)) { members[$0] != nil }
+        membership.isPartitioned = map.isPartitioned
+        return members.values.sorted { $0.node < $1.node }
+    }
+
+    // MARK: Referrals
+
+    /// Refuses a connection between a site and a central server that does not serve it, and
+    /// returns whether it did.
+    func referIfMisplaced(
+        _ id: LinkID, peer: Certificate, isDraining: Bool, enrolment: inout Enrolment, now: Instant,
+        _ out: inout Output
+    ) -> Bool {
+        let (ours, theirs) = (own.ticket, peer.ticket)
+        guard ours.site != theirs.site, ours.isCentral != theirs.isCentral else { return false }
+        if ours.isCentral {
+            if ours.serves(site: theirs.site), !isDraining { return false }
+            refer(id, site: theirs.site, &out)
+            out.reject(id, peer: peer, .otherPartition)
+        } else {
+            if theirs.serves(site: ours.site) { return false }
+            out.emit(.keep(id, peer.encoded))
+            // The referral follows on this connection.
+            enrolment.listen(on: id, to: peer, now: now, &out)
+        }
+        return true
+    }
+
+    /// Sends the certificates of the other central servers that serve a site.
+    func refer(_ id: LinkID, site: String, _ out: inout Output) {
+        out.count(.linkReferred)
+        let others: [Certificate] = serving(site).filter { $0.node != own.node }
+        out.send(.referral(others.prefix(LinkMessage.referralsMax).map(\.encoded)), to: id)
+    }
+
+    /// Ends the connection, and has the certificates verified, which makes their servers members.
+    static func follow(referral certificates: [[UInt8]], on id: LinkID, _ out: inout Output) {
+        out.emit(.close(id, reason: .otherPartition))
+        for certificate in certificates { out.emit(.keep(id, certificate)) }
+    }
+
+    // MARK: Choosing links
+
+    /// While ranges overlap a site keeps the oldest partition. The new one then fills from that,
+    /// and not over the site's WAN link.
+    func closeSurplusLinks(_ links: LinkTable, _ out: inout Output) {
+        guard map.isPartitioned, !own.ticket.isCentral else { return }
+        let linked: Set<String> = Self.linkedCentralSites(links)
+        guard linked.count > 1,
+            let kept = map.partitions.first(where: { linked.contains($0.site) })?.site
+        else { return }
+        for link in links.sorted(where: { $0.site != kept && linked.contains($0.site) }) {
+            out.close(link, .otherPartition)
+        }
+    }
+
+    /// Returns a test of whether partitions allow a dial to a member of another site.
+    func dialFilter(
+        links: LinkTable, plan: DialPlan, isDraining: Bool, isSearching: Bool, now: Instant
+    ) -> (Member) -> Bool {
+        let (map, home) = (map, own.ticket.site)
+        guard map.isPartitioned else { return { _ in true } }
+        if own.ticket.isCentral {
+            return { member in
+                if member.isCentral { return member.state != .left }
+                return !isDraining && map.share(of: member.site).owner == home
+            }
+        }
+        let linked: Set<String> = Self.linkedCentralSites(links)
+        guard linked.isEmpty else {
+            return { !$0.isCentral || (isSearching && linked.contains($0.site)) }
+        }
+        var wanted: Set<NodeID> = Set(serving(home).map(\.node))
+        wanted.formUnion(plan.known.filter { $0.rung == .seed }.compactMap(\.node))
+        // Its partition may have been split while this site was offline.
+        let all: [NodeID] = map.partitions.flatMap(\.servers)
+        let turn = Int(clamping: now.nanoseconds / Self.referrerTurn.nanoseconds)
+        wanted.insert(all[(abs(turn) + Int(SiteRange.slot(of: home))) % all.count])
+        return { [wanted] in !$0.isCentral || wanted.contains($0.node) }
+    }
+
+    private static func linkedCentralSites(_ links: LinkTable) -> Set<String> {
+        Set(links.unordered.filter { $0.isCentral && !$0.isSameSite }.map(\.site))
+    }
+}

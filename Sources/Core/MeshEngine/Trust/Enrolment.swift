@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshTrust
+
+/// Handles the short connections that never become links.
+///
+/// A server that waits for approval dials like any other. A peer that has its approved certificate
+/// sends that and closes. A site that has dialled the wrong partition gets a referral the same way.
+struct Enrolment {
+    private(set) var waitingRoom: WaitingRoom = WaitingRoom()
+    private let own: Certificate
+    private let connectionsMax: Int
+    private let timeout: Duration
+    /// When each connection was opened.
+    private var connections: [LinkID: Instant] = [:]
+
+    init(own: Certificate, limits: EngineLimits, tuning: EngineTuning) {
+        self.own = own
+        connectionsMax = limits.links
+        timeout = tuning.callMax
+    }
+
+    var isOverLimit: Bool { connections.count > connectionsMax }
+
+    /// Takes over a connection if either end waits for approval, and returns whether it did.
+    mutating func takeIfUnapproved(
+        _ id: LinkID, peer: Certificate, origin: LinkOrigin, now: Instant, _ out: inout Output
+    ) -> Bool {
+        guard own.isApproved else {
+            listen(on: id, to: peer, now: now, &out)
+            return true
+        }
+        if peer.isApproved { return false }
+        out.count(.linkNotApproved)
+        switch waitingRoom.enter(peer, origin.remote, now: now) {
+        case .isNew: out.emit(.note(.waitsForApproval(peer), nil))
+        case .isKnown: break
+        case .isFull: out.count(.waitingOverLimit)
+        }
+        if connections.count < connectionsMax {
+            connections[id] = now
+            out.emit(.show(id, peer.node))
+        } else {
+            out.emit(.close(id, reason: .notApproved))
+        }
+        return true
+    }
+
+    /// Keeps a connection open for an approval or a referral. An unapproved peer has neither.
+    mutating func listen(on id: LinkID, to peer: Certificate, now: Instant, _ out: inout Output) {
+        guard peer.isApproved, connections.count < connectionsMax else {
+            return out.emit(.close(id, reason: .notApproved))
+        }
+        connections[id] = now
+    }
+
+    /// Sends a waiting server its stored certificates. The store keeps only approved ones.
+    func found(_ certificates: [[UInt8]], for id: LinkID, _ out: inout Output) {
+        guard connections[id] != nil else { return }
+        for certificate in certificates { out.send(.certificate(certificate), to: id) }
+        out.emit(.close(id, reason: .notApproved))
+    }
+
+    /// Takes a message on a connection that is no link. Anything unexpected counts as late.
+    mutating func receive(_ bytes: [UInt8], on id: LinkID, _ out: inout Output) {
+        guard connections[id] != nil else { return out.count(.messageLate) }
+        switch try? LinkMessage(decoding: bytes) {
+        case .referral(let certificates) where own.isApproved && !own.ticket.isCentral:
+            connections[id] = nil
+            Partitions.follow(referral: certificates, on: id, &out)
+        case .certificate(let bytes) where !own.isApproved: out.emit(.enrol(bytes))
+        // This server's ticket was cancelled before its approval.
+        case .revocation(let bytes) where !own.isApproved: out.emit(.heed(id, bytes))
+        default: out.count(.messageLate)
+        }
+    }
+
+    mutating func admitted(_ node: NodeID) { waitingRoom.leave(node) }
+
+    mutating func closed(_ id: LinkID) { connections[id] = nil }
+
+    func closeExpired(now: Instant, _ out: inout Output) {
+        for (id, since) in connections where now.since(since) > timeout {
+            out.emit(.close(id, reason: .notApproved))
+        }
+    }
+}

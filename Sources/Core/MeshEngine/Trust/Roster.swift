@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshTrust
+
+/// Decides who belongs to the mesh and under which name, from certificates and revocations.
+///
+/// `Membership` detects which of these servers are alive. The article `TrustDocuments` has the
+/// rules.
+struct Roster {
+    private(set) var names: NameHolders = NameHolders()
+    /// The encoded revocation of each revoked node, which is sent to that node when it connects.
+    private(set) var revocations: [NodeID: [UInt8]] = [:]
+    private let own: Certificate
+    private let warningsMax: Int
+    private var tickets: TicketUses = TicketUses()
+    /// The members whose departure is on disk.
+    private var departed: Set<NodeID> = []
+
+    init(own: Certificate, limits: EngineLimits) {
+        self.own = own
+        warningsMax = limits.revocationsShown
+        _ = names.claim(own)
+        _ = tickets.claim(own)
+    }
+
+    var isSelfRevoked: Bool { revocation(of: own) != nil }
+
+    var doubles: [TicketDouble] { tickets.doubles.sorted { $0.key < $1.key }.map(\.value) }
+
+    /// Whether another server has used this server's ticket.
+    var isOwnTicketShared: Bool { tickets.doubles.values.contains { $0.first.node == own.node } }
+
+    func isRevoked(_ node: NodeID) -> Bool { revocations[node] != nil }
+
+    private func revocation(of certificate: Certificate) -> [UInt8]? {
+        revocations[certificate.node] ?? tickets.revocation(of: certificate.ticket)?.encoded
+    }
+
+    // MARK: New connections
+
+    /// Rejects a connection if either end is revoked, and returns whether it did.
+    ///
+    /// The peer is sent the revocation, or it would dial again and again.
+    func rejectIfRevoked(_ id: LinkID, peer: Certificate, _ out: inout Output) -> Bool {
+        guard let document = revocation(of: own) ?? revocation(of: peer) else { return false }
+        if !isSelfRevoked { out.count(.linkRevoked) }
+        out.send(.revocation(document), to: id)
+        out.reject(id, peer: peer, isSelfRevoked ? .selfRevoked : .peerRevoked)
+        return true
+    }
+
+    /// Rejects a peer whose ticket another node used first, and returns whether it did.
+    mutating func rejectIfTicketUsed(_ id: LinkID, peer: Certificate, _ out: inout Output) -> Bool {
+        let wasKnown: Bool = tickets.doubles[peer.node] != nil
+        guard case .after(let holder) = claimTicket(peer, &out) else { return false }
+        out.count(.linkTicketUsed)
+        // An operator needs the stored certificate to revoke it.
+        if !wasKnown, tickets.doubles[peer.node] != nil { out.emit(.keep(id, peer.encoded)) }
+        // The first holder's certificate is the proof.
+        out.send(.certificate(holder.encoded), to: id)
+        out.reject(id, peer: peer, .ticketUsed)
+        return true
+    }
+
+    /// Sends a peer of another site the revocations of that site's servers. A stolen server that
+    /// acts as the gateway there would not pass them on.
+    func sendRevocations(to link: Link, membership: Membership, _ out: inout Output) {
+        guard !link.isSameSite else { return }
+        let relevant = revocations.filter { membership.site(of: $0.key) == link.site }
+        for (_, document) in relevant.sorted(by: { $0.key < $1.key }).prefix(warningsMax) {
+            out.send(.revocation(document), to: link.id)
+        }
+    }
+
+    // MARK: Members
+
+    /// Records the tickets that a stored node used before its current one.
+    mutating func restoreEarlierTickets(of known: KnownNode, _ out: inout Output) {
+        guard !isRevoked(known.certificate.node) else { return }
+        for certificate in known.earlier { _ = claimTicket(certificate, &out) }
+    }
+
+    /// Makes the holder of a verified certificate a member. Call `assignName` next.
+    ///
+    /// - Returns: false if another node used the ticket first.
+    mutating func admit(
+        _ certificate: Certificate, to membership: inout Membership, now: Instant,
+        _ out: inout Output
+    ) -> Bool {
+        let (node, ticket) = (certificate.node, certificate.ticket)
+        // A revoked node claims no ticket, so that it cannot lock out the rightful holder.
+        guard isRevoked(node) || claimTicket(certificate, &out) == .only else { return false }
+        if revocation(of: certificate) == nil, names.isNewer(certificate) {
+            membership.forgetRevoked(node)
+        }
+        let slots = Member.Slots(
+            own: SiteRange.slot(of: ticket.site), served: ticket.servedRange?.slots)
+        membership.admit(
+            node, site: ticket.site, isCentral: ticket.isCentral, slots: slots, now: now)
+        return true
+    }
+
+    /// Gives a name to the member with the newest ticket for it, and retires the other claimant.
+    mutating func assignName(
+        _ certificate: Certificate, in membership: inout Membership, now: Instant
+    ) {
+        let (node, ticket) = (certificate.node, certificate.ticket)
+        if isRevoked(node) { return membership.revoke(node, now: now) }
+        // An identity without read grants only signs converted records. It never runs.
+        guard ticket.grants.contains(where: { $0.verb == .read }) else {
+            return membership.retire(node, now: now)
+        }
+        let isCancelled: Bool = tickets.revocation(of: ticket) != nil
+        let change: NameHolders.Change = names.claim(certificate, isCancelled: isCancelled)
+        if let loser = change.loser { membership.retire(loser, now: now) }
+        if let heir = change.heir { membership.reinstate(heir, now: now) }
+        if names.hasName(node) { membership.reinstate(node, now: now) }
+        if isCancelled, !names.hasNewer(node, than: [ticket.serial]) {
+            membership.revoke(node, now: now)
+        }
+    }
+
+    /// Logs a member's new state. A departure is stored, so that the member stays gone across
+    /// restarts of this server until it announces itself again.
+    mutating func memberChanged(
+        _ node: NodeID, to state: Member.State, presence: Presence?, _ out: inout Output
+    ) {
+        out.emit(.note(.member(node, name: names.name(of: node), state), nil))
+        if state == .away { out.count(.memberAway) }
+        if state == .left, presence?.status == .left {
+            departed.insert(node)
+            out.emit(.depart(node, presence?.encoded))
+        } else if departed.remove(node) != nil {
+            out.emit(.depart(node, nil))
+        }
+    }
+
+    private mutating func claimTicket(
+        _ certificate: Certificate, _ out: inout Output
+    ) -> TicketUses.Claim {
+        let (claim, isNews) = tickets.claim(certificate)
+        if isNews, let double = tickets.doubles[certificate.node] {
+            out.count(.ticketUsedTwice)
+            out.emit(.note(.ticketUsedTwice(double), nil))
+        }
+        return claim
+    }
+
+    // MARK: Revocations
+
+    /// Expels the nodes that a durable revocation names, directly or by their tickets.
+    mutating func apply(
+        _ revocation: Revocation, links: LinkTable, membership: inout Membership, now: Instant,
+        _ out: inout Output
+    ) {
+        let wasSelfRevoked: Bool = isSelfRevoked
+        if !isRevoked(revocation.node) {
+            revocations[revocation.node] = revocation.encoded
+            out.count(.memberRevoked)
+            tickets.release(revocation.node)
+            expel(revocation.node, by: revocation, links: links, from: &membership, now: now, &out)
+        }
+        // A node that has presented a later ticket remains a member by that one.
+        for node in tickets.revoke(revocation).sorted()
+        where !names.hasNewer(node, than: revocation.serials) {
+            expel(node, by: revocation, links: links, from: &membership, now: now, &out)
+        }
+        guard isSelfRevoked, !wasSelfRevoked else { return }
+        out.emit(.note(.revoked(revocation.reason), nil))
+        // Neighbours must not see this server as alive, or they might elect it as their gateway.
+        membership.withdraw()
+        for link in links.sorted {
+            out.send(.revocation(revocation.encoded), to: link.id)
+            out.close(link, .selfRevoked)
+        }
+    }
+
+    private mutating func expel(
+        _ node: NodeID, by revocation: Revocation, links: LinkTable,
+        from membership: inout Membership, now: Instant, _ out: inout Output
+    ) {
+        if let heir = names.release(node) { membership.reinstate(heir, now: now) }
+        guard node != own.node else { return }
+        membership.revoke(node, now: now)
+        guard let link = links.link(to: node) else { return }
+        out.count(.linkRevoked)
+        out.send(.revocation(revocation.encoded), to: link.id)
+        out.emit(.close(link.id, reason: .peerRevoked))
+    }
+}

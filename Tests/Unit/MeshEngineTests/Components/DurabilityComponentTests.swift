@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshLink
+import MeshMembership
+import MeshReplication
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import MeshEngine
+
+@Suite struct `The durability components` {
+    private let f: Fixture
+
+    init() throws { f = try Fixture() }
+
+    @Test(arguments: [false, true])
+    func `ask the centre directly, or else through the neighbours`(hasUplink: Bool) throws {
+        let neighbour = f.link()
+        let target = hasUplink ? f.link(site: "hq") : neighbour
+        let message = try f.mesh.message(f.own)
+        var acknowledger = Acknowledger(own: f.own, mesh: Bench.mesh)
+        acknowledger.committed(message)
+        let want = Acknowledgements.Want(
+            number: 1, log: message.log, through: 1, level: .central,
+            until: f.now.advanced(by: .seconds(5)))
+        acknowledger.wait(for: want, links: f.links, now: f.now, &f.out)
+        let sent = f.effects().sent
+        let request = WantMessage(message.log, through: 1, hasUplink ? .receiver : .centre)
+        #expect(sent.map(\.id) == [target.id] && sent.map(\.message) == [.want(request.encoded)])
+    }
+
+    @Test(arguments: [false, true])
+    func `acknowledge a commit once it is stored, unless draining`(isDraining: Bool) throws {
+        let link = f.link()
+        let message = try f.mesh.message(link.certificate)
+        var witness = ReplicaWitness(identity: f.membership.identity)
+        try witness.receive(
+            request: WantMessage(message.log, through: 1, .receiver).encoded, on: link,
+            isRevoked: false, isDraining: isDraining, links: f.links, membership: f.membership, &f.out)
+        #expect(f.messages(to: link).isEmpty)
+        var outcome = IngestOutcome()
+        (outcome.frontier, outcome.hasAdvanced, outcome.commit) = (1, true, .zero)
+        witness.stored(message, outcome: outcome, isFromAuthor: true, isDraining: isDraining, &f.out)
+        #expect(f.messages(to: link).count == (isDraining ? 0 : 1))
+    }
+
+    @Test(arguments: ["hq", "s2"])
+    func `pass on confirmations of the centre, and of no other site`(site: String) throws {
+        let (neighbour, sender) = (f.link(), f.link(site: site))
+        let log = try f.mesh.message(f.own, in: Scope("menu@all")!).log
+        var delivery = DeliveryTracker()
+        delivery.extend(log, to: 3, own: f.own, now: f.now)
+        let confirmed = delivery.receive(
+            [log: 3], on: sender, seen: HeardLogs(limit: 1), links: f.links, isLargeSite: false, &f.out)
+        #expect(confirmed == (site == "hq" ? [log] : []))
+        #expect(f.messages(to: neighbour) == (site == "hq" ? [.delivered([log: 3])] : []))
+    }
+
+    @Test(arguments: [false, true])
+    func `hand over only to a peer that stays`(peerDeparts: Bool) throws {
+        var replicator = Replicator(limits: EngineLimits(), tuning: f.tuning)
+        var departure = Departure()
+        departure.handOver(
+            [Scope("prices@site/s1")!], isForced: false, deadline: f.now, links: f.links,
+            replicator: &replicator, &f.out)
+        let link = f.link()
+        f.links.setDeparting(link.id, peerDeparts)
+        departure.provenInSync(with: try #require(f.links[link.id]), own: f.own, &f.out)
+        departure.tick(links: f.links, now: f.now, &f.out)
+        let results = f.effects().compactMap { if case .handedOver(let end) = $0 { end } else { nil } }
+        #expect(results == [peerDeparts ? .refused : .to(link.node)])
+    }
+}

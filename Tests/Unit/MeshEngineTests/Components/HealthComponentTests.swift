@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshDiscovery
+import MeshLink
+import MeshMembership
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import MeshEngine
+
+@Suite struct `The health components` {
+    private let f: Fixture
+
+    init() throws { f = try Fixture() }
+
+    @Test func `serve the centre's time to a neighbour if the own clock is wrong`() {
+        let (neighbour, centre) = (f.link(), f.link(site: "hq"))
+        var keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
+        var clock = ClockMonitor()
+        keepAlive.add(centre, now: f.now)
+        clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)
+        keepAlive.receive(clock: 601_000, ours: 1000, on: centre.id)
+        clock.evaluate(
+            links: f.links, keepAlive: keepAlive, membership: f.membership, now: f.now, &f.out)
+        let sent = f.effects().sent
+        #expect(sent.map(\.id) == [neighbour.id, centre.id])
+        #expect(sent.map(\.message) == [.clock(601_000), .clock(1000)])
+    }
+
+    @Test func `report a stalled disk without counts from the store`() {
+        var check = SelfCheck(tuning: f.tuning)
+        check.host.diskCondition = .stalled
+        let plan = DialPlan(
+            own: f.own.node, seeds: [], tuning: DialPlan.Tuning(), entropy: f.entropy, now: f.now)
+        let content = check.content(
+            unsent: nil, centre: .unknown, clock: HostClock(), plan: plan, links: f.links,
+            membership: f.membership, now: f.now)
+        #expect(check.isDiskUnreported && content.troubles == [.diskStalled] && !content.isWhole)
+    }
+
+    @Test func `flood an authentic report once, and a forged one never`() throws {
+        let key = TestMesh.key(9, 9)
+        let (author, other) = (f.link(key: key), f.link())
+        for link in f.links.sorted { f.admit(link) }
+        var gossip = ReportGossip(own: f.own.node, now: f.now)
+        func receive(signedFor mesh: MeshID) throws -> [LinkID] {
+            let report = ServerReport(
+                key: key, mesh: mesh, version: .init(incarnation: 1, counter: 1), .init())
+            try gossip.receive(
+                report.encoded, age: 0, isMetered: false, on: author, links: f.links,
+                membership: f.membership, now: f.now, &f.out)
+            return f.effects().sent.map(\.id)
+        }
+        #expect(throws: PeerFault.forgery(.reports)) { try receive(signedFor: TestMesh.bytes(1, 2)) }
+        #expect(try receive(signedFor: Bench.mesh) == [other.id])
+        #expect(try receive(signedFor: Bench.mesh) == [])
+    }
+}
