@@ -28,7 +28,7 @@ struct ArchiveConsumer {
     /// - Parameter now: The time on the consumer's monotonic clock.
     mutating func catchUp(with node: SimulatedNode, _ store: Store, at now: Duration) throws {
         let open = connection.take().flatMap {
-            ($0.node, $0.process) == (node.index, node.life) ? $0.feed : nil
+            ($0.node, $0.process) == (node.index, node.process) ? $0.feed : nil
         }
         var feed = try open ?? connect(to: store)
         var interruptions = 0
@@ -51,7 +51,7 @@ struct ArchiveConsumer {
             }
             if page.isCaughtUp { break }
         }
-        connection = (node.index, node.life, feed)
+        connection = (node.index, node.process, feed)
     }
 
     private func connect(to store: Store) throws -> PagedFeed {
@@ -61,7 +61,7 @@ struct ArchiveConsumer {
         for (scope, entries) in progress {
             var restored = ScopeProgress(filter: 0)
             guard entries.allSatisfy({ restored.restore($0, $1) }) else {
-                throw Simulation.Failed(reason: "the feed refuses its own progress of \(scope)")
+                throw RunFailure(reason: "the feed refuses its own progress of \(scope)")
             }
             subscription.scopes[scope] = restored
         }

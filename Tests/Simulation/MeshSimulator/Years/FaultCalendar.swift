@@ -80,6 +80,6 @@ struct FaultCalendar {
             for (offset, event) in steps { events[start + offset] = event }
             return
         }
-        throw Simulation.Failed(reason: "the run is too short for its faults")
+        throw RunFailure(reason: "the run is too short for its faults")
     }
 }

@@ -19,7 +19,7 @@ final class ShopChain {
     private static let day: UInt64 = 86_400_000
     private static let beatMilliseconds = Int(Pulse.millisecondsMax) * 9 / 10
 
-    let mesh: Simulation
+    let cluster: Cluster
     let firstCentre: SimulatedNode
     let secondCentre: SimulatedNode
     /// The server that is away for a long time.
@@ -30,14 +30,13 @@ final class ShopChain {
     private(set) var morning = firstMorning
     private var morningInstant = Instant(nanoseconds: 0)
 
-    init(seed: UInt64, lineageLives: Int) throws {
-        let mesh = Simulation(try Scenario(name: "years", text: ""), seed: seed)
-        mesh.followsFeeds = false
+    init(seed: UInt64, lineageLives: Int) {
+        let cluster = Cluster(seed: seed)
         func add(_ name: String, site: String) -> SimulatedNode {
-            let identity = mesh.trust.identity(
+            let identity = cluster.trust.identity(
                 name, site: site, isCentral: site == "centre",
                 seeds: site == "centre" ? [] : ["h0:7374", "h1:7374"])
-            let node = mesh.add(name, identity, wall: Int64(Self.firstMorning))
+            let node = cluster.fleet.add(name, identity, wall: Int64(Self.firstMorning))
             node.lineageLives = lineageLives
             return node
         }
@@ -46,28 +45,28 @@ final class ShopChain {
         _ = add("s1-1", site: "s1")
         absentee = add("s1-2", site: "s1")
         _ = add("s2-1", site: "s2")
-        self.mesh = mesh
+        self.cluster = cluster
     }
 
     /// The servers that run and are not revoked.
-    var running: [SimulatedNode] { mesh.members.filter(\.isUp) }
+    var running: [SimulatedNode] { cluster.fleet.members.filter(\.isUp) }
     var centres: [SimulatedNode] { running.filter { $0.site == "centre" } }
     /// The central server that operators and the feed's consumer use.
-    var centre: SimulatedNode { mesh.isRevoked(firstCentre.id) ? secondCentre : firstCentre }
+    var centre: SimulatedNode { cluster.fleet.isRevoked(firstCentre) ? secondCentre : firstCentre }
     /// The running servers that the network connects with the centre.
-    var connected: [SimulatedNode] { running.filter { mesh.network.connects($0, centre) } }
+    var connected: [SimulatedNode] { running.filter { cluster.network.connects($0, centre) } }
     /// The true time in milliseconds since 1970.
     var trueTime: UInt64 {
-        morning + UInt64(mesh.now.since(morningInstant).nanoseconds / 1_000_000)
+        morning + UInt64(cluster.scheduler.now.since(morningInstant).nanoseconds / 1_000_000)
     }
 
     func readers(of scope: Scope) -> [Int] {
-        mesh.nodes.filter { $0.identity.certificate.allows(.read, scope) }.map(\.index)
+        cluster.fleet.nodes.filter { $0.identity.certificate.allows(.read, scope) }.map(\.index)
     }
 
     func store(of node: SimulatedNode) throws -> Store {
         guard let store = node.store else {
-            throw Simulation.Failed(reason: "\(node.name) is down")
+            throw RunFailure(reason: "\(node.name) is down")
         }
         return store
     }
@@ -75,11 +74,11 @@ final class ShopChain {
     /// Writes, and fails the run unless the server acknowledges.
     func write(_ request: WriteRequest, at node: SimulatedNode) throws {
         let store = try store(of: node)
-        if case .failure(let error)? = Simulation.wait({ store.write(request, done: $0) }) {
-            throw Simulation.Failed(
+        if case .failure(let error)? = waitForStore({ store.write(request, done: $0) }) {
+            throw RunFailure(
                 reason: "\(node.name) refuses a write to \(request.scope): \(error)")
         }
-        mesh.collect(node, store)
+        cluster.servers.settle(store, at: node)
     }
 
     /// Shuts a server down in good order, and its machine with it.
@@ -88,11 +87,11 @@ final class ShopChain {
     func switchOff(_ node: SimulatedNode) throws {
         try node.storage?.maintain(isIdle: true)
         if let store = node.store,
-            let unsaved = node.engine?.takeUnsaved(now: mesh.now, isStopping: true)
+            let unsaved = node.engine?.takeUnsaved(now: cluster.scheduler.now, isStopping: true)
         {
             _ = StoreWork(unsaved)?.perform(on: store)
         }
-        mesh.stop(node)
+        cluster.servers.stop(node)
         node.machine.lose()
     }
 
@@ -100,8 +99,8 @@ final class ShopChain {
     func reboot(_ node: SimulatedNode, whileOff: () -> Void = {}) throws {
         try switchOff(node)
         whileOff()
-        mesh.start(node)
-        mesh.post(node, .recalledDelivery(try store(of: node).storedDelivery()))
+        cluster.servers.start(node)
+        cluster.servers.post(.recalledDelivery(try store(of: node).storedDelivery()), to: node)
     }
 
     // MARK: Time
@@ -109,9 +108,11 @@ final class ShopChain {
     /// - Parameter wereSuspended: Whether the servers notice the night as a jump of their clocks.
     func beginDay(_ number: Int, wereSuspended: Bool) {
         let evening = trueTime
-        (morning, morningInstant) = (Self.firstMorning + UInt64(number) * Self.day, mesh.now)
-        mesh.report.steps = 0
-        for node in mesh.nodes where !wereSuspended && morning > evening {
+        (morning, morningInstant) = (
+            Self.firstMorning + UInt64(number) * Self.day, cluster.scheduler.now
+        )
+        cluster.log.resetSteps()
+        for node in cluster.fleet.nodes where !wereSuspended && morning > evening {
             guard let store = node.store else { continue }
             let start = node.clock.wall
             for elapsed in stride(from: 0, to: morning - evening, by: Self.beatMilliseconds) {
@@ -123,26 +124,29 @@ final class ShopChain {
 
     /// Sets every clock to the true time, except the wrong one.
     func setClocks() {
-        for node in mesh.nodes {
+        for node in cluster.fleet.nodes {
             let offset = wrongClock.flatMap { $0.node === node ? $0.offset : nil } ?? 0
             node.clock.set(to: UInt64(Int64(trueTime) + offset))
         }
-        for node in mesh.nodes {
+        for node in cluster.fleet.nodes {
             node.store?.beat(at: node.clock.wall)
-            mesh.post(node, .tick(wall: node.clock.wall))
+            cluster.servers.post(.tick(wall: node.clock.wall), to: node)
         }
     }
 
     func run(for duration: Duration) throws {
-        mesh.runUntil(mesh.now.advanced(by: duration))
-        if let failure = mesh.failure { throw Simulation.Failed(reason: failure) }
+        cluster.scheduler.run(
+            until: cluster.scheduler.now.advanced(by: duration), while: cluster.log.mayContinue)
+        if let failure = cluster.log.failure { throw RunFailure(reason: failure) }
     }
 
     /// Runs until every connected server has a path of links to the centre.
     func runUntilLinked() throws {
-        let end = mesh.now.advanced(by: .seconds(900))
+        let end = cluster.scheduler.now.advanced(by: .seconds(900))
         repeat {
-            guard mesh.now < end else { throw Simulation.Failed(reason: "the links stay down") }
+            guard cluster.scheduler.now < end else {
+                throw RunFailure(reason: "the links stay down")
+            }
             try run(for: .milliseconds(400))
         } while !isLinked
     }
@@ -150,11 +154,8 @@ final class ShopChain {
     private var isLinked: Bool {
         var (reached, next) = (Set([centre.index]), [centre])
         while let node = next.popLast() {
-            for end in node.ends.values where end.isEstablished {
-                guard let other = end.other, other.isEstablished, !other.isClosed,
-                    reached.insert(other.node.index).inserted
-                else { continue }
-                next.append(other.node)
+            next += cluster.network.mutualPeers(of: node).filter {
+                reached.insert($0.index).inserted
             }
         }
         return connected.allSatisfy { reached.contains($0.index) }

@@ -181,8 +181,8 @@ final class ShopClients {
 
     /// Names the culprit in an error.
     static func attribute(to culprit: String, _ body: () throws -> Void) throws {
-        do { try body() } catch let failed as Simulation.Failed { throw failed } catch {
-            throw Simulation.Failed(reason: "\(culprit): \(error)")
+        do { try body() } catch let failed as RunFailure { throw failed } catch {
+            throw RunFailure(reason: "\(culprit): \(error)")
         }
     }
 }

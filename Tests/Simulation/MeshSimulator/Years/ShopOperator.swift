@@ -21,7 +21,7 @@ struct ShopOperator {
     private var random: SeededGenerator
     /// By the number of the restore, and by server.
     private var images: [Int: [Int: Image]] = [:]
-    private var mesh: Simulation { chain.mesh }
+    private var cluster: Cluster { chain.cluster }
 
     init(_ chain: ShopChain, _ clients: ShopClients, retentionDays: Int, seed: UInt64) {
         (self.chain, self.clients, self.retentionDays) = (chain, clients, retentionDays)
@@ -42,13 +42,13 @@ struct ShopOperator {
         switch event {
         case .depart:
             try tradeUnplugged(at: chain.absentee) { try chain.switchOff(chain.absentee) }
-        case .comeBack: mesh.start(chain.absentee)
-        case .cutWAN: mesh.network.cut = [pick(ShopChain.shops)]
+        case .comeBack: cluster.servers.start(chain.absentee)
+        case .cutWAN: cluster.network.conditions.cutSites = [pick(ShopChain.shops)]
         case .healWAN:
-            mesh.network.cut = []
-            mesh.flush()
+            cluster.network.conditions.cutSites = []
+            cluster.network.deliverHeldSegments()
         case .takeImages(let number):
-            for node in mesh.members {
+            for node in cluster.fleet.members {
                 images[number, default: [:]][node.index] = (
                     node.disk.image, clients.oracle.image(of: node.index)
                 )
@@ -61,7 +61,8 @@ struct ShopOperator {
         case .breakClock(let atCentre, let isAhead):
             let offset = Self.year * pick(isAhead ? [20, 100] : [-1, -50])
             chain.wrongClock = (pickServer(atCentre: atCentre), offset)
-            mesh.say("the clock of \(chain.wrongClock?.node.name ?? "") is off by \(offset) ms")
+            cluster.log.say(
+                "the clock of \(chain.wrongClock?.node.name ?? "") is off by \(offset) ms")
             chain.setClocks()
         case .fixClock:
             chain.wrongClock = nil
@@ -69,7 +70,7 @@ struct ShopOperator {
         case .dropNamespace: try dropOffers()
         case .eraseOrder: try erase("order/", in: ShopClients.orders(of: pick(ShopChain.shops)))
         case .eraseCustomer: try erase("customer/", in: ShopClients.customers)
-        case .addCentre: mesh.start(chain.secondCentre)
+        case .addCentre: cluster.servers.start(chain.secondCentre)
         case .revokeCentre: try revokeFirstCentre()
         case .retireCentre: try chain.switchOff(chain.firstCentre)
         }
@@ -86,7 +87,7 @@ struct ShopOperator {
     private func define(_ namespace: String, _ policy: NamespacePolicy, retention: Retention)
         throws
     {
-        let document = mesh.trust.policy(
+        let document = cluster.trust.policy(
             policy, of: namespace, retention: retention, created: chain.trueTime)
         let write = Write(.put, try NamespacePolicy.key(of: namespace), body: document.encoded)
         try chain.write(
@@ -95,19 +96,17 @@ struct ShopOperator {
 
     /// Has a shop's server take writes that no other server sees for now.
     private func tradeUnplugged(at node: SimulatedNode, then: () throws -> Void = {}) throws {
-        mesh.cable(node, isOut: true)
+        cluster.network.unplug(node)
         try clients.takeOrders(at: node)
         for _ in 0..<3 { try clients.updateCustomers(at: node) }
         try clients.updateOffer(at: node)
-        for end in node.ends.values.sorted(by: { $0.number < $1.number }) {
-            for side in [end.other, end].compactMap(\.self) { mesh.close(side, "unplugged") }
-        }
+        cluster.network.severLinks(of: node, reason: "unplugged")
         try then()
-        mesh.cable(node, isOut: false)
+        cluster.network.plugIn(node)
     }
 
     private func restore(_ image: Image, at node: SimulatedNode) throws {
-        mesh.say("\(node.name) is restored from an image")
+        cluster.log.say("\(node.name) is restored from an image")
         try chain.reboot(node) { node.disk.restore(image.disk) }
         clients.oracle.restore(image.known)
         if node.site == "centre" {
@@ -129,10 +128,10 @@ struct ShopOperator {
         let centre = chain.centre
         let states = try chain.store(of: centre)
             .list(scope, prefix: Array(prefix.utf8), after: nil, limit: .max)
-        guard !states.isEmpty else { throw Simulation.Failed(reason: "\(scope) is empty") }
+        guard !states.isEmpty else { throw RunFailure(reason: "\(scope) is empty") }
         let state = pick(states)
-        mesh.say("\(state.key) of \(scope) is erased")
-        let erasure = try mesh.trust.erasure(
+        cluster.log.say("\(state.key) of \(scope) is erased")
+        let erasure = try cluster.trust.erasure(
             of: state.key, in: scope, before: chain.trueTime,
             places: Context(state.stored.flatMap { $0.record.context.dots + [$0.dot] }))
         let write = Write(
@@ -150,11 +149,11 @@ struct ShopOperator {
         if since != nil { clients.oracle.withdrawExpiries(since: clients.oracle.today - days) }
         let cuts = try chain.store(of: witness).logs(of: victim.id, before: since).map(\.cut)
             .filter { $0.through > 0 }
-        for revocation in mesh.trust.revocations(
+        for revocation in cluster.trust.revocations(
             of: victim.identity.certificate, cuts: cuts, most: 1000)
         {
-            mesh.note(revocation)
-            mesh.revoke(revocation, at: witness)
+            cluster.fleet.record(revocation)
+            cluster.servers.importRevocation(revocation, at: witness)
         }
         // The successor counts the period from its own first day.
         clients.oracle.postponeDeadlines(days: retentionDays)

@@ -77,7 +77,7 @@ package final class YearsSimulation {
     /// Runs one seed.
     package static func run(_ options: Options, seed: UInt64) -> Report {
         do { return try YearsSimulation(options, seed: seed).run() } catch {
-            return Report(failure: describe(error))
+            return Report(failure: "\(error)")
         }
     }
 
@@ -86,19 +86,15 @@ package final class YearsSimulation {
         calendar = try FaultCalendar(options, seed: random.next())
         // A short run needs short lineages to reach seals.
         let lineageLives = min(RuleLimits.lineageLives, options.days / 20)
-        chain = try ShopChain(seed: random.next(), lineageLives: lineageLives)
+        chain = ShopChain(seed: random.next(), lineageLives: lineageLives)
         clients = ShopClients(chain, options, seed: random.next())
         shopOperator = ShopOperator(
             chain, clients, retentionDays: options.retentionDays, seed: random.next())
         (self.options, self.random) = (options, random)
     }
 
-    private static func describe(_ error: any Error) -> String {
-        (error as? Simulation.Failed)?.reason ?? "\(error)"
-    }
-
     private func run() -> Report {
-        defer { chain.mesh.tearDown() }
+        defer { chain.cluster.tearDown() }
         do {
             try open()
             for day in 1...options.days { try live(day) }
@@ -108,8 +104,8 @@ package final class YearsSimulation {
                 try chain.store(of: chain.centre).liveCount(in: ShopClients.customers)
                 - values.values.joined().count
         } catch {
-            report.failure = "day \(clients.oracle.today): \(Self.describe(error))"
-            for node in chain.mesh.nodes { keepFiles(of: node, as: "failed-\(node.name)") }
+            report.failure = "day \(clients.oracle.today): \(error)"
+            for node in chain.cluster.fleet.nodes { keepFiles(of: node, as: "failed-\(node.name)") }
         }
         report.counts[.consumerResets] = consumer.resets
         report.counts.merge(clients.counts, uniquingKeysWith: +)
@@ -117,15 +113,17 @@ package final class YearsSimulation {
     }
 
     private func open() throws {
-        for node in chain.mesh.nodes where node !== chain.secondCentre { chain.mesh.start(node) }
+        for node in chain.cluster.fleet.nodes where node !== chain.secondCentre {
+            chain.cluster.servers.start(node)
+        }
         try shopOperator.createNamespaces()
         try converge()
         for node in chain.running where node.site != "centre" { try clients.open(at: node) }
     }
 
     private func live(_ day: Int) throws {
-        chain.mesh.narrates = options.narratedDays.contains(day)
-        consumer.narrates = chain.mesh.narrates
+        chain.cluster.log.narrates = options.narratedDays.contains(day)
+        consumer.narrates = chain.cluster.log.narrates
         clients.oracle.today = day
         chain.beginDay(day, wereSuspended: options.suspends)
         if let event = calendar.events[day] {
@@ -178,9 +176,11 @@ package final class YearsSimulation {
     private func work(for duration: Duration) throws {
         try chain.run(for: duration)
         try clients.noteArrivals()
-        for node in chain.mesh.nodes {
+        for node in chain.cluster.fleet.nodes {
             try ShopClients.attribute(to: node.name) {
-                try workers.run(at: node, in: chain.mesh) {
+                try workers.run(
+                    at: node, of: chain.cluster.servers, now: chain.cluster.scheduler.now
+                ) {
                     if node === chain.centre { try consume() }
                 }
             }
@@ -190,7 +190,7 @@ package final class YearsSimulation {
 
     private func consume() throws {
         let centre = chain.centre
-        let now = consumerTime + .nanoseconds(chain.mesh.now.nanoseconds)
+        let now = consumerTime + .nanoseconds(chain.cluster.scheduler.now.nanoseconds)
         try ShopClients.attribute(to: "the consumer") {
             try consumer.catchUp(with: centre, chain.store(of: centre), at: now)
         }
@@ -206,12 +206,12 @@ package final class YearsSimulation {
     /// - Returns: What the centre shows.
     @discardableResult
     private func converge(isWatched: Bool = false) throws -> RetentionOracle.View {
-        let start = chain.mesh.now
+        let start = chain.cluster.scheduler.now
         repeat {
-            let elapsed = chain.mesh.now.since(start)
+            let elapsed = chain.cluster.scheduler.now.since(start)
             guard elapsed < Self.convergenceMax else {
-                let difference = try Apps.difference(chain.connected) ?? ""
-                throw Simulation.Failed(reason: "digests differ: \(difference.prefix(1500))")
+                let difference = try Digests.difference(among: chain.connected) ?? ""
+                throw RunFailure(reason: "digests differ: \(difference.prefix(1500))")
             }
             try chain.run(for: max(.milliseconds(200), elapsed / 4))
             if isWatched { try auditEach() }
@@ -238,7 +238,7 @@ package final class YearsSimulation {
 
     /// Measures after housekeeping and a clean stop. Of the central servers, the one in use counts.
     private func measureDisks(year: Int) throws {
-        for node in chain.mesh.nodes where node.site != "centre" || node === chain.centre {
+        for node in chain.cluster.fleet.nodes where node.site != "centre" || node === chain.centre {
             let name = node === chain.centre ? "centre" : node.name
             func measure() {
                 let bytes = node.disk.contents.values.reduce(0) { $0 + $1.count }

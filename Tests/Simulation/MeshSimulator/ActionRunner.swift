@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshOracle
+
+/// Passes each action of a scenario to the component that performs it.
+struct ActionRunner {
+    let scheduler: Scheduler
+    let log: RunLog
+    let fleet: Fleet
+    let network: SimulatedNetwork
+    let servers: Servers
+    let history: History
+    let workload: Workload
+    let visitors: Visitors
+    let meshOperator: MeshOperator
+    let processes: ProcessFaults
+    let machines: MachineFaults
+    let disks: DiskFaults
+    let adversary: Adversary
+
+    func perform(_ action: Scenario.Action) {
+        log.say("\(action)")
+        recordImpairment(by: action)
+        switch action {
+        case .write(let name, let namespace, let count):
+            send(count, to: name) { workload.write(to: namespace, at: $0) }
+        case .delay(let name, let namespace, let count):
+            send(count, to: name) { workload.clients.writeDelayed(to: namespace, at: $0) }
+        case .retry(let name, let count): send(count, to: name, workload.clients.retry)
+        case .rush(let name, let count): send(count, to: name, workload.counters.rush)
+        case .visitors(let name, let count): on(name) { visitors.write(count: count, at: $0) }
+
+        case .wan(let site, isCut: true): network.conditions.cutSites.insert(site)
+        case .wan(let site, isCut: false): network.reconnect(site: site)
+        case .oneWay(let site, isOutward: true): network.conditions.cutOutward.insert(site)
+        case .oneWay(let site, isOutward: false): network.conditions.cutInward.insert(site)
+        case .cable(let name, isOut: true): on(name, network.unplug)
+        case .cable(let name, isOut: false): on(name, network.plugIn)
+        case .loss(let probability): network.conditions.loss = probability
+        case .bandwidth(let kilobits): network.conditions.bytesPerSecond = kilobits * 125
+
+        case .start(let name): on(name) { servers.start($0) }
+        case .stop(let name): on(name, servers.stop)
+        case .kill(let name): on(name, servers.kill)
+        case .pause(let name): on(name, servers.pause)
+        case .resume(let name): on(name, servers.resume)
+        case .reboot(let name): on(name, processes.reboot)
+        case .power(let name, let writes): on(name) { processes.cutPower($0, afterWrites: writes) }
+        case .clock(let name, let step): on(name) { processes.jumpClock(of: $0, by: step) }
+        case .sleep(let name, let years): on(name) { processes.sleep($0, years: years) }
+
+        case .wipe(let name): on(name, machines.wipe)
+        case .image(let name): on(name, machines.takeImage)
+        case .restore(let name): on(name, machines.restoreImage)
+        case .snapshot(let name): on(name, machines.takeSnapshot)
+        case .revert(let name): on(name) { machines.restoreSnapshot(of: $0, withClock: false) }
+        case .rewind(let name): on(name) { machines.restoreSnapshot(of: $0, withClock: true) }
+        case .copy(let name): on(name, machines.clone)
+        case .retire(let name): on(name, machines.retireClone)
+        case .rename(let name): on(name, machines.rename)
+        case .replace(let name): on(name, machines.replace)
+        case .leave(let name): on(name, machines.beginLeaving)
+
+        case .disk(let name, let fault): on(name) { $0.disk.set(fault) }
+        case .rot(let name, let key): on(name) { disks.corruptDatabase(of: $0, key: key) }
+        case .rotBeside(let name, let file): on(name) { disks.corrupt(file, of: $0) }
+        case .rotCommits(let name): on(name, disks.corruptCommits)
+        case .scrub(let name): on(name, disks.scrub)
+
+        case .lie(let name, let lie): on(name) { adversary.tell(lie, from: $0) }
+        case .define(let name, let namespace, let way):
+            on(name) { meshOperator.define(namespace, as: Apps.definitions[way], at: $0) }
+        case .revoke(let name, let witness):
+            on(name) { node in on(witness) { meshOperator.revoke(node, through: $0) } }
+        case .mix(let duration): mix(until: scheduler.now.advanced(by: duration))
+        }
+    }
+
+    /// Ends every fault, retires the clones and starts every other server that is down.
+    func healEverything() {
+        log.say("healing everything")
+        network.reset()
+        for node in fleet.nodes { machines.retireClone(node) }
+        for node in fleet.nodes where !node.isClone && !node.isRetired {
+            node.disk.failAfter(writes: nil)
+            node.disk.set(nil)
+            if node.isPaused { servers.resume(node) }
+            servers.start(node)
+            // A real server's periodic scrub finds the corruption that no read has found.
+            if node.isCorrupt { disks.scrub(node) }
+            if history.hasLostData(node) { log.mark(.refilled) }
+        }
+        meshOperator.importRevocationsAgain()
+        network.deliverHeldSegments()
+    }
+
+    private func mix(until end: Instant) {
+        let faults = RandomFaults(
+            scheduler: scheduler, fleet: fleet, network: network, machines: machines, end: end,
+            perform: perform)
+        faults.degradeNetwork()
+        workload.runRandomly(until: end)
+        faults.start()
+    }
+
+    /// Tells the oracle of faults after which a site need not reconcile retries.
+    private func recordImpairment(by action: Scenario.Action) {
+        switch action {
+        case .clock(let name, _), .sleep(let name, _), .lie(let name, _), .copy(let name),
+            .rot(let name, _), .rotBeside(let name, _), .rotCommits(let name):
+            on(name) { history.oracle.impair($0.index) }
+        default: break
+        }
+    }
+
+    private func on(_ name: String, _ body: (SimulatedNode) -> Void) {
+        guard let node = fleet.node(named: name) else {
+            return log.fail("the scenario names '\(name)', which is not there")
+        }
+        body(node)
+    }
+
+    /// Sends requests 20 ms apart.
+    private func send(_ count: Int, to name: String, _ request: @escaping (SimulatedNode) -> Void) {
+        on(name) { node in
+            for index in 0..<count {
+                scheduler.schedule(after: .milliseconds(20 * index)) { request(node) }
+            }
+        }
+    }
+}

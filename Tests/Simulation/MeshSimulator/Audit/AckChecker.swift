@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshOracle
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Checks acknowledgements that claim replicas against what the replicas have sent.
+///
+/// Once a server says that it holds a log, the oracle expects its disk to have those writes. They
+/// must then survive the loss of their author's disk.
+final class AckChecker {
+    /// Acknowledged writes, with the end of their log after they were made.
+    private struct Batch {
+        let through: UInt64
+        let commit: Digest
+        let ids: [Oracle.WriteID]
+    }
+
+    private struct Claim: Hashable {
+        let log: LogName
+        let run: HeldRun
+    }
+
+    private let log: RunLog
+    private let fleet: Fleet
+    private let history: History
+    private var batches: [LogName: [Batch]] = [:]
+    private var claimants: [Claim: Set<NodeID>] = [:]
+
+    init(log: RunLog, fleet: Fleet, history: History) {
+        (self.log, self.fleet, self.history) = (log, fleet, history)
+    }
+
+    func record(_ ids: [Oracle.WriteID], in name: LogName, through: UInt64, commit: Digest) {
+        batches[name, default: []].append(Batch(through: through, commit: commit, ids: ids))
+    }
+
+    /// Records a replica acknowledgement that a server sends, unless it only relays it.
+    func record(encodedHolding bytes: [UInt8], from node: SimulatedNode) {
+        guard let holding = try? Holding(decoding: bytes), holding.holder == node.id else { return }
+        claimants[Claim(log: holding.log, run: holding.run), default: []].insert(holding.holder)
+        let ids: [Oracle.WriteID] = writes(coveredBy: holding)
+        log.say(
+            "\(node.name) says that it holds \(holding.log.author) "
+                + "through \(holding.run.through): \(ids)")
+        // A corrupt disk may already have lost what its server claims.
+        guard !ids.isEmpty, !node.isCorrupt else { return }
+        log.mark(.held)
+        history.oracle.place(Set(ids), on: node.index)
+    }
+
+    /// Fails the run if a server reports replicas that have made no claim, or too few for `level`.
+    func check(
+        _ reached: Acknowledgements.Reached, of name: LogName, through: UInt64, level: AckLevel,
+        at node: SimulatedNode
+    ) {
+        guard reached.isMet else { return log.mark(.acknowledgedLess) }
+        let reported = Set<NodeID>(reached.holders)
+        let unfounded = reported.subtracting(holders(of: name, through: through) + [node.id])
+        guard unfounded.isEmpty else {
+            return log.fail("\(node.name): \(unfounded) have not said that they hold it")
+        }
+        func replicas(at site: String) -> Int {
+            reported.count { id in fleet.nodes.contains { $0.id == id && $0.site == site } }
+        }
+        switch level {
+        case .site(let count) where replicas(at: node.site) < count:
+            log.fail(
+                "\(node.name): \(reached.holders.count) servers are fewer than \(count) of the site"
+            )
+        case .central where replicas(at: "centre") == 0:
+            log.fail("\(node.name): no server of the centre holds it")
+        case .local, .site, .central: log.mark(.acknowledged)
+        }
+    }
+
+    /// A claim about another branch of a forked log covers nothing.
+    private func writes(coveredBy holding: Holding) -> [Oracle.WriteID] {
+        let (run, branch) = (holding.run, currentBranch(of: holding.log))
+        guard branch.first(where: { $0.through == run.through })?.commit == run.commit else {
+            return []
+        }
+        return branch.filter { run.holds($0.through) }.flatMap(\.ids)
+    }
+
+    /// The servers that have claimed a sequence number, except on another branch of the log.
+    private func holders(of name: LogName, through: UInt64) -> [NodeID] {
+        let branch: [Batch] = currentBranch(of: name)
+        return claimants.filter { claim, _ in
+            guard claim.log == name, claim.run.holds(through) else { return false }
+            let batch: Batch? = branch.first { $0.through == claim.run.through }
+            return batch.map { $0.commit == claim.run.commit } ?? true
+        }.flatMap(\.value)
+    }
+
+    /// The batches of a log, newest first, without those whose sequence numbers were reused after
+    /// a restore from a snapshot.
+    private func currentBranch(of name: LogName) -> [Batch] {
+        var branch: [Batch] = []
+        for batch in (batches[name] ?? []).reversed()
+        where batch.through < branch.last?.through ?? .max {
+            branch.append(batch)
+        }
+        return branch
+    }
+}

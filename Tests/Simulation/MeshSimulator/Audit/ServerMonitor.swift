@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshRules
+internal import MeshSQLite
+internal import MeshStore
+internal import MeshTrust
+
+/// Watches the servers from inside. It records the marks that they reach, and checks their limits
+/// and liveness.
+final class ServerMonitor {
+    /// What was last seen of one machine.
+    private struct Observed {
+        var generation: Life?
+        var gateway: NodeID?
+        var unreachable: Set<NodeID> = []
+        var counters = RuleCounts()
+        var liveness = LivenessChecker()
+    }
+
+    private let counterMarks: [(counter: KeyPath<RuleCounts, Int>, mark: Mark)] = [
+        (\.recordsRevoked, .recordsRevoked), (\.recordsRestored, .recordsRestored),
+        (\.forks, .forked), (\.rewritten, .rewritten), (\.damaged, .rotFound),
+        (\.waiting, .logWaited), (\.signedAgain, .signedAgain),
+        (\.transferred, .rightsGiven), (\.sealed, .sealed), (\.logsForgotten, .logForgotten),
+        (\.retriesReconciled, .retryReconciled),
+    ]
+    private let log: RunLog
+    private let fleet: Fleet
+    private var observed: [Int: Observed] = [:]
+
+    init(log: RunLog, fleet: Fleet) { (self.log, self.fleet) = (log, fleet) }
+
+    private subscript(node: SimulatedNode) -> Observed {
+        get { observed[node.index] ?? Observed() }
+        set { observed[node.index] = newValue }
+    }
+
+    func recordStart(of node: SimulatedNode, generation: Life) {
+        if let last = self[node].generation { log.mark(last == generation ? .lifeKept : .lifeNew) }
+        self[node].generation = generation
+        self[node].counters = RuleCounts()
+        log.say("\(node.name) is up, life \(generation)")
+    }
+
+    func checkAfterTick(_ node: SimulatedNode, at now: Instant) {
+        var seen: Observed = self[node]
+        defer { self[node] = seen }
+        if let limit = node.engine?.brokenLimit {
+            log.fail("\(node.name) breaks a limit: \(limit)")
+        }
+        if let members = node.engine?.membership.members {
+            for member in members {
+                if member.state == .away {
+                    seen.unreachable.insert(member.node)
+                } else if member.state == .alive, seen.unreachable.remove(member.node) != nil {
+                    log.mark(.memberBack)
+                }
+            }
+            let gateway: NodeID? = node.engine?.membership.gateway
+            if let last = seen.gateway, last != gateway { log.mark(.gatewayMoved) }
+            seen.gateway = gateway
+        }
+        if let fault = seen.liveness.tick(node, among: fleet.nodes, at: now) { log.fail(fault) }
+    }
+
+    /// Marks each counter of the store that has risen since the last call.
+    func recordCounters(of store: Store, at node: SimulatedNode) {
+        let (new, old) = (store.statistics.counts, self[node].counters)
+        self[node].counters = new
+        for (counter, mark) in counterMarks where new[keyPath: counter] > old[keyPath: counter] {
+            log.mark(mark)
+        }
+    }
+
+    func record(_ event: StorageEvent, at node: SimulatedNode) {
+        switch event {
+        case .rebuildStarted(let corruption): log.say("\(node.name) rebuilds: \(corruption.cause)")
+        case .rebuildFinished(_, let repairs):
+            log.mark(.rebuilt)
+            if repairs.damaged > 0 { log.mark(.rotFound) }
+            if repairs.signedAgain > 0 { log.mark(.signedAgain) }
+        }
+    }
+
+    func record(_ loss: SimulatedDisk.Loss, at node: SimulatedNode, wasLying: Bool) {
+        if loss.lost > 0 { log.mark(wasLying ? .diskLied : .writesLost) }
+        if loss.torn > 0 { log.mark(.writesTorn) }
+        log.say("\(node.name) lost its power: \(loss)")
+    }
+
+    func record(localCommits inputs: [Input]) {
+        for case .committed(let messages) in inputs {
+            for bytes in messages.flatMap(\.commits).flatMap(\.records) {
+                let replaced: [Dot] = (try? Record(decoding: bytes))?.context.dots ?? []
+                if Set(replaced.map(\.author.node)).count > 200 { log.mark(.manyWriters) }
+            }
+        }
+    }
+
+    func record(storeAnswer input: Input, at node: SimulatedNode) {
+        switch input {
+        case .ingested(_, let ticket, let outcome):
+            log.say(Self.describe(ticket.message, outcome, at: node))
+        case .compared(_, _, .outcome(let outcome)) where !outcome.streams.isEmpty:
+            log.mark(.compared)
+        default: break
+        }
+    }
+
+    private static func describe(
+        _ message: CommitsMessage, _ outcome: IngestOutcome, at node: SimulatedNode
+    ) -> String {
+        let content: String =
+            message.isRun
+            ? "after \(message.after) through \(message.through)"
+            : message.commits.map { commit in
+                let header = commit.header
+                let hash = header.id(in: node.identity.root.meshID)
+                return "commit \(header.first)…\(header.last) \(hash) with "
+                    + "\(commit.records.count) records"
+            }.joined(separator: ", ")
+        return "\(node.name) was sent \(message.author) of \(message.scope) \(content): "
+            + "stored \(outcome.stored), advanced \(outcome.hasAdvanced), "
+            + "refused \(outcome.refusal?.rawValue ?? "-")"
+            + (outcome.isFork ? ", shows a fork" : "")
+            + (outcome.waits.map { ", waits for \($0)" } ?? "")
+    }
+}

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshOracle
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// A consumer of the change feed that moves between the servers of a site with its bookmark.
+struct RoamingConsumer {
+    /// Its name in the oracle.
+    let name: String
+    private var connection: (node: Int, process: Int, epoch: [UInt8])?
+    private var bookmark: Bookmark?
+    private var bookmarkEpoch: [UInt8] = []
+    private var start = FollowerStart(at: .beginning)
+    private var position: FeedPosition = .beginning
+
+    init(site: String) { name = "the roaming consumer of \(site)" }
+
+    func isConnected(to node: SimulatedNode) -> Bool {
+        connection.map {
+            $0.node == node.index && $0.process == node.process && $0.epoch == node.store?.epoch
+        } ?? false
+    }
+
+    /// Reads a server's feed to its end, if the consumer is connected there or moves there.
+    ///
+    /// - Returns: Whether it came from another server and resumed without a resync.
+    mutating func read(
+        from node: SimulatedNode, store: Store, moves: Bool, apps: Apps, history: History
+    ) throws -> Bool {
+        // A server that has moved to this site holds more scopes than its neighbours.
+        let scopes: (Scope) -> Bool = {
+            !$0.isOfMesh && node.identity.certificate.allows(.read, $0)
+        }
+        let (previous, damage) = (connection?.node, store.damageMet)
+        var hasResumed: Bool = false
+        if !isConnected(to: node) {
+            guard moves || previous == nil else { return false }
+            if history.hasCorruption {
+                // Without its checkpoint, only the server that issued a bookmark accepts it.
+                bookmark = bookmark.map { Bookmark(position: $0.position, checkpoint: nil) }
+            }
+            hasResumed = try connect(to: node, store: store, scopes: scopes)
+            if !hasResumed {
+                let cells = try apps.everything(store).filter { node.reads($0.key.scope) }
+                history.oracle.restart(name, cells)
+            }
+        }
+        var next: Bookmark?
+        while next == nil {
+            let (changes, reached) = try store.changes(
+                after: position, limit: 500, showsState: scopes)
+            for change in changes
+            where scopes(change.scope) && !start.covers(change) && !start.tellsLater(change) {
+                for (cell, values) in apps.shown(change.state, of: change.key, in: change.scope) {
+                    history.oracle.tell(name, cell, shows: values)
+                }
+            }
+            if reached == position {
+                next = try store.bookmark(at: reached, of: "apps", since: damage, scopes)
+            }
+            position = reached
+        }
+        (bookmark, bookmarkEpoch) = (next, store.epoch)
+        return hasResumed && previous != node.index
+    }
+
+    /// Returns whether the server accepted the bookmark.
+    private mutating func connect(
+        to node: SimulatedNode, store: Store, scopes: (Scope) -> Bool
+    ) throws -> Bool {
+        connection = (node.index, node.process, store.epoch)
+        let resumed = try bookmark.flatMap { try store.resume($0, of: bookmarkEpoch, scopes) }
+        start = resumed ?? FollowerStart(at: store.lastPosition)
+        position = start.position
+        return resumed != nil
+    }
+}

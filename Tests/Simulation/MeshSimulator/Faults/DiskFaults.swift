@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDBSQLite
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshSQLite
+internal import MeshStore
+
+/// What is wrong with a disk that still works.
+package enum DiskFault: String, CaseIterable, Sendable {
+    /// Nothing more fits; reads go on.
+    case full
+    /// The next write fails, and none after it.
+    case failing
+    /// It says that writes last, and keeps them in a memory that goes with the power. It loses the
+    /// last of them, in their order.
+    case lying
+    /// It takes a hundred times as long.
+    case slow
+}
+
+/// A file beside the database, by how its name ends.
+package enum SideFile: String, CaseIterable, Sendable {
+    case wal, notes
+}
+
+extension SimulatedDisk {
+    /// Corrupts rows and gives their pages valid checksums, as faulty memory does.
+    fileprivate func corruptCommits() throws {
+        let file: String = path + "mesh.sqlite"
+        let code: Int32 = try PageLayer.withChecksums(file) {
+            var db: OpaquePointer?
+            defer { sqlite3_close_v2(db) }
+            sqlite3_open_v2(file, &db, SQLITE_OPEN_READWRITE, nil)
+            let statement: String = "UPDATE batch SET sum = sum + 1 WHERE first % 20 = 10"
+            return sqlite3_exec(db, statement, nil, nil, nil)
+        }
+        guard code == SQLITE_OK else { throw StoreError.database(code: code, message: file) }
+    }
+}
+
+/// Corrupts the files of a server, and runs the scrub that must find the damage.
+struct DiskFaults {
+    let scheduler: Scheduler
+    let log: RunLog
+    let servers: Servers
+    let history: History
+
+    /// Corrupts the database file at a random offset, or within the value of a key of `notes`.
+    ///
+    /// The server stops for this, because pages in its write-ahead log would hide the damage.
+    func corruptDatabase(of node: SimulatedNode, key: String?) {
+        let (wasUp, file) = (node.isUp, "mesh.sqlite")
+        let value = key.flatMap { try? node.store?.get(RecordKey($0), in: Apps.notes)?.value }
+        servers.stop(node)
+        let offset: Int? =
+            key == nil
+            ? node.disk.rot(file, &scheduler.random)
+            : value.flatMap { node.disk.rot(file, in: $0.record.encoded) }
+        if let offset { recordCorruption(of: node, at: offset) }
+        if wasUp { servers.start(node) }
+    }
+
+    func corrupt(_ file: SideFile, of node: SimulatedNode) {
+        let wasUp: Bool = node.isUp
+        switch file {
+        // Only a process that dies leaves a write-ahead log behind.
+        case .wal: if scheduler.chance(0.5) { servers.crash(node) } else { servers.kill(node) }
+        case .notes: servers.stop(node)
+        }
+        if let offset = node.disk.rot("mesh.sqlite-\(file)", &scheduler.random) {
+            log.mark(file == .wal ? .rotInLog : .rotInNotes)
+            // Corrupt notes excuse neither a lost record nor a failed start.
+            if file == .wal { recordCorruption(of: node, at: offset) }
+        }
+        if wasUp { servers.start(node) }
+    }
+
+    /// Corrupts rows of commits, and fails the run unless one pass of the scrub finds them all.
+    func corruptCommits(of node: SimulatedNode) {
+        servers.stop(node)
+        do {
+            try node.disk.corruptCommits()
+            recordCorruption(of: node, at: 0)
+            servers.start(node)
+            scrub(node)
+            if try node.store?.scrubber.step(after: .beginning, limit: 10_000).found ?? 0 > 0 {
+                log.fail("the scrub of \(node.name) has missed corrupt commits")
+            }
+        } catch { log.fail("\(node.name): \(error)") }
+    }
+
+    /// Runs one full pass.
+    func scrub(_ node: SimulatedNode) {
+        guard let store = node.store else { return }
+        do {
+            var cursor: ScrubCursor = .beginning
+            repeat {
+                // The store removes what the last step found before the next one reads.
+                store.settle()
+                let step = try store.scrubber.step(after: cursor)
+                if step.found > 0 { log.say("\(node.name) finds \(step.found) rotten") }
+                cursor = step.next
+            } while cursor != .beginning
+            store.settle()
+        } catch { return servers.storeFailed(at: node, with: error) }
+        log.mark(.scrubbed)
+        servers.settle(store, at: node)
+    }
+
+    private func recordCorruption(of node: SimulatedNode, at offset: Int) {
+        log.say("a bit flips in \(node.name) at \(offset)")
+        node.isCorrupt = true
+        history.recordCorruption(at: node)
+    }
+}

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshOracle
+internal import MeshStore
+internal import MeshTrust
+
+/// The machines of a run, and which of them are still members of the mesh.
+final class Fleet {
+    /// Every machine that has existed, by its index.
+    private(set) var nodes: [SimulatedNode] = []
+    /// Every revocation that an operator has signed, whether or not a server has it.
+    private(set) var revocations: [Revocation] = []
+    private let scheduler: Scheduler
+
+    init(scheduler: Scheduler) { self.scheduler = scheduler }
+
+    /// The first central server, which is the other servers' seed and is never removed.
+    var centre: SimulatedNode { nodes[0] }
+
+    /// The nodes that must converge.
+    var members: [SimulatedNode] { nodes.filter { !isRevoked($0) && !$0.isClone && !$0.isRetired } }
+
+    /// Adds a machine without starting it.
+    func add(_ name: String, _ identity: DataDirectory.Identity, wall: Int64) -> SimulatedNode {
+        let node = SimulatedNode(
+            index: nodes.count, name: name, identity: identity,
+            clock: scheduler.makeWallClock(at: wall))
+        nodes.append(node)
+        return node
+    }
+
+    /// Adds a machine with the identity of another, and an empty disk.
+    func addClone(of node: SimulatedNode) -> SimulatedNode {
+        let name: String = node.name + String(repeating: "+", count: disks(of: node).count)
+        let clone = add(name, node.identity, wall: Int64(clamping: node.clock.wall))
+        clone.isClone = true
+        return clone
+    }
+
+    func record(_ revocation: Revocation) { revocations.append(revocation) }
+
+    func isRevoked(_ node: SimulatedNode) -> Bool { revocations.contains { $0.node == node.id } }
+
+    func node(named name: String) -> SimulatedNode? { nodes.first { $0.name == name } }
+
+    /// Another server of the same site that can take a request.
+    func neighbour(of node: SimulatedNode) -> SimulatedNode? {
+        nodes.first {
+            $0 !== node && $0.site == node.site && $0.isUp && !$0.isPaused && !$0.isRetired
+        }
+    }
+
+    /// The disks of a node and of all its clones, retired ones included.
+    func disks(of node: SimulatedNode) -> Set<Oracle.DiskID> {
+        Set(nodes.filter { $0.id == node.id }.map(\.index))
+    }
+
+    func disks(at site: String) -> Set<Oracle.DiskID> {
+        Set(nodes.filter { $0.site == site }.map(\.index))
+    }
+
+    /// Of a WAL only the length counts: SQLite salts it from a generator that all threads share.
+    func hashDisks() -> String {
+        var writer = WireWriter()
+        for node in nodes {
+            for (name, bytes) in node.disk.contents.sorted(by: { $0.key < $1.key }) {
+                writer.count(bytes.count)
+                if !name.hasSuffix("-wal") { writer.append(Blake2b.hash(bytes)) }
+            }
+        }
+        return Hex.encode(Blake2b.hash(writer.bytes).array.prefix(8))
+    }
+}

@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshReplication
+internal import MeshRules
+internal import MeshSQLite
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// A machine with a disk and a clock that can fail, and the server process that runs on it.
+///
+/// Only `Servers` starts and ends the process.
+final class SimulatedNode {
+    /// What a snapshot of a virtual machine preserves of its process.
+    struct SavedProcess {
+        let start: StoredStart
+        let wall: UInt64
+    }
+
+    /// Collects the store's notifications until `Servers` passes them to the engine.
+    final class Outbox: Sendable {
+        private let inputs = Mutex<[Input]>([])
+        /// Whether the store has reported a failure of its disk.
+        let hasFailed = Mutex(false)
+
+        func add(_ input: Input) { inputs.withLock { $0.append(input) } }
+
+        func take() -> [Input] {
+            inputs.withLock { inputs in
+                defer { inputs = [] }
+                return inputs
+            }
+        }
+    }
+
+    /// Memory that survives a process but not a power cut.
+    final class Memory: MachineMemory {
+        private let mark = Mutex<StartMark?>(nil)
+
+        func read() -> StartMark? { mark.withLock { $0 } }
+        func write(_ mark: StartMark) { self.mark.withLock { $0 = mark } }
+        func leave() {}
+        func lose() { mark.withLock { $0 = nil } }
+    }
+
+    let index: Int
+    let name: String
+    var identity: DataDirectory.Identity
+    let disk = SimulatedDisk()
+    let clock: WallClock
+    let machine = Memory()
+    /// The writer generations after which the store summarises a lineage.
+    var lineageLives: Int
+    /// Whether the disk was cloned from another machine, whose identity this one shares.
+    var isClone: Bool = false
+    /// Whether the machine never starts again.
+    var isRetired: Bool = false
+    /// Whether its database has been corrupted. A repair does not reset this.
+    var isCorrupt: Bool = false
+
+    var engine: Engine?
+    var store: Store? { didSet { if store == nil { storage = nil } } }
+    private(set) var storage: RecoveringStore?
+    let outbox = Outbox()
+    /// Changes whenever a process starts or ends, so that events for an earlier one are dropped.
+    var process: Int = 0
+    var isPaused: Bool = false
+    /// When the random workload first uses this process.
+    var firstRequestTime = Instant(nanoseconds: 0)
+
+    init(index: Int, name: String, identity: DataDirectory.Identity, clock: WallClock) {
+        self.index = index
+        self.name = name
+        self.identity = identity
+        self.clock = clock
+        // Runs are short, and reach lineage summaries only with two or three generations in each.
+        lineageLives = 2 + index % 2
+    }
+
+    var id: NodeID { identity.certificate.node }
+    var site: String { identity.certificate.ticket.site }
+    var isUp: Bool { engine != nil }
+    var host: String { "h\(index)" }
+    var address: Address { SimulatedTrust.address(host) }
+
+    /// Whether the node may hold a scope.
+    func reads(_ scope: String) -> Bool {
+        Scope(scope).map { identity.certificate.allows(.read, $0) } ?? false
+    }
+
+    /// Opens the database as a starting process does.
+    ///
+    /// - Parameter memory: The state of a process that continues from a snapshot of its machine.
+    func openStore(
+        seed: UInt64, memory: SavedProcess? = nil, notify: (StorageEvent) -> Void
+    ) throws(StoreError) {
+        let entropy = Mutex(SeededGenerator(seed: seed))
+        let clock = clock
+        var host = SQLiteHost { clock.wall }
+        host.disk = SimulatedFiles(disk: disk)
+        host.hasThread = false
+        host.random = { count in
+            entropy.withLock { entropy in
+                (0..<count).map { _ in UInt8(truncatingIfNeeded: entropy.next()) }
+            }
+        }
+        var memory = memory
+        let storage: RecoveringStore
+        do {
+            storage = try RecoveringStore.open(
+                path: disk.path + "mesh.sqlite", identity: identity, seal: nil, host: host
+            ) { event in
+                memory = nil  // Only a new process rebuilds.
+                notify(event)
+            } makeStore: { records, notes in
+                try Store(
+                    records: records, notes: notes, identity: identity, lock: nil,
+                    random: host.random, wallMilliseconds: { clock.wall }, machine: machine,
+                    memory: memory?.start, lineageLives: lineageLives)
+            }
+        } catch { throw StoreError(error) }
+        let store = storage.store
+        store.beat(at: memory?.wall ?? clock.wall)
+        var observers = Store.Observers()
+        let outbox = outbox
+        observers.committed = { outbox.add(.committed($0)) }
+        observers.revoked = { outbox.add(.revoked($0)) }
+        observers.damaged = { outbox.add(.syncNow) }
+        observers.failed = { _ in outbox.hasFailed.withLock { $0 = true } }
+        outbox.hasFailed.withLock { $0 = false }
+        store.observe(observers)
+        (self.store, self.storage) = (store, storage)
+    }
+}

@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// A mesh's keys, made from a seed.
+final class SimulatedTrust {
+    let root: RootDocument
+    private let enrol: SigningKey
+    private let revoke: SigningKey
+    private let secret: MeshSecret
+    private var random: SeededGenerator
+    /// Tickets that were made: each is newer than the one before.
+    private var ticketCount: UInt64 = 0
+
+    init(seed: UInt64) {
+        var random = SeededGenerator(seed: seed)
+        enrol = SigningKey(seed: Self.bytes(&random))
+        let roots = (0..<3).map { _ in SigningKey(seed: Self.bytes(&random)) }
+        revoke = SigningKey(seed: Self.bytes(&random))
+        root = RootDocument(
+            name: "simulated", created: 1_700_000_000_000, threshold: 2, roots: roots,
+            enrol: [enrol.publicKey.id],
+            revoke: [revoke.publicKey.id])
+        secret = MeshSecret(epoch: 1, value: Self.bytes(&random))
+        self.random = random
+    }
+
+    /// Where a simulated host is reached.
+    static func address(_ host: String) -> Address {
+        guard let address = Address(host: host, port: 7374) else {
+            preconditionFailure("'\(host)' is no host")
+        }
+        return address
+    }
+
+    static func bytes(_ random: inout SeededGenerator) -> Bytes32 {
+        Blake2b.hash((0..<16).map { _ in UInt8(truncatingIfNeeded: random.next()) }).bytes
+    }
+
+    /// What the operator's keys say of a node whose logs are to end so: in several documents, as
+    /// of a server that has very many.
+    func revocations(of card: Certificate, cuts: [Revocation.Cut], most: Int = 3) -> [Revocation] {
+        Revocation.shares(of: cuts, reason: "simulated", most: most).map { share in
+            Revocation(
+                of: card.node, created: 1_700_000_000_000, reason: "simulated", span: share.span,
+                cuts: share.cuts, serials: [card.ticket.serial], key: revoke, mesh: root.meshID)
+        }
+    }
+
+    func identity(
+        _ name: String, site: String, isCentral: Bool, seeds: [String]
+    ) -> DataDirectory.Identity {
+        let node = SigningKey(seed: Self.bytes(&random))
+        let link = AgreementKey(secret: Self.bytes(&random))
+        return identity(name, site: site, isCentral: isCentral, seeds: seeds, node, link: link)
+    }
+
+    /// A policy as an operator signs it.
+    func policy(
+        _ policy: NamespacePolicy, of namespace: String, retention: Retention = .forever,
+        created: UInt64
+    ) -> PolicyDocument {
+        PolicyDocument(
+            of: namespace, policy, retention: retention, created: created, key: enrol,
+            mesh: root.meshID)
+    }
+
+    /// An operator's order to erase one key.
+    func erasure(of key: RecordKey, in scope: Scope, before: UInt64, places: Context) throws
+        -> Erasure
+    {
+        try Erasure(
+            of: [Erasure.Target(key: key, in: scope, mesh: root.meshID)], in: scope, before: before,
+            places: places, key: enrol, mesh: root.meshID)
+    }
+
+    /// The same box, enrolled again under another name.
+    func renamed(
+        _ old: DataDirectory.Identity, _ name: String
+    ) -> DataDirectory.Identity {
+        let ticket = old.certificate.ticket
+        return identity(
+            name, site: ticket.site, isCentral: ticket.isCentral, seeds: old.seeds, old.nodeKey,
+            link: old.linkKey)
+    }
+
+    private func identity(
+        _ name: String, site: String, isCentral: Bool, seeds: [String], _ node: SigningKey,
+        link: AgreementKey
+    ) -> DataDirectory.Identity {
+        let ticketKey = SigningKey(seed: Self.bytes(&random))
+        ticketCount += 1
+        let ticket = Ticket(
+            key: ticketKey.publicKey.id,
+            serial: Ticket.serial(
+                milliseconds: ticketCount, random: Array(Self.bytes(&random).array.prefix(10))),
+            site: site, node: name, isCentral: isCentral, groups: [],
+            grants: isCentral ? Grant.central : Grant.edge(site: site, groups: []))
+        let file = TicketFile(
+            root: root, enrol: enrol, secrets: MeshSecrets(secret), ticketSeed: ticketKey.seed,
+            ticket: ticket,
+            seeds: seeds)
+        return DataDirectory.Identity(
+            root: root, certificate: file.certificate(node: node, linkKey: link.publicKey),
+            nodeKey: node, linkKey: link, secrets: MeshSecrets(secret), seeds: seeds)
+    }
+}

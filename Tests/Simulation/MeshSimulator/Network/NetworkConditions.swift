@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The faults of the network. The default value has none.
+struct NetworkConditions {
+    /// Sites that are partitioned from all others in both directions.
+    var cutSites: Set<String> = []
+    /// Sites whose packets reach no other site.
+    var cutOutward: Set<String> = []
+    /// Sites that receive no packets from other sites.
+    var cutInward: Set<String> = []
+    /// The indices of machines that reach no other, even within their site.
+    var unplugged: Set<Int> = []
+    /// The probability that a datagram is lost, or that a segment needs a retransmission.
+    var loss: Double = 0
+    /// The probability that a datagram arrives twice.
+    var duplication: Double = 0
+    /// The probability that a datagram is truncated.
+    var truncation: Double = 0
+    /// The probability that a bit flips in a link's segment.
+    var corruption: Double = 0
+    /// The bandwidth of each connection between sites, per direction; nil for no limit.
+    var bytesPerSecond: Int?
+
+    func allows(from: SimulatedNode, to: SimulatedNode) -> Bool {
+        if unplugged.contains(from.index) || unplugged.contains(to.index) { return false }
+        if from.site == to.site { return true }
+        return cutSites.isDisjoint(with: [from.site, to.site]) && !cutOutward.contains(from.site)
+            && !cutInward.contains(to.site)
+    }
+}

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Dispatch
+internal import MeshRules
+internal import MeshStore
+internal import Synchronization
+
+/// Blocks until a store has called back, and returns what it passed.
+func waitForStore<T: Sendable>(_ submit: (@escaping @Sendable (T) -> Void) -> Void) -> T? {
+    let done = DispatchSemaphore(value: 0)
+    let result = Mutex<T?>(nil)
+    submit { value in
+        result.withLock { $0 = value }
+        done.signal()
+    }
+    done.wait()
+    return result.withLock { $0 }
+}
+
+extension StoreError {
+    /// Whether the client knows that nothing was written. After other errors it cannot tell.
+    var isDefiniteRefusal: Bool {
+        switch self {
+        case .preconditionFailed, .exists, .notGranted, .unknownNamespace, .revoked, .limit,
+            .idempotencyMismatch, .wrongMerge, .notFields, .unnamed, .amount, .counterFull, .floor,
+            .diskFull, .busy, .leaving:
+            true
+        default: false
+        }
+    }
+
+    /// Whether this is any kind of `SQLITE_IOERR`, which a failing disk returns once.
+    var isIOError: Bool {
+        if case .database(let code, _) = self { code & 0xff == 10 } else { false }
+    }
+
+    /// Whether a full disk can explain a start that fails so. A rebuild needs space too.
+    var mayBeLackOfSpace: Bool {
+        if case .unusable = self { true } else { self == .diskFull }
+    }
+}

@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshOracle
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Makes up the requests of clients, and maps the values that servers show back to those writes.
+///
+/// A client reads all values of a key and then writes it. The oracle learns only what the client
+/// saw.
+final class Apps {
+    /// The namespaces that the centre makes at the start.
+    static let namespaces: [String: NamespacePolicy] = [
+        "notes": NamespacePolicy(audience: .all, writers: .any, merge: .register),
+        "prices": NamespacePolicy(audience: .all, writers: .central, merge: .register),
+        "orders": NamespacePolicy(audience: .site, writers: .site, merge: .log),
+        "desk": NamespacePolicy(audience: .site, writers: .site, merge: .register),
+        "stock": NamespacePolicy(audience: .site, writers: .site, merge: .counter),
+        "cards": NamespacePolicy(audience: .all, writers: .any, merge: .fields),
+        CounterClients.namespace: NamespacePolicy(audience: .site, writers: .site, merge: .counter),
+    ]
+
+    /// The scope that every server writes.
+    static let notes = Scope(namespace: "notes", audience: .all)
+
+    /// Ways in which a central server may define the namespace `club`; each alone is right.
+    static let definitions = [
+        NamespacePolicy(audience: .all, writers: .any, merge: .register),
+        NamespacePolicy(audience: .site, writers: .site, merge: .register),
+        NamespacePolicy(audience: .all, writers: .any, merge: .log),
+    ]
+
+    /// A request with what the oracle calls its writes.
+    struct Prepared {
+        let request: WriteRequest
+        /// Of each write of the request the cells that it writes: of an object each field is one.
+        let parts: [[Part]]
+        /// Whether a neighbour may be asked for it again.
+        let isForNeighbours: Bool
+        let hasCondition: Bool
+
+        struct Part {
+            let cell: Oracle.Cell
+            let id: Oracle.WriteID
+        }
+
+        var ids: [Oracle.WriteID] { parts.flatMap { $0.map(\.id) } }
+    }
+
+    let history: History
+    private var keyCount = 0
+    /// Which increments each counter was asked for: the n-th adds the n-th power of two, so the
+    /// value shows each of them, and how often.
+    var increments: [Oracle.Cell: [Oracle.WriteID]] = [:]
+    /// What was done last, for a person who looks for a mistake.
+    private(set) var narrated = ""
+
+    init(history: History) { self.history = history }
+
+    static func cell(_ scope: Scope, _ key: RecordKey) -> Oracle.Cell {
+        Oracle.Cell(scope: scope.description, key: key.description)
+    }
+
+    /// Everything that a store shows of the namespaces that apps use.
+    func everything(_ store: Store) throws -> [Oracle.Cell: [Oracle.WriteID]] {
+        var all: [Oracle.Cell: [Oracle.WriteID]] = [:]
+        for scope in try store.scopes() where !scope.namespace.hasPrefix("_") {
+            var after: RecordKey?
+            while true {
+                let page = try store.states(scope, after: after, limit: 200)
+                for state in page {
+                    for (cell, values) in shown(state, of: state.key, in: scope)
+                    where !values.isEmpty {
+                        all[cell] = values
+                    }
+                }
+                guard page.count == 200, let last = page.last else { break }
+                after = last.key
+            }
+        }
+        return all
+    }
+
+    // MARK: Writing
+
+    /// What an app on a node would write; nil if it may not write there.
+    func request(
+        _ node: SimulatedNode, _ store: Store, namespace: String,
+        random: inout SeededGenerator
+    ) throws -> Prepared? {
+        guard let policy = try store.policy(of: namespace) else { return nil }
+        let isCentral = node.identity.certificate.ticket.isCentral
+        if policy.writers == .central, !isCentral { return nil }
+        let scope = policy.scope(of: namespace, site: node.site)
+        narrated = ""
+        switch policy.merge {
+        case .counter: return try increment(node, store, scope: scope, random: &random)
+        case .fields: return try change(node, store, scope: scope, random: &random)
+        case .register, .log: break
+        }
+        let count = random.next() % 6 == 0 ? 1 + Int(random.next() % 20) : 1
+        var shown: [RecordKey: [Oracle.WriteID]] = [:]
+        var writes: [Write] = []
+        var parts: [[Prepared.Part]] = []
+        for _ in 0..<count {
+            let (key, kind) = try choose(policy.merge, &random)
+            let state = try store.get(key, in: scope)
+            let isFirst = shown[key] == nil
+            let cell = Self.cell(scope, key)
+            let seen = shown[key] ?? self.shown(state, of: key, in: scope)[cell] ?? []
+            if policy.merge == .log, !isFirst || state != nil { continue }
+            // There is nothing to delete: an app asks, and nothing comes of it.
+            if kind == .delete, seen.isEmpty { continue }
+            if isFirst { history.observe(cell, shows: seen, at: node) }
+            narrated += "\(node.name) writes \(kind) of \(cell), having seen \(seen); "
+            let id = history.oracle.write(
+                cell, policy.merge == .log ? .log : .register, isDeletion: kind == .delete,
+                saw: seen, on: node.index)
+            shown[key] = kind == .put ? [id] : []
+            writes.append(
+                Write(
+                    kind, key, body: kind == .put ? Array("w\(id)".utf8) : [],
+                    condition: condition(state, isFirst, random: &random)))
+            parts.append([Prepared.Part(cell: cell, id: id)])
+        }
+        guard !writes.isEmpty else { return nil }
+        let isNamed = random.next() % 3 == 0
+        return prepare(writes, parts, in: scope, isNamed: isNamed)
+    }
+
+    func prepare(
+        _ writes: [Write], _ parts: [[Prepared.Part]], in scope: Scope, isNamed: Bool,
+        isForNeighbours: Bool = true
+    ) -> Prepared {
+        var request = WriteRequest(scope: scope, writes: writes)
+        if isNamed {
+            keyCount += 1
+            let ids = parts.flatMap { $0.map(\.id) }
+            request.idempotency = ("n\(keyCount)", Blake2b.hash(Array("\(ids)".utf8)))
+        }
+        return Prepared(
+            request: request, parts: parts, isForNeighbours: isForNeighbours,
+            hasCondition: writes.contains { $0.condition != .none })
+    }
+
+    /// The same request with an idempotency key.
+    func named(_ prepared: Prepared) -> Prepared {
+        prepare(
+            prepared.request.first.writes, prepared.parts, in: prepared.request.scope,
+            isNamed: true, isForNeighbours: prepared.isForNeighbours)
+    }
+
+    func narrate(_ words: String) { narrated += words }
+
+    private func choose(
+        _ merge: MergeKind, _ random: inout SeededGenerator
+    ) throws -> (RecordKey, Record.Kind) {
+        // A log takes each key once; elsewhere few keys, so that writers meet.
+        let number = merge == .log ? random.next() % 1_000_000 : random.next() % 6
+        let kind: Record.Kind = merge == .register && random.next() % 6 == 0 ? .delete : .put
+        return (try RecordKey(merge == .log ? "w/\(number)" : "k/\(number)"), kind)
+    }
+
+    private func condition(
+        _ state: KeyState?, _ isFirst: Bool, random: inout SeededGenerator
+    ) -> Write.Condition {
+        guard random.next() % 3 == 0, isFirst else { return .none }
+        guard let state else { return .holdsNone }
+        switch random.next() % 4 {
+        case 0 where state.value != nil: return .holdsValue
+        case 1: return .differs(["another"])
+        default: return .matches([state.etag])
+        }
+    }
+}

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshOracle
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Sends the requests that `Apps` makes up, retries them, and records the responses in the history.
+final class Clients {
+    /// For each write of a request, its cells with what a server showed in them.
+    private typealias Shown = [[(id: Oracle.WriteID, saw: [Oracle.WriteID])]]
+
+    private let scheduler: Scheduler
+    private let log: RunLog
+    private let fleet: Fleet
+    private let network: SimulatedNetwork
+    private let servers: Servers
+    private let history: History
+    private let apps: Apps
+    private let acks: AckChecker
+    private let slowPath: SlowPath
+    /// The dots under which a second server has applied a retried write.
+    private var duplicates: [Scope: Set<Dot>] = [:]
+
+    init(
+        scheduler: Scheduler, log: RunLog, fleet: Fleet, network: SimulatedNetwork,
+        servers: Servers, history: History, apps: Apps, acks: AckChecker, slowPath: SlowPath
+    ) {
+        (self.scheduler, self.log, self.fleet, self.network) = (scheduler, log, fleet, network)
+        (self.servers, self.history, self.apps) = (servers, history, apps)
+        (self.acks, self.slowPath) = (acks, slowPath)
+    }
+
+    // MARK: First attempts
+
+    /// One client for each namespace writes at the same moment. None sees what the others write.
+    func write(to namespaces: [String], at node: SimulatedNode) {
+        guard let store = node.store else { return }
+        do {
+            let calls: [Servers.Call] = try namespaces.compactMap { namespace in
+                try apps.request(node, store, namespace: namespace, random: &scheduler.random)
+                    .map { call(for: $0, at: node) }
+            }
+            servers.submit(calls, to: node)
+        } catch { servers.storeFailed(at: node, with: error) }
+    }
+
+    /// Reads a key, and then writes it on a condition that must fail.
+    func writeOnFalseCondition(at node: SimulatedNode) {
+        guard let store = node.store, !node.isCorrupt else { return }
+        do {
+            let key = try RecordKey("k/\(scheduler.draw(below: 6))")
+            let state: KeyState? = try store.get(key, in: Apps.notes)
+            let holdsValue: Bool = state?.versions.contains { $0.record.kind == .put } ?? false
+            var write = Write(.put, key, body: Array("never".utf8))
+            var before: [Write] = []
+            switch (scheduler.draw(below: 4), state) {
+            case (0, let state?): write.condition = .differs([state.etag])
+            case (1, let state?): (before, write.condition) = ([write], .matches([state.etag]))
+            case (2, _): write.condition = .matches(["another"])
+            default: write.condition = holdsValue ? .holdsNone : .holdsValue
+            }
+            let request = WriteRequest(scope: Apps.notes, writes: before + [write])
+            servers.write(request, at: node) { [log] response in
+                switch response {
+                case .success: log.fail("\(node.name) wrote '\(key)' on \(write.condition)")
+                case .failure(.preconditionFailed): log.mark(.conditionFailed)
+                case .failure: break
+                }
+            }
+        } catch { servers.storeFailed(at: node, with: error) }
+    }
+
+    private func call(for prepared: Apps.Prepared, at node: SimulatedNode) -> Servers.Call {
+        log.say("\(apps.narrated) as \(prepared.ids)")
+        return Servers.Call(request: prepared.request) { [self] response in
+            switch response {
+            case .success(let receipts): acknowledged(prepared, with: receipts, by: node)
+            case .failure(let error):
+                if error == .diskFull { log.mark(.diskFull) }
+                for id in prepared.ids where error.isDefiniteRefusal { history.oracle.refuse(id) }
+            }
+        } died: { [self] in
+            if let other = fleet.neighbour(of: node) { resend(prepared, to: other) }
+        }
+    }
+
+    private func acknowledged(
+        _ prepared: Apps.Prepared, with receipts: [Receipt], by node: SimulatedNode
+    ) {
+        for id in prepared.ids { history.oracle.acknowledge(id) }
+        sometimesAwaitReplicas(of: prepared, receipts: receipts, at: node)
+        if prepared.request.idempotency != nil {
+            history.record(History.Retriable(prepared: prepared, receipts: receipts), at: node)
+        }
+        if network.conditions.cutSites.contains(node.site) { log.mark(.wroteWhileCut) }
+        if prepared.parts.count > 1 { log.mark(.batch) }
+        if prepared.hasCondition { log.mark(.conditionHeld) }
+        if node.isClone, fleet.nodes.count(where: { $0.id == node.id && $0.isUp }) > 1 {
+            log.mark(.copyWrote)
+        }
+    }
+
+    /// One client in four wants its write on a neighbour's or a central server's disk too.
+    private func sometimesAwaitReplicas(
+        of prepared: Apps.Prepared, receipts: [Receipt], at node: SimulatedNode
+    ) {
+        guard let store = node.store, let dot = receipts.compactMap(\.dot).max(),
+            dot.author.node == node.id
+        else { return }
+        let name = LogName(scope: prepared.request.scope, author: dot.author)
+        guard let end = try? store.end(of: name), end.through >= dot.sequence else { return }
+        let ids: [Oracle.WriteID] = zip(prepared.parts, receipts).filter { $0.1.dot != nil }
+            .flatMap { $0.0.map(\.id) }
+        acks.record(ids, in: name, through: end.through, commit: end.commit)
+        guard scheduler.draw(below: 4) == 0 else { return }
+        let level: AckLevel = scheduler.pick([.site(2), .central])
+        servers.awaitReplicas(of: name, through: dot.sequence, level: level, at: node) { [acks] in
+            acks.check($0, of: name, through: dot.sequence, level: level, at: node)
+        }
+    }
+
+    // MARK: Retries
+
+    /// Sends an acknowledged request again, to a neighbour or to the same server. The same server
+    /// must return the same receipts.
+    func retry(at node: SimulatedNode) {
+        let candidates: [History.Retriable] = history.retriableRequests(at: node)
+        guard !candidates.isEmpty else { return }
+        let first: History.Retriable = scheduler.pick(candidates)
+        if scheduler.draw(below: 2) == 0 {
+            guard let other = fleet.neighbour(of: node) else { return }
+            return resend(first.prepared, to: other, firstReceipts: first.receipts)
+        }
+        servers.write(first.prepared.request, at: node) { [log] response in
+            log.mark(.retried)
+            if case .success(let receipts) = response, receipts != first.receipts {
+                log.fail("\(node.name) did again what an app had asked for once")
+            }
+        }
+    }
+
+    /// Delays a request on its way to `node`. Its client times out and sends it to a neighbour, and
+    /// the first attempt arrives later.
+    func writeDelayed(to namespace: String, at node: SimulatedNode) {
+        guard let other = fleet.neighbour(of: node), let store = other.store else { return }
+        do {
+            guard
+                let request = try apps.request(
+                    other, store, namespace: namespace, random: &scheduler.random)
+            else { return }
+            let prepared: Apps.Prepared = apps.named(request)
+            servers.submit([call(for: prepared, at: other)], to: other)
+            slowPath.send(to: node) { self.resend(prepared, to: node) }
+        } catch { servers.storeFailed(at: other, with: error) }
+    }
+
+    /// Sends a request to a second server, which may or may not know that the first has applied it.
+    private func resend(
+        _ prepared: Apps.Prepared, to node: SimulatedNode, firstReceipts: [Receipt] = []
+    ) {
+        guard prepared.isForNeighbours, prepared.request.idempotency != nil, let store = node.store
+        else { return }
+        let scope: Scope = prepared.request.scope
+        let shown: Shown
+        do {
+            shown = try zip(prepared.parts, prepared.request.first.writes).map { parts, write in
+                let cells = apps.shown(
+                    try store.get(write.key, in: scope), of: write.key, in: scope)
+                return parts.map { (id: $0.id, saw: cells[$0.cell] ?? []) }
+            }
+        } catch { return servers.storeFailed(at: node, with: error) }
+        let site: Set<Oracle.DiskID> = fleet.disks(at: node.site)
+        servers.write(prepared.request, at: node) { [self] response in
+            if case .failure(.idempotencyMismatch) = response {
+                return log.fail("\(node.name) takes one request for two")
+            }
+            guard case .success(let receipts) = response else { return }
+            log.mark(.retriedElsewhere)
+            let dots: [String] = receipts.map { $0.dot?.description ?? "-" }
+            log.say("\(node.name) is asked for \(prepared.ids) again: \(dots)")
+            let firstDots = Set<Dot>(firstReceipts.compactMap(\.dot))
+            for (parts, receipt) in zip(shown, receipts) {
+                guard let dot = receipt.dot else { continue }
+                // A counter's receipt has a local dot even for an increment that it already had.
+                let isOld = scope.namespace == "stock" && parts.contains { $0.saw.contains($0.id) }
+                let isDuplicate: Bool =
+                    dot.author.node == node.id && !firstDots.contains(dot) && !isOld
+                    && duplicates[scope, default: []].insert(dot).inserted
+                for (id, saw) in parts {
+                    // A server that has moved knows only the idempotency keys of its present site.
+                    if isDuplicate, saw.contains(id), case .site = scope.audience {
+                        log.fail("\(node.name) did again what it showed: \(id)")
+                    }
+                    if isDuplicate {
+                        log.mark(.takenTwice)
+                        history.oracle.again(id, saw: saw, on: node.index, site: site)
+                    }
+                    history.oracle.acknowledge(id, on: node.index)
+                }
+            }
+        } died: { [history] in
+            for (id, saw) in shown.joined() {
+                history.oracle.again(id, saw: saw, on: node.index, site: site)
+            }
+        }
+    }
+}

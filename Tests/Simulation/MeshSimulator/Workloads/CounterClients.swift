@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshOracle
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// The clients of two counters per site, which a `CounterLedger` checks instead of the oracle.
+///
+/// One counter is bounded below by zero. The other takes more increments than a counter's record
+/// can list, some of them at two servers.
+struct CounterClients {
+    static let namespace: String = "seats"
+    private static let boundedKey: String = "seat"
+    private static let busyKey: String = "busy"
+
+    let scheduler: Scheduler
+    let log: RunLog
+    let fleet: Fleet
+    let servers: Servers
+    let history: History
+    let slowPath: SlowPath
+
+    /// Takes from the bounded counter or, one time in four, adds to it.
+    func sell(at node: SimulatedNode) {
+        do {
+            guard let policy = try node.store?.policy(of: Self.namespace),
+                policy.writers != .central || node.site == "centre"
+            else { return }
+            let amount = Int64(scheduler.draw(in: 1...4) * (scheduler.draw(below: 4) == 0 ? 3 : -1))
+            let write = Write(.increment(amount, hasFloor: true), try RecordKey(Self.boundedKey))
+            let request: WriteRequest = request(write, named: "sale", under: policy, at: node)
+            history.sales.recordRequest(amount, at: node.site)
+            servers.writeBounded(request, at: node) { response in
+                switch response {
+                case .success:
+                    history.sales.recordResponse(amount, at: node.site, isApplied: true)
+                    let excess: Int64 = history.sales.oversold(at: node.site)
+                    if excess > 0 { log.fail("\(node.name) sold \(excess) that were not there") }
+                case .failure(let error):
+                    if case .floor = error { log.mark(.soldOut) }
+                    guard error.isDefiniteRefusal else { return }
+                    history.sales.recordResponse(amount, at: node.site, isApplied: false)
+                }
+            }
+        } catch { servers.storeFailed(at: node, with: error) }
+    }
+
+    /// Adds one to the busy counter. One request in six also reaches a neighbour, at once or late.
+    func rush(at node: SimulatedNode) {
+        do {
+            guard let policy = try node.store?.policy(of: Self.namespace) else { return }
+            let write = Write(.increment(1), try RecordKey(Self.busyKey))
+            let request: WriteRequest = request(write, named: "rush", under: policy, at: node)
+            history.rush.recordRequest(1, at: node.site)
+            var isAcknowledged: Bool = false
+            let send = { (server: SimulatedNode) in
+                servers.write(request, at: server) { response in
+                    guard case .success = response, !isAcknowledged else { return }
+                    isAcknowledged = true
+                    history.rush.recordResponse(1, at: node.site, isApplied: true)
+                }
+            }
+            send(node)
+            guard scheduler.draw(below: 6) == 0, let other = fleet.neighbour(of: node) else {
+                return
+            }
+            if scheduler.chance(0.5) { return send(other) }
+            slowPath.send(to: other) { send(other) }
+        } catch { servers.storeFailed(at: node, with: error) }
+    }
+
+    private func request(
+        _ write: Write, named prefix: String, under policy: NamespacePolicy, at node: SimulatedNode
+    ) -> WriteRequest {
+        let key: String = "\(prefix) \(scheduler.draw())"
+        return WriteRequest(
+            scope: policy.scope(of: Self.namespace, site: node.site), writes: [write],
+            idempotency: (key, Blake2b.hash(Array(key.utf8))))
+    }
+
+    /// Returns how a converged server's counters differ from their ledgers, or nil.
+    func check(at nodes: [SimulatedNode]) throws -> String? {
+        for node in nodes {
+            guard let value = try value(of: Self.boundedKey, at: node),
+                let violation = history.sales.check(value, at: node.site)
+            else { continue }
+            return "\(node.name): \(violation)"
+        }
+        for node in nodes where history.oracle.reconcilesRetries(at: fleet.disks(at: node.site)) {
+            guard let value = try value(of: Self.busyKey, at: node),
+                let violation = history.rush.check(value, at: node.site)
+            else { continue }
+            return "\(node.name), '\(Self.busyKey)': \(violation)"
+        }
+        return nil
+    }
+
+    /// A malformed value reads as `Int64.min`, which no ledger accepts.
+    private func value(of key: String, at node: SimulatedNode) throws -> Int64? {
+        guard let store = node.store, let policy = try store.policy(of: Self.namespace),
+            let state = try store.get(
+                try RecordKey(key), in: policy.scope(of: Self.namespace, site: node.site))
+        else { return nil }
+        let text = String(decoding: state.value?.record.body ?? [], as: UTF8.self)
+        return Int64(text.dropFirst(#"{"value":"#.count).dropLast()) ?? .min
+    }
+}

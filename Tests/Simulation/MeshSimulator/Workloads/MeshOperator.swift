@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshOracle
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// The person with the mesh's keys, who defines namespaces and revokes servers.
+final class MeshOperator {
+    private let scheduler: Scheduler
+    private let log: RunLog
+    private let trust: SimulatedTrust
+    private let fleet: Fleet
+    private let servers: Servers
+    private let history: History
+    private let apps: Apps
+    /// The policies that `define` has given each namespace. More than one is a conflict.
+    private var definitions: [String: Set<NamespacePolicy>] = [:]
+
+    init(
+        scheduler: Scheduler, log: RunLog, trust: SimulatedTrust, fleet: Fleet, servers: Servers,
+        history: History, apps: Apps
+    ) {
+        (self.scheduler, self.log, self.trust, self.fleet) = (scheduler, log, trust, fleet)
+        (self.servers, self.history, self.apps) = (servers, history, apps)
+    }
+
+    // MARK: Namespaces
+
+    func createNamespaces() throws {
+        for (name, policy) in Apps.namespaces.sorted(by: { $0.key < $1.key }) {
+            servers.write(
+                try request(defining: name, as: policy, at: fleet.centre), at: fleet.centre)
+        }
+    }
+
+    /// Defines a namespace at a central server, unless that server has a policy for it.
+    func define(_ namespace: String, as policy: NamespacePolicy, at node: SimulatedNode) {
+        guard let store = node.store, (try? store.policy(of: namespace)) == nil,
+            let request = try? request(defining: namespace, as: policy, at: node)
+        else { return }
+        servers.write(request, at: node) { [self] _ in
+            definitions[namespace, default: []].insert(policy)
+            if definitions[namespace, default: []].count > 1 { log.mark(.defined) }
+        }
+    }
+
+    /// Signs the policies again whose only record was corrupted or lost with the centre's disk.
+    func signLostPolicies() {
+        var policies: [String: NamespacePolicy] = Apps.namespaces
+        for (name, known) in definitions { policies[name] = known.count == 1 ? known.first : nil }
+        for (name, policy) in policies.sorted(by: { $0.key < $1.key }) {
+            define(name, as: policy, at: fleet.centre)
+        }
+    }
+
+    private func request(
+        defining namespace: String, as policy: NamespacePolicy, at node: SimulatedNode
+    ) throws -> WriteRequest {
+        let document = trust.policy(policy, of: namespace, created: node.clock.wall)
+        let write = Write(.put, try NamespacePolicy.key(of: namespace), body: document.encoded)
+        return WriteRequest(scope: NamespacePolicy.scope, writes: [write])
+    }
+
+    // MARK: Revocations
+
+    /// Revokes a server, whose logs end where `witness` has them. The server keeps running.
+    ///
+    /// The operator tries again each second while the witness is down or cannot read its store.
+    func revoke(_ node: SimulatedNode, through witness: SimulatedNode, tries: Int = 30) {
+        history.sales.exempt(node.site)
+        guard let store = witness.store, let logs = try? store.logs(of: node.id, before: nil),
+            let shown = try? apps.everything(store)
+        else {
+            guard tries > 1 else {
+                return log.fail("\(witness.name) cannot be asked to revoke \(node.name)")
+            }
+            return scheduler.schedule(after: .seconds(1)) {
+                self.revoke(node, through: witness, tries: tries - 1)
+            }
+        }
+        let revocations = trust.revocations(of: node.identity.certificate, cuts: logs.map(\.cut))
+        for revocation in revocations { fleet.record(revocation) }
+        history.oracle.revoke(fleet.disks(of: node), witness: shown)
+        for revocation in revocations { servers.importRevocation(revocation, at: witness) }
+    }
+
+    /// The centre may have lost a revocation with its disk before any other server had it.
+    func importRevocationsAgain() {
+        for revocation in fleet.revocations {
+            servers.importRevocation(revocation, at: fleet.centre)
+        }
+    }
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshOracle
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+/// Hundreds of honest writers of one key. Each is a server with its own certificate that has signed
+/// one commit; none has an engine, so they cost a run little.
+struct Visitors {
+    let trust: SimulatedTrust
+    let servers: Servers
+    let history: History
+
+    func write(count: Int, at node: SimulatedNode) {
+        guard let store = node.store, let policy = Apps.namespaces["notes"] else { return }
+        do {
+            let (key, mesh) = (try RecordKey("k/0"), node.identity.root.meshID)
+            for number in 0..<count {
+                let name = "\(node.name)-visitor-\(number)"
+                let visitor = trust.identity(name, site: name, isCentral: false, seeds: [])
+                let id = history.oracle.write(
+                    Apps.cell(Apps.notes, key), .register, isDeletion: false, saw: [],
+                    on: node.index)
+                let record = Record(
+                    kind: .put, stamp: HybridTime(1), key: key, context: .empty, contentType: "",
+                    body: Array("w\(id)".utf8)
+                ).encoded
+                let author = Author(node: visitor.certificate.node, life: Life(1))
+                let commit = Commit(
+                    signing: [record], ids: [Record.id(of: record, in: mesh)], scope: Apps.notes,
+                    author: author, first: 1, previous: .zero,
+                    policy: policy.id(for: "notes", in: mesh), key: visitor.nodeKey, mesh: mesh)
+                let message = CommitsMessage(
+                    scope: Apps.notes, author: author, after: 0, through: 1, commits: [commit])
+                try store.keep(visitor.certificate)
+                store.ingest([ReceivedCommits(message)]) { _ in }
+                history.oracle.acknowledge(id)
+            }
+            servers.settle(store, at: node)
+        } catch { servers.storeFailed(at: node, with: error) }
+    }
+}

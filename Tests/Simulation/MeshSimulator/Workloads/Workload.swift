@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Decides which client writes: the one for a namespace, or a random one.
+struct Workload {
+    let scheduler: Scheduler
+    let fleet: Fleet
+    let clients: Clients
+    let counters: CounterClients
+
+    func write(to namespace: String, at node: SimulatedNode) {
+        if namespace == CounterClients.namespace { return counters.sell(at: node) }
+        clients.write(to: [namespace], at: node)
+    }
+
+    /// Sends a random request to a random server about every 400 ms.
+    func runRandomly(until end: Instant) {
+        guard scheduler.now < end else { return }
+        let node: SimulatedNode = scheduler.pick(fleet.nodes)
+        let namespace: String = scheduler.pick([
+            "notes", "notes", "orders", "desk", "prices", "club", "stock", "stock", "cards",
+            "seats", "seats",
+        ])
+        if node.isUp, !node.isPaused, scheduler.now >= node.firstRequestTime {
+            switch scheduler.draw(below: 40) {
+            case 0, 1, 2: clients.retry(at: node)
+            case 3:
+                clients.write(
+                    to: ["desk", "orders", "stock", "notes", "orders", "stock"], at: node)
+            case 4, 5: clients.writeOnFalseCondition(at: node)
+            case 6, 7, 8:
+                clients.writeDelayed(
+                    to: scheduler.pick(["desk", "desk", "notes", "cards", "stock"]), at: node)
+            default: write(to: namespace, at: node)
+            }
+        }
+        scheduler.schedule(after: scheduler.jittered(.milliseconds(400), by: 0.9)) {
+            runRandomly(until: end)
+        }
+    }
+}
