@@ -40,7 +40,11 @@ final class AckChecker {
 
     /// Records a replica acknowledgement that a server sends, unless it only relays it.
     func record(encodedHolding bytes: [UInt8], from node: SimulatedNode) {
-        guard let holding = try? Holding(decoding: bytes), holding.holder == node.id else { return }
+        let holding: Holding
+        do { holding = try Holding(decoding: bytes) } catch {
+            return log.fail("\(node.name) sends a malformed acknowledgement: \(error)")
+        }
+        guard holding.holder == node.id else { return }
         claimants[Claim(log: holding.log, run: holding.run), default: []].insert(holding.holder)
         let ids: [Oracle.WriteID] = writes(coveredBy: holding)
         log.say(

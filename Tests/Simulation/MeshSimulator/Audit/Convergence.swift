@@ -3,6 +3,7 @@
 internal import MeshCore
 internal import MeshEngine
 internal import MeshMembership
+internal import MeshStore
 
 /// Waits, after all faults have ended, until the members have equal digests and see each other.
 struct Convergence {
@@ -37,7 +38,9 @@ struct Convergence {
                 continue
             }
             // A server rewrites records whose proof is lost only after it is in sync with all.
-            let isDamaged: Bool = fleet.members.contains { (try? $0.store?.damageCount()) ?? 0 > 0 }
+            let isDamaged: Bool = fleet.members.contains { node in
+                node.readStore(reportingTo: log) { try $0.damageCount() } ?? 0 > 0
+            }
             if firstAgreement == nil, isDamaged {
                 firstAgreement = scheduler.now
                 run(for: .seconds(30))

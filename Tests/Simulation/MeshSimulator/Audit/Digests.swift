@@ -66,6 +66,7 @@ enum Digests {
     }
 
     private static func describeKeys(of scope: Scope, at node: SimulatedNode) -> [String] {
+        // These keys only add detail to a difference that is reported with or without them.
         let states: [KeyState] = (try? node.store?.states(scope, after: nil, limit: 100)) ?? []
         return states.map { state in
             let versions = state.versions.map { "\($0.dot) over \($0.record.context.dots)" }

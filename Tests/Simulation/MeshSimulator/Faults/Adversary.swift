@@ -56,7 +56,7 @@ final class Adversary {
         case .jump: broadcast(forger.note(key, first: 1 << 62), from: node)
         case .fork: fork(with: forger, from: node)
         case .seal: summariseTwice(key, from: node)
-        case .backdated: backdate(key, from: node, store: store)
+        case .backdated: backdate(key, from: node)
         case .circle: sendCycle(key, from: node)
         case .crowd:
             exempt(key)
@@ -126,14 +126,15 @@ final class Adversary {
     }
 
     /// Uses only revocations that every running server has, since others still trust the key.
-    private func backdate(_ key: RecordKey, from accomplice: SimulatedNode, store: Store) {
+    private func backdate(_ key: RecordKey, from accomplice: SimulatedNode) {
         for revocation in fleet.revocations {
             let cut = revocation.cuts.first { $0.scope == Apps.notes && !$0.life.isSeal }
             guard let cut, !cut.lists.isEmpty,
                 let victim = fleet.nodes.first(where: { $0.id == revocation.node }),
                 fleet.nodes.allSatisfy({ $0.id == victim.id || !$0.isUp || has(cut, at: $0) })
             else { continue }
-            let seen: [Dot] = (try? store.get(key, in: Apps.notes))?.versions.map(\.dot) ?? []
+            let state = accomplice.readStore(reportingTo: log) { try $0.get(key, in: Apps.notes) }
+            let seen: [Dot] = state?.versions.map(\.dot) ?? []
             let sequence: UInt64 = 1 + scheduler.draw() % cut.through
             let note: CommitsMessage = Forger(victim.identity, generation: cut.life)
                 .note(key, seen: seen.sorted(), first: sequence)
@@ -148,7 +149,10 @@ final class Adversary {
     private func has(_ cut: Revocation.Cut, at node: SimulatedNode) -> Bool {
         cut.lists.allSatisfy { name in
             let scope: Scope = Inventory.scope(of: cut.scope)
-            return (try? node.store?.get(Inventory.key(of: name), in: scope)) != nil
+            let list = node.readStore(reportingTo: log) {
+                try $0.get(Inventory.key(of: name), in: scope)
+            }
+            return list != nil
         }
     }
 

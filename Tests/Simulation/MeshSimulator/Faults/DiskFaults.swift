@@ -52,7 +52,9 @@ struct DiskFaults {
     /// The server stops for this, because pages in its write-ahead log would hide the damage.
     func corruptDatabase(of node: SimulatedNode, key: String?) {
         let (wasUp, file) = (node.isUp, "mesh.sqlite")
-        let value = key.flatMap { try? node.store?.get(RecordKey($0), in: Apps.notes)?.value }
+        let value = key.flatMap { key in
+            node.readStore(reportingTo: log) { try $0.get(RecordKey(key), in: Apps.notes) }?.value
+        }
         servers.stop(node)
         let offset: Int? =
             key == nil

@@ -216,9 +216,8 @@ final class Servers {
 
     /// Handles an error from a store. It fails the run unless an injected fault explains it.
     func storeFailed(at node: SimulatedNode, with error: any Error) {
-        if node.disk.isDead { return }
-        if node.isCorrupt || (error as? StoreError)?.isIOError == true { return restart(node) }
-        log.fail("\(node.name): \(error)")
+        guard node.hasFault(explaining: error) else { return log.fail("\(node.name): \(error)") }
+        if !node.disk.isDead { restart(node) }
     }
 
     /// Returns whether the process has ended.

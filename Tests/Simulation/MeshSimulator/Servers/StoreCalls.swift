@@ -17,6 +17,24 @@ func waitForStore<T: Sendable>(_ submit: (@escaping @Sendable (T) -> Void) -> Vo
     return result.withLock { $0 }
 }
 
+extension SimulatedNode {
+    /// Whether an injected fault can have caused an error of this node's store.
+    func hasFault(explaining error: any Error) -> Bool {
+        disk.isDead || isCorrupt || (error as? StoreError)?.isIOError == true
+    }
+
+    /// Reads from the store for a caller that can do without the result.
+    ///
+    /// An error returns nil, and fails the run unless an injected fault explains it.
+    func readStore<Value>(reportingTo log: RunLog, _ read: (Store) throws -> Value?) -> Value? {
+        guard let store else { return nil }
+        do { return try read(store) } catch {
+            if !hasFault(explaining: error) { log.fail("\(name): \(error)") }
+            return nil
+        }
+    }
+}
+
 extension StoreError {
     /// Whether the client knows that nothing was written. After other errors it cannot tell.
     var isDefiniteRefusal: Bool {

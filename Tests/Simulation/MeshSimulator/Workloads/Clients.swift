@@ -107,11 +107,10 @@ final class Clients {
     private func sometimesAwaitReplicas(
         of prepared: Apps.Prepared, receipts: [Receipt], at node: SimulatedNode
     ) {
-        guard let store = node.store, let dot = receipts.compactMap(\.dot).max(),
-            dot.author.node == node.id
-        else { return }
+        guard let dot = receipts.compactMap(\.dot).max(), dot.author.node == node.id else { return }
         let name = LogName(scope: prepared.request.scope, author: dot.author)
-        guard let end = try? store.end(of: name), end.through >= dot.sequence else { return }
+        let end = node.readStore(reportingTo: log) { try $0.end(of: name) }
+        guard let end, end.through >= dot.sequence else { return }
         let ids: [Oracle.WriteID] = zip(prepared.parts, receipts).filter { $0.1.dot != nil }
             .flatMap { $0.0.map(\.id) }
         acks.record(ids, in: name, through: end.through, commit: end.commit)

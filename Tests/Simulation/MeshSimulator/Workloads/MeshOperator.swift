@@ -38,10 +38,13 @@ final class MeshOperator {
 
     /// Defines a namespace at a central server, unless that server has a policy for it.
     func define(_ namespace: String, as policy: NamespacePolicy, at node: SimulatedNode) {
-        guard let store = node.store, (try? store.policy(of: namespace)) == nil,
-            let request = try? request(defining: namespace, as: policy, at: node)
-        else { return }
-        servers.write(request, at: node) { [self] _ in
+        let existing = node.readStore(reportingTo: log) { try $0.policy(of: namespace) }
+        guard node.isUp, existing == nil else { return }
+        let definition: WriteRequest
+        do { definition = try request(defining: namespace, as: policy, at: node) } catch {
+            return log.fail("'\(namespace)' cannot be defined: \(error)")
+        }
+        servers.write(definition, at: node) { [self] _ in
             definitions[namespace, default: []].insert(policy)
             if definitions[namespace, default: []].count > 1 { log.mark(.defined) }
         }
@@ -71,9 +74,10 @@ final class MeshOperator {
     /// The operator tries again each second while the witness is down or cannot read its store.
     func revoke(_ node: SimulatedNode, through witness: SimulatedNode, tries: Int = 30) {
         history.sales.exempt(node.site)
-        guard let store = witness.store, let logs = try? store.logs(of: node.id, before: nil),
-            let shown = try? apps.everything(store)
-        else {
+        let evidence = witness.readStore(reportingTo: log) { store in
+            (try store.logs(of: node.id, before: nil), try apps.everything(store))
+        }
+        guard let (logs, shown) = evidence else {
             guard tries > 1 else {
                 return log.fail("\(witness.name) cannot be asked to revoke \(node.name)")
             }
