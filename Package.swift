@@ -211,7 +211,7 @@ let node: Needs = list(store, protocols, ["MeshEngine", "MeshContent", "MeshSQLi
 targets += [
     simulation.library("MeshOracle"),
     simulation.library("MeshSimulator", list(node, ["MeshOracle"], sqlite)),
-    simulation.program("meshsim", list(["MeshSimulator", "MeshCrypto"], arguments)),
+    simulation.program("meshsim", list(["MeshSimulator", "MeshOracle", "MeshCrypto"], arguments)),
     support.library("MeshTesting", list(store, ["MeshSQLite"], sqlite)),
     support.program("evilpeer", list(store, protocols, ["MeshTransport"], nio("Core", "Posix"))),
     Layer(folder: "tools/benchmarks").program(

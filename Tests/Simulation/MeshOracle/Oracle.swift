@@ -52,14 +52,15 @@ public struct Oracle: Sendable {
         var wasShown = false
         /// The disks that hold it, or something that replaces it, as far as was seen.
         var holders: Set<DiskID> = []
-        /// Whether every disk that was known to hold it was lost, or its author's revocation may
-        /// have cut it off: it may be shown or not.
-        var isForfeit = false
+        /// The first reason for which it may be missing: every disk that was known to hold it was
+        /// lost, or its author's revocation may have cut it off.
+        var mayBeLost: Exemption?
         /// Whether a revocation has surely cut it off.
         var isCut = false
-        /// Whether it stands though its author was revoked: what only a life that was cut off whole
-        /// had replaced may be shown again. Likewise where two machines of one identity wrote.
-        var mayReturn = false
+        /// The first reason for which it may be shown although it was replaced. Its successor may
+        /// be in a writer generation that a revocation has cut off entirely, on another branch of a
+        /// fork, or one of two copies of a retried write.
+        var mayReturn: Exemption?
         /// In which history it was written, where a machine has gone on from an earlier moment, so
         /// that another write may be in the same place; nil where no machine has.
         var history: Int?
@@ -69,6 +70,10 @@ public struct Oracle: Sendable {
         var site: Set<DiskID> = []
         /// Whether it is of one of several histories.
         var isForked: Bool { history != nil }
+
+        mutating func allowLoss(_ reason: Exemption) { mayBeLost = mayBeLost ?? reason }
+
+        mutating func allowReturn(_ reason: Exemption) { mayReturn = mayReturn ?? reason }
     }
 
     private var writes: [Write] = []
@@ -112,7 +117,7 @@ public struct Oracle: Sendable {
             Write(
                 cell: cell, kind: kind, isDeletion: isDeletion, replaces: replaces, disk: disk,
                 history: forked[disk]))
-        if forked[disk] != nil { writes[writes.count - 1].mayReturn = true }
+        if forked[disk] != nil { writes[writes.count - 1].allowReturn(.fork) }
         byCell[cell, default: []].append(writes.count - 1)
         confuse(cell, replaces, disk: disk)
         // Whoever is revoked and has not heard of it writes for nobody.
@@ -144,7 +149,7 @@ public struct Oracle: Sendable {
         }
         replacedHere.remove(id)
         for replaced in replacedHere.symmetricDifference(writes[id].replaces) {
-            writes[replaced].mayReturn = true
+            writes[replaced].allowReturn(.retry)
         }
         writes[id].replaces.formUnion(replacedHere)
     }
@@ -180,7 +185,7 @@ public struct Oracle: Sendable {
     public mutating func fork(_ disks: Set<DiskID>, but kept: Set<WriteID>) {
         for id in writes.indices where disks.contains(writes[id].disk) && !kept.contains(id) {
             if writes[id].history == nil { writes[id].history = 0 }
-            writes[id].mayReturn = true
+            writes[id].allowReturn(.fork)
         }
         for disk in disks { forked[disk, default: 0] += 1 }
         for id in writes.indices {
@@ -201,7 +206,7 @@ public struct Oracle: Sendable {
     /// that field which the server once held may go with the object.
     public mutating func deleteUnseen(_ cell: Cell, among held: Set<WriteID>) {
         for id in byCell[cell] ?? [] where held.contains(id) && !writes[id].isDeletion {
-            writes[id].isForfeit = true
+            writes[id].allowLoss(.corruption)
         }
     }
 
@@ -209,11 +214,13 @@ public struct Oracle: Sendable {
     public mutating func spoil(_ cell: Cell) { spoiled.insert(cell) }
 
     /// A disk is gone, or holds something older: `kept` is what it held when that was made.
-    public mutating func lose(_ disk: DiskID, but kept: Set<WriteID> = []) {
+    public mutating func lose(
+        _ disk: DiskID, but kept: Set<WriteID> = [], because reason: Exemption = .lostDisk
+    ) {
         impair(disk)
         for id in writes.indices where writes[id].holders.contains(disk) && !kept.contains(id) {
             writes[id].holders.remove(disk)
-            forfeitIfLost(id)
+            forfeitIfLost(id, because: reason)
         }
     }
 
@@ -231,8 +238,8 @@ public struct Oracle: Sendable {
     }
 
     /// What only a revoked server holds is nothing that anybody else will ever get.
-    private mutating func forfeitIfLost(_ id: WriteID) {
-        if writes[id].holders.isSubset(of: revoked) { writes[id].isForfeit = true }
+    private mutating func forfeitIfLost(_ id: WriteID, because reason: Exemption) {
+        if writes[id].holders.isSubset(of: revoked) { writes[id].allowLoss(reason) }
     }
 
     /// What a disk is known to hold, for an image of it.
@@ -251,7 +258,7 @@ public struct Oracle: Sendable {
         revoked.formUnion(disks)
         for id in writes.indices
         where disks.contains(writes[id].disk) || !writes[id].takers.isDisjoint(with: disks) {
-            writes[id].mayReturn = true
+            writes[id].allowReturn(.revocation)
             let isShown = shown[writes[id].cell]?.contains(id) ?? false
             if isShown { continue }
             // Where the witness shows nothing that replaces it, it knew neither; but a deletion
@@ -262,13 +269,13 @@ public struct Oracle: Sendable {
                         || shown[writes[id].cell]?.contains(other) ?? false)
             }
             if isKnown || writes[id].isDeletion || !writes[id].takers.isEmpty {
-                writes[id].isForfeit = true
+                writes[id].allowLoss(.revocation)
             } else {
                 writes[id].isCut = true
             }
         }
         for id in writes.indices where !writes[id].holders.isDisjoint(with: disks) {
-            forfeitIfLost(id)
+            forfeitIfLost(id, because: .revocation)
         }
     }
 
@@ -320,7 +327,7 @@ public struct Oracle: Sendable {
         let write = writes[id]
         if write.isDeletion { return "which is a deletion" }
         if write.isCut { return "which was refused, or was cut off with its author" }
-        if write.kind == .log || write.mayReturn { return nil }
+        if write.kind == .log || write.mayReturn != nil { return nil }
         let replacers = (byCell[write.cell] ?? []).filter { writes[$0].replaces.contains(id) }
         // A machine that goes on from an earlier moment finds replaced what it had not replaced,
         // and writes it again.
@@ -337,7 +344,7 @@ public struct Oracle: Sendable {
     /// Whether a write is surely there: what was acknowledged is, and what was ever shown.
     private func stands(_ id: WriteID) -> Bool {
         let write = writes[id]
-        return (write.isAcknowledged || write.wasShown) && !write.isForfeit && !write.isCut
+        return (write.isAcknowledged || write.wasShown) && write.mayBeLost == nil && !write.isCut
             && !isConfused(write)
     }
 
@@ -358,6 +365,27 @@ public struct Oracle: Sendable {
         return !(byCell[writes[id].cell] ?? []).contains { other in
             writes[other].replaces.contains(id) && !writes[other].isCut
         }
+    }
+
+    /// Counts the acknowledged writes whose fate `judge` leaves open, and those that a revocation
+    /// has cut off. Each write counts once.
+    public var exemptions: [Exemption: Int] {
+        writes.indices.compactMap(exemption).reduce(into: [:]) { $0[$1, default: 0] += 1 }
+    }
+
+    private func exemption(of id: WriteID) -> Exemption? {
+        let write: Write = writes[id]
+        guard write.isAcknowledged else { return nil }
+        if spoiled.contains(write.cell) { return .byzantine }
+        if write.isCut { return revoked.contains(write.disk) ? .revocation : nil }
+        let isDecided: Bool = write.isDeletion ? stands(id) : mustShow(id) || fault(of: id) != nil
+        if isDecided { return nil }
+        if let reason = write.mayBeLost { return reason }
+        let successors = (byCell[write.cell] ?? []).filter { writes[$0].replaces.contains(id) }
+        if isConfused(write) || successors.contains(where: { writes[$0].isForked }) { return .fork }
+        guard successors.contains(where: stands) else { return .uncertainSuccessor }
+        // The only other excuse that `fault` has for a replaced write is that two servers took it.
+        return write.mayReturn ?? .retry
     }
 
     /// Judges whether a follower's last words for each cell are what its server shows.

@@ -65,6 +65,8 @@ public struct RetentionOracle: Sendable {
         var arrival: Int?
         /// The day from which no converged server may show it.
         var deadline: Int?
+        var wasPostponed = false
+        var wasWithdrawn = false
     }
 
     /// How long a write that reaches a dropped namespace late may stay, in days.
@@ -81,6 +83,12 @@ public struct RetentionOracle: Sendable {
     ///   - period: The retention period in days.
     ///   - slack: How many days a removal may be late.
     public init(period: Int, slack: Int) { (self.period, self.slack) = (period, slack) }
+
+    /// How many writes a fault has allowed to be removed later.
+    public var postponedCount: Int { writes.count(where: \.wasPostponed) }
+
+    /// How many expired entries a revocation has allowed to come back.
+    public var withdrawnCount: Int { writes.count(where: \.wasWithdrawn) }
 
     // MARK: What clients and operators did
 
@@ -119,6 +127,7 @@ public struct RetentionOracle: Sendable {
             guard let deadline = writes[id].deadline, deadline >= today else { continue }
             let wait = writes[id].isDropped ? max(days, Self.lateWriteDays) : days
             writes[id].deadline = max(deadline, today + wait + slack)
+            if writes[id].deadline != deadline { writes[id].wasPostponed = true }
         }
     }
 
@@ -129,6 +138,7 @@ public struct RetentionOracle: Sendable {
         for id in writes.indices where writes[id].kind == .entry && !isRetained(writes[id]) {
             guard let deadline = writes[id].deadline, deadline >= day else { continue }
             (writes[id].deadline, writes[id].purged) = (nil, Servers())
+            writes[id].wasWithdrawn = true
         }
     }
 

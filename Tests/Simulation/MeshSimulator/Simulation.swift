@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
-internal import MeshOracle
+package import MeshOracle
 
 /// Runs one scenario in virtual time. The seed decides everything that the scenario leaves open.
 ///
@@ -26,6 +26,12 @@ package final class Simulation {
         package var steps: Int = 0
         /// The number of acknowledged writes.
         package var acknowledged: Int = 0
+        /// How many of those the oracle has exempted from its guarantees, by reason.
+        package var exemptions: [Exemption: Int] = [:]
+        /// The acknowledged increments of the counters that a ledger checks instead of the oracle.
+        package var increments: Int = 0
+        /// How many of those were not checked because of a fault at their site.
+        package var exemptIncrements: Int = 0
         /// The time from the last heal to convergence, in anti-entropy rounds.
         package var rounds: Double = 0
         /// The files of all disks, if the run failed.
@@ -116,6 +122,8 @@ package final class Simulation {
         (report.nodes, report.diskHash) = (fleet.nodes.count, fleet.hashDisks())
         report.lies = adversary.liesSent
         report.acknowledged = history.oracle.acknowledgedCount
+        report.exemptions = history.oracle.exemptions
+        (report.increments, report.exemptIncrements) = audit.counters.increments
         for node in fleet.nodes where report.failure != nil {
             for (name, bytes) in node.disk.contents { report.disks["\(node.name)-\(name)"] = bytes }
         }

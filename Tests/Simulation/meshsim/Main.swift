@@ -81,6 +81,7 @@ struct MeshSim: ParsableCommand {
         let took = ContinuousClock.now - begin
         let finished = reports.withLock { $0 }
         if trace { Self.printTraces(finished) }
+        if trace || verbose { Self.printExemptions(finished) }
         try conclude(finished, took)
     }
 
@@ -88,6 +89,14 @@ struct MeshSim: ParsableCommand {
         let lines = reports.map { job, report in
             "trace \(job.scenario.name) 0x\(String(job.seed, radix: 16)): "
                 + "events \(String(report.trace, radix: 16)), disks \(report.diskHash)"
+        }
+        for line in lines.sorted() { print(line) }
+    }
+
+    private static func printExemptions(_ reports: [(Job, Simulation.Report)]) {
+        let lines: [String] = reports.map { job, report in
+            "exempt \(job.scenario.name) 0x\(String(job.seed, radix: 16)): "
+                + "\(ExemptionSummary(reports: [report]))"
         }
         for line in lines.sorted() { print(line) }
     }
@@ -187,6 +196,7 @@ struct MeshSim: ParsableCommand {
             let name = mark.rawValue.padding(toLength: 20, withPad: " ", startingAt: 0)
             print("\(name) \(marks[mark] ?? 0)")
         }
+        print("exempt: \(ExemptionSummary(reports: good))")
         let late = reports.filter {
             $0.1.failure == nil && $0.1.rounds > Self.roundsMax($0.1.nodes)
         }

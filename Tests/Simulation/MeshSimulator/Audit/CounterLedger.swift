@@ -7,6 +7,7 @@ struct CounterLedger {
         var sum: Int64 = 0
         /// The increments and decrements without a response, which may or may not have happened.
         var pending: (added: Int64, taken: Int64) = (0, 0)
+        var acknowledged: Int = 0
         var isExempt: Bool = false
     }
 
@@ -18,7 +19,9 @@ struct CounterLedger {
 
     mutating func recordResponse(_ amount: Int64, at site: String, isApplied: Bool) {
         addPending(amount, at: site, times: -1)
-        if isApplied { accounts[site]?.sum += amount }
+        guard isApplied else { return }
+        accounts[site]?.sum += amount
+        accounts[site]?.acknowledged += 1
     }
 
     private mutating func addPending(_ amount: Int64, at site: String, times: Int64) {
@@ -28,6 +31,11 @@ struct CounterLedger {
 
     /// Stops checking a site. Once it has lost writes or has a clone, it can oversell.
     mutating func exempt(_ site: String) { accounts[site, default: Account()].isExempt = true }
+
+    /// The number of acknowledged increments of each site, and whether `check` ignores them.
+    var totals: [(site: String, count: Int, isExempt: Bool)] {
+        accounts.map { ($0.key, $0.value.acknowledged, $0.value.isExempt) }
+    }
 
     /// How much more was taken than can have been added. A later increment hides this from `check`.
     func oversold(at site: String) -> Int64 {

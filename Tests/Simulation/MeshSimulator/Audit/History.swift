@@ -40,10 +40,13 @@ final class History {
     }
 
     /// Records that a disk may have lost every write except `kept`.
-    func recordLoss(at node: SimulatedNode, keeping kept: Set<Oracle.WriteID> = []) {
+    func recordLoss(
+        at node: SimulatedNode, keeping kept: Set<Oracle.WriteID> = [],
+        because reason: Exemption = .lostDisk
+    ) {
         disksWithLoss.insert(node.index)
         retriable[node.index] = nil
-        oracle.lose(node.index, but: kept)
+        oracle.lose(node.index, but: kept, because: reason)
         sales.exempt(node.site)
     }
 
@@ -52,7 +55,7 @@ final class History {
     /// Any write on the disk may have been hit, so all count as lost.
     func recordCorruption(at node: SimulatedNode) {
         heldWhenCorrupted[node.index, default: []].formUnion(oracle.held(on: node.index))
-        recordLoss(at: node)
+        recordLoss(at: node, because: .corruption)
     }
 
     /// Records that a client deletes an object while its server shows no value for this field.

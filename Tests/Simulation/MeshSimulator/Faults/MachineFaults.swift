@@ -164,7 +164,7 @@ final class MachineFaults {
         servers.post(.leave, to: node)
         history.oracle.leave(node.index, to: target.index)
         // Undetected corruption may have hit any of the writes that the target claims.
-        if target.isCorrupt { history.oracle.lose(target.index) }
+        if target.isCorrupt { history.oracle.lose(target.index, because: .corruption) }
         log.mark(.left)
         // The machine must not restart, but it needs time to send its last messages.
         node.isRetired = true

@@ -89,13 +89,24 @@ struct CounterClients {
             else { continue }
             return "\(node.name): \(violation)"
         }
-        for node in nodes where history.oracle.reconcilesRetries(at: fleet.disks(at: node.site)) {
+        for node in nodes where reconcilesRetries(at: node.site) {
             guard let value = try value(of: Self.busyKey, at: node),
                 let violation = history.rush.check(value, at: node.site)
             else { continue }
             return "\(node.name), '\(Self.busyKey)': \(violation)"
         }
         return nil
+    }
+
+    /// The acknowledged increments of both counters, and how many of them `check` ignores.
+    var increments: (total: Int, exempt: Int) {
+        let (sales, rush) = (history.sales.totals, history.rush.totals)
+        let exempt = sales.filter(\.isExempt) + rush.filter { !reconcilesRetries(at: $0.site) }
+        return ((sales + rush).map(\.count).reduce(0, +), exempt.map(\.count).reduce(0, +))
+    }
+
+    private func reconcilesRetries(at site: String) -> Bool {
+        history.oracle.reconcilesRetries(at: fleet.disks(at: site))
     }
 
     /// A malformed value reads as `Int64.min`, which no ledger accepts.

@@ -46,6 +46,8 @@ package final class YearsSimulation {
         case deletedKeysRewritten = "deleted-keys-rewritten"
         case consumerResets = "consumer-resets"
         case tombstonesLeft = "tombstones-left"
+        case removalsPostponed = "removals-postponed"
+        case expiriesWithdrawn = "expiries-withdrawn"
     }
 
     /// The result of a run.
@@ -108,6 +110,8 @@ package final class YearsSimulation {
             for node in chain.cluster.fleet.nodes { keepFiles(of: node, as: "failed-\(node.name)") }
         }
         report.counts[.consumerResets] = consumer.resets
+        report.counts[.removalsPostponed] = clients.oracle.postponedCount
+        report.counts[.expiriesWithdrawn] = clients.oracle.withdrawnCount
         report.counts.merge(clients.counts, uniquingKeysWith: +)
         return report
     }

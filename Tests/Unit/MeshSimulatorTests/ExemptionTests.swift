@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCrypto
+import MeshOracle
+import Testing
+
+@testable import MeshSimulator
+
+@Suite("The oracle's exemptions") struct ExemptionTests {
+    private let cell = Oracle.Cell(scope: "notes", key: "k")
+    private var oracle = Oracle()
+
+    @discardableResult
+    private mutating func put(on disk: Oracle.DiskID, over saw: [Oracle.WriteID] = []) -> Int {
+        let id = oracle.write(cell, .register, isDeletion: false, saw: saw, on: disk)
+        oracle.acknowledge(id)
+        return id
+    }
+
+    private func accepts(_ values: [Oracle.WriteID]) -> Bool {
+        oracle.judge([cell: values], reads: { _ in true }) == nil
+    }
+
+    @Test mutating func `omit a write that another disk still holds`() {
+        let id = put(on: 0)
+        oracle.observe(cell, shows: [id], on: 1)
+        oracle.lose(0)
+        #expect(oracle.exemptions.isEmpty && !accepts([]))
+    }
+
+    @Test(arguments: [Exemption.lostDisk, .corruption])
+    mutating func `count a write once when its only copy is lost`(reason: Exemption) {
+        let id = put(on: 0)
+        oracle.lose(0, because: reason)
+        oracle.revoke([0], witness: [cell: [id]])
+        #expect(oracle.exemptions == [reason: 1] && accepts([]) && accepts([id]))
+    }
+
+    @Test mutating func `count the value that a lost write replaced`() {
+        let old = put(on: 0)
+        put(on: 1, over: [old])
+        #expect(oracle.exemptions.isEmpty && !accepts([old]))
+        oracle.lose(1)
+        #expect(oracle.exemptions == [.lostDisk: 1, .uncertainSuccessor: 1] && accepts([old]))
+    }
+
+    @Test mutating func `count only the writes that a revocation cuts off`() {
+        let kept = put(on: 0)
+        oracle.observe(cell, shows: [kept], on: 1)
+        put(on: 2)
+        oracle.revoke([0, 2], witness: [cell: [kept]])
+        #expect(oracle.exemptions == [.revocation: 1] && accepts([kept]) && !accepts([]))
+    }
+
+    @Test mutating func `count both branches of a fork`() {
+        put(on: 0)
+        oracle.fork([0], but: [])
+        put(on: 0)
+        #expect(oracle.exemptions == [.fork: 2] && accepts([]))
+    }
+
+    @Test mutating func `count a retried write that another site replaces`() {
+        let old = put(on: 0)
+        oracle.again(old, saw: [], on: 1, site: [0, 1])
+        let new = put(on: 2, over: [old])
+        #expect(oracle.exemptions == [.retry: 1] && accepts([old, new]))
+    }
+
+    @Test mutating func `count only acknowledged writes to a key that a liar wrote`() {
+        put(on: 0)
+        _ = oracle.write(cell, .register, isDeletion: false, saw: [], on: 0)
+        oracle.spoil(cell)
+        #expect(oracle.exemptions == [.byzantine: 1] && accepts([]))
+    }
+
+    @Test(arguments: [("kill", false), ("wipe", true)])
+    func `are in the report of a run`(fault: String, losesDisk: Bool) throws {
+        try Sodium.start()
+        let text = """
+            sites 1 servers 1
+            at 4s wan cut s1
+            at 5s write s1-1 orders 3
+            at 5s rush s1-1 4
+            at 6s \(fault) s1-1
+            """
+        let report = Simulation(try Scenario(name: "loss", text: text + "\nend 7s"), seed: 1).run()
+        #expect(report.failure == nil && report.acknowledged >= 3 && report.increments == 4)
+        #expect(report.exemptions == (losesDisk ? [.lostDisk: report.acknowledged] : [:]))
+        #expect(report.exemptIncrements == (losesDisk ? 4 : 0))
+    }
+}
