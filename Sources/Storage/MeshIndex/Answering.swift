@@ -66,7 +66,7 @@ extension FieldIndex {
     private func find(_ query: Query, _ patience: Duration) throws -> QueryAnswer {
         try query.check { try definition(of: $0) }
         let site: String? = if case .one(let name) = query.sites { name } else { nil }
-        for name in query.namespaces { try store.requireComplete(namespace: name, site: site) }
+        try store.repairs.requireComplete(namespaces: query.namespaces, site: site)
         // In a new epoch this gives up the indexes, which must not be taken before.
         try catchUp()
         let (index, database) = try index(query.namespace, patience)

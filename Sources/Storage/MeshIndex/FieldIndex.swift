@@ -81,8 +81,8 @@ package final class FieldIndex: Sendable {
     ) throws -> (NamespaceIndex, any DatabaseWriter) {
         let definition = try definition(of: namespace) ?? IndexDefinition(fields: [])
         let end = Date(timeIntervalSinceNow: patience / .seconds(1))
-        let scope = try store.policy(of: namespace)?.scope(of: namespace, site: store.site)
-        let audience = scope.map(IndexTables.audience) ?? ""
+        let (policy, site) = (try store.policies.current(of: namespace), store.site)
+        let audience = (policy?.scope(of: namespace, site: site)).map(IndexTables.audience) ?? ""
         func isCurrent(_ index: NamespaceIndex?) -> Bool {
             index?.tables.definition == definition && index?.tables.audience == audience
         }

@@ -189,7 +189,8 @@ struct QueryRun {
         let key: String = try row.decode(atIndex: row.count - 3)
         let site: String = try row.decode(atIndex: row.count - 2)
         let entry: Int = try row.decode(atIndex: row.count - 1)
-        guard let scope = try store.policy(of: namespace)?.scope(of: namespace, site: site),
+        guard
+            let scope = try store.policies.current(of: namespace)?.scope(of: namespace, site: site),
             let state = try store.get(try RecordKey(key), in: scope),
             let version = state.listed.dropFirst(max(entry, 0)).first
         else { return nil }

@@ -45,7 +45,7 @@ extension FieldIndex {
         var indexes: [String: IndexTables] = [:]
         for name in namespaces where text.contains(name.lowercased()) {
             guard try definition(of: name) != nil else { continue }
-            try store.requireComplete(namespace: name, site: nil)
+            try store.repairs.requireComplete(namespace: name, site: nil)
             indexes[name] = try index(name).0.tables
         }
         guard !indexes.isEmpty else {

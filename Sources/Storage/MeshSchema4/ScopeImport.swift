@@ -72,7 +72,9 @@ struct ScopeImport {
     private func records(of commit: LegacyDatabase.CommitKey) throws -> [LegacyRecord] {
         let records = try source.records(of: commit, in: scope).filter { record in
             mayWrite(record.dot)
-                && record.context.allSatisfy { mayWrite($0) || store.isRevoked($0.author.node) }
+                && record.context.allSatisfy {
+                    mayWrite($0) || store.revocations.isRevoked($0.author.node)
+                }
         }
         return scope == NamespacePolicy.scope
             ? records.compactMap(translation.signingPolicy) : records
@@ -85,7 +87,7 @@ struct ScopeImport {
     /// Stores a server's archive identity and the seals that its records depend on.
     private func introduce(_ node: NodeID, ends: [Dot]) async throws {
         guard let certificate = translation.certificates[node] else { return }
-        try store.keep(certificate)
+        try store.certificates.add(certificate)
         guard policy.merge != .log else { return }
         // A revoked identity may only have the seals that all of its revocations list.
         let cuts = Set(revocations.filter { $0.node == node }.map { $0.ends[scope] ?? [] })

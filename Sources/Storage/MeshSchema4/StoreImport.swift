@@ -20,7 +20,7 @@ struct StoreImport {
         var report = Schema4Migration.Report()
         let servers = try source.certificates() + [store.identity.certificate]
         let translation = Translation(servers: servers, keys: keys)
-        for server in servers { try store.keep(server) }
+        for server in servers { try store.certificates.add(server) }
         for kind in [NoteKind.address, .departure] {
             for (node, value) in try source.hints(from: kind.rawValue) {
                 try store.notes.keep(kind, node, value: value)
@@ -33,7 +33,8 @@ struct StoreImport {
         _ = scopes.partition { $0.name != NamespacePolicy.scope.description }
         for (name, total) in scopes {
             var copied = 0
-            if let scope = Scope(name), let policy = try store.policy(of: scope.namespace),
+            if let scope = Scope(name),
+                let policy = try store.policies.current(of: scope.namespace),
                 policy.has(scope)
             {
                 if Self.omitted.contains(scope.namespace) { continue }
@@ -48,7 +49,7 @@ struct StoreImport {
                 "\(name): \(total - copied) of \(total) records are corrupt, or their policy or a writer's certificate is missing"
             )
         }
-        report.tickets = try store.allCertificates().map(\.ticket)
+        report.tickets = try store.certificates.all().map(\.ticket)
         return report
     }
 
@@ -76,7 +77,7 @@ struct StoreImport {
         if valid.count < stored.count { report.invalid.append("a revocation is corrupt") }
         for revocation in valid.flatMap(translation.revocations) {
             let _: Bool = try await withCheckedThrowingContinuation { continuation in
-                store.revoke(revocation) { continuation.resume(with: $0) }
+                store.revocations.add(revocation) { continuation.resume(with: $0) }
             }
         }
         report.revocations = valid.count

@@ -30,6 +30,36 @@ extension RecordSnapshot {
         return versions.isEmpty ? nil : KeyState(key.key, held: versions)
     }
 
+    /// Keys that hold values, in key order. See `Store.list`.
+    func list(
+        _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int,
+        isLast: (KeyState) -> Bool
+    ) throws -> [KeyState] {
+        var states: [KeyState] = []
+        let last = after?.utf8 ?? []
+        var start = prefix.lexicographicallyPrecedes(last) ? last : prefix
+        var including = start != last
+        while states.count < limit {
+            let count = min(StoreLimits.keysPerRead, limit - states.count)
+            let found = try statesSkippingTombstones(
+                in: scope, from: start, including: including, limit: count)
+            for (bytes, versions) in found {
+                guard bytes.starts(with: prefix) else { return states }
+                start = bytes
+                guard let key = try? RecordKey(validating: bytes), !versions.isEmpty else {
+                    continue
+                }
+                let state = KeyState(key, held: versions)
+                guard state.value != nil else { continue }
+                states.append(state)
+                if isLast(state) { return states }
+            }
+            including = false
+            if found.count < count { break }
+        }
+        return states
+    }
+
     /// Looks each key up for itself, as a store may that has no better way.
     package func states(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
@@ -60,7 +90,12 @@ package struct FeedNews: Sendable {
     package let touchesMesh: Bool
 }
 
-extension Store {
+/// Read access to a store, for the parts that need nothing else of it.
+protocol SnapshotSource: Sendable {
+    func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T
+}
+
+extension Store: SnapshotSource {
     /// Reads a consistent snapshot; what it finds rotten is taken out and fetched again.
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         try CacheOnly.willBlock()
@@ -74,10 +109,10 @@ extension Store {
 
     /// Like `read`, for a result that claims to cover a scope. Throws while it is being repaired.
     func read<T>(allOf scope: Scope, _ body: (any RecordSnapshot) throws -> T) throws -> T {
-        try requireComplete(scope)
+        try repairs.requireComplete(scope)
         let result = try read(body)
         // This read may have found the damage.
-        try requireComplete(scope)
+        try repairs.requireComplete(scope)
         return result
     }
 
@@ -103,6 +138,15 @@ extension Store {
         return state
     }
 
+    /// A value computed from the records of a scope, cached until the scope changes.
+    ///
+    /// The cache holds one value of each type, for the first scope that is used with that type.
+    package func cached<Value: Sendable>(from scope: Scope, _ load: () throws -> Value) throws
+        -> Value
+    {
+        try caches.derived.value(of: scope, orLoad: load)
+    }
+
     /// Keys that hold values, in key order, after `after`.
     ///
     /// - Parameter isLast: sees each key of the result, and ends it early by returning true.
@@ -111,37 +155,8 @@ extension Store {
         isLast: (KeyState) -> Bool = { _ in false }
     ) throws -> [KeyState] {
         try read(allOf: scope) {
-            try Self.list(scope, prefix: prefix, after: after, limit: limit, $0, isLast: isLast)
+            try $0.list(scope, prefix: prefix, after: after, limit: limit, isLast: isLast)
         }
-    }
-
-    static func list(
-        _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int,
-        _ snapshot: any RecordSnapshot, isLast: (KeyState) -> Bool
-    ) throws -> [KeyState] {
-        var states: [KeyState] = []
-        let last = after?.utf8 ?? []
-        var start = prefix.lexicographicallyPrecedes(last) ? last : prefix
-        var including = start != last
-        while states.count < limit {
-            let count = min(StoreLimits.keysPerRead, limit - states.count)
-            let found = try snapshot.statesSkippingTombstones(
-                in: scope, from: start, including: including, limit: count)
-            for (bytes, versions) in found {
-                guard bytes.starts(with: prefix) else { return states }
-                start = bytes
-                guard let key = try? RecordKey(validating: bytes), !versions.isEmpty else {
-                    continue
-                }
-                let state = KeyState(key, held: versions)
-                guard state.value != nil else { continue }
-                states.append(state)
-                if isLast(state) { return states }
-            }
-            including = false
-            if found.count < count { break }
-        }
-        return states
     }
 
     /// Keys of which anything lives, deletions among them, in key order.
@@ -220,7 +235,9 @@ extension Store {
                     change = StoredChange(
                         scope: name.scope, key: name.key, version: nil, position: position,
                         state: try state(of: name),
-                        removal: showsState(name.scope) ? try removal(of: name, in: snapshot) : nil)
+                        removal: showsState(name.scope)
+                            ? try purging.removal(of: name, in: snapshot, root: identity.root) : nil
+                    )
                 }
                 bytes += change.state?.versions.reduce(0) { $0 + $1.record.body.count } ?? 0
                 changes.append(change)
@@ -233,31 +250,6 @@ extension Store {
     /// anew.
     package func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
         purging.hasOutrun(position) ? nil : try read { try $0.resume(position, of: epoch) }
-    }
-
-    /// Where a log ends, and by which commit; nil where nothing of it is here, two machines wrote
-    /// it, or something of it has rotted.
-    package func end(of log: LogName) throws -> HeldRun? {
-        let head = try read { try $0.head(of: log) }
-        guard head.isWhole, head.frontier > 0 else { return nil }
-        return HeldRun(after: 0, through: head.frontier, commit: head.id)
-    }
-
-    /// The commit in which a place of a log is, where all of its records are here; nil where they
-    /// are not, or nothing is to be said of the log.
-    package func held(_ place: UInt64, of log: LogName) throws -> HeldRun? {
-        guard let end = try end(of: log), place <= end.through else { return nil }
-        var needs = Needs()
-        needs.commits[log] = [place...place]
-        let commits = try read { try $0.facts(needs) }.commits[log] ?? []
-        guard let commit = commits.first(where: { $0.header.range.contains(place) }),
-            commit.proof.presentCount == commit.header.count,
-            commit.rows.count == commit.header.count, commit.rows.values.allSatisfy(\.isWhole)
-        else { return nil }
-        let header = commit.header
-        return HeldRun(
-            after: header.first - 1, through: header.last,
-            commit: header.id(in: identity.root.meshID))
     }
 
     /// The scopes that hold anything here.
@@ -288,19 +280,4 @@ extension Store {
     package func damageCount(in scope: Scope? = nil) throws -> Int {
         try read { try $0.holeCount(in: scope) }
     }
-
-    /// Authors that were seen to write two things in one place.
-    package func forkedAuthors() throws -> [Author] {
-        let mesh = identity.root.meshID
-        return try read { snapshot in
-            let logs = try snapshot.logsWithEvidence(in: nil).filter { log in
-                let headers = try snapshot.evidence(of: log).map(\.header)
-                return LogHead.Shown(headers, in: mesh)?.forksAt != nil
-            }
-            return Set(logs.map(\.author)).sorted()
-        }
-    }
-
-    /// Nodes for which commits that lost their place are kept.
-    package func nodesWithLosers() throws -> [NodeID] { try read { try $0.nodesWithLosers() } }
 }

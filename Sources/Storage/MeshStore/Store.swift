@@ -38,9 +38,10 @@ package final class Store: Sendable {
     private let listeners = Mutex(Observers())
     private let hasEnded = Atomic<Bool>(false)
     let machine: (any MachineMemory)?
-    let present: Mutex<Present>
+    let present: Mutex<ProcessState>
     let feedEnd: Mutex<FeedPosition>
-    let caches: ReadCaches
+    let caches: ReadCaches = ReadCaches()
+    let revoked: RevokedSet
     let certificateCache: CertificateDirectory.Cache
     let recovery = Mutex<(any RecoveryStatus)?>(nil)
     let accessState = Mutex(AccessScopes.State())
@@ -91,14 +92,10 @@ package final class Store: Sendable {
             let (revocations, retired) = try records.read {
                 (try $0.revocations(), try $0.retired())
             }
-            present = Mutex(
-                Present(
-                    lease.start, revoked: Set(revocations.map(\.node) + retired),
-                    tickets: Set(revocations.flatMap(\.serials))))
+            present = Mutex(ProcessState(lease.start))
+            revoked = RevokedSet(revocations, retired: retired)
             purging = try records.read { try PurgeState($0, root: identity.root) }
             feedEnd = Mutex(lease.feed)
-            let ticket = identity.certificate.ticket
-            caches = ReadCaches(site: ticket.site, appSite: ticket.appSite)
             certificateCache = CertificateDirectory.Cache(own: identity.certificate)
         } catch {
             throw StoreError(error)
@@ -115,7 +112,7 @@ package final class Store: Sendable {
         statistics.isDiskFull.store(suspension == .diskFull, ordering: .relaxed)
         do {
             if suspension == nil { try records.keep(identity.certificate) }
-            try directory.reloadOwn()
+            try certificates.reloadOwn()
         } catch {
             // The certificate lies in its own file too; the copy is for peers.
             guard StoreError(error) == .diskFull else { throw StoreError(error) }
@@ -153,6 +150,33 @@ package final class Store: Sendable {
     /// The last position of the change feed.
     package var lastPosition: FeedPosition { feedEnd.withLock { $0 } }
 
+    // MARK: Parts
+
+    /// The verified certificates of all known nodes.
+    package var certificates: CertificateDirectory { CertificateDirectory(store: self) }
+    /// The revocations of nodes and tickets.
+    package var revocations: Revocations { Revocations(store: self) }
+    /// The namespace policies.
+    package var policies: PolicyCatalog { PolicyCatalog(store: self) }
+    /// The signed changes of groups and seeds.
+    package var fleet: FleetChanges { FleetChanges(store: self) }
+    /// What this node remembers about its peers across restarts.
+    package var peers: PeerNotes { PeerNotes(notes: notes) { self.milliseconds } }
+    /// How far the centre has confirmed this site's logs.
+    package var deliveries: DeliveryNotes { DeliveryNotes(notes: notes) }
+    /// Queries about the stored logs.
+    package var logs: LogReader { LogReader(source: self, mesh: identity.root.meshID) }
+    /// The commits that peers request.
+    package var streams: CommitStreams { CommitStreams(store: self) }
+    /// Feed cursors that other servers of the site can resume.
+    package var bookmarks: FeedBookmarks { FeedBookmarks(store: self) }
+    /// The blocking steps of retention and erasure.
+    package var purges: PurgeJobs { PurgeJobs(store: self) }
+    /// Refuses what needs a complete scope while that scope is repaired.
+    package var repairs: RepairGate { RepairGate(store: self) }
+    /// Verifies the stored records in the background.
+    package var scrubber: Scrubber { Scrubber(store: self) }
+
     // MARK: Jobs
 
     /// Writes for an app; returns when the writes are durable here.
@@ -167,7 +191,6 @@ package final class Store: Sendable {
     package func write(
         _ request: WriteRequest, done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
     ) {
-        guard let repairs else { return submit(.write(request, done)) }
         repairs.write(request, done: done)
     }
 
@@ -186,7 +209,7 @@ package final class Store: Sendable {
     ///
     /// The jobs of the current transaction are failed too, although it may yet commit.
     package func suspend(with error: StoreError?) {
-        let abandoned: [Job] = queue.withLock { $0.suspend(error) }
+        let abandoned: [StoreJob] = queue.withLock { $0.suspend(error) }
         if let error { for job in abandoned { job.fail(error) } }
     }
 
@@ -194,7 +217,7 @@ package final class Store: Sendable {
     package func refuseWrites(_ isLeaving: Bool) {
         queue.withLock { $0.isLeaving = isLeaving }
         // One that was lost meanwhile could not be written again.
-        if !isLeaving { attempt("republish revocations", bringBackRevocations) }
+        if !isLeaving { attempt("republish revocations", revocations.republishMissing) }
     }
 
     /// Verifies and stores what a peer sent.
@@ -234,7 +257,7 @@ package final class Store: Sendable {
         submit(.damaged(damage))
     }
 
-    func submit(_ job: Job) {
+    func submit(_ job: StoreJob) {
         if let error = availability.error { return job.fail(error) }
         switch queue.withLock({ $0.admit(job) }) {
         case .start: performNext()
@@ -255,15 +278,15 @@ package final class Store: Sendable {
         }
     }
 
-    private func perform(_ jobs: [Job]) {
+    private func perform(_ jobs: [StoreJob]) {
         let input = nextInput()
         var context = RuleContext(
             root: identity.root, key: identity.nodeKey,
-            certificates: directory.own, lineageLives: lineageLives, fleet: fleet.state)
+            certificates: certificates.own, lineageLives: lineageLives, fleet: fleet.state)
         context.erasures = purging.erasures
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         records.perform(transaction, under: lease) { result in
-            let unanswered: [Job] = self.queue.withLock { $0.takeRunning() }
+            let unanswered: [StoreJob] = self.queue.withLock { $0.takeRunning() }
             switch result {
             case .success(let committed): self.conclude(unanswered, committed)
             case .failure(let error):
@@ -280,7 +303,7 @@ package final class Store: Sendable {
         return (try? reader.u64()) ?? 0
     }
 
-    private func conclude(_ jobs: [Job], _ committed: Committed) {
+    private func conclude(_ jobs: [StoreJob], _ committed: Committed) {
         let conclusion = committed.conclusion
         let observers = observers
         statistics.note(conclusion.counts)
@@ -293,8 +316,8 @@ package final class Store: Sendable {
             $0.stamp = conclusion.stamp
             $0.deferredClaims = conclusion.deferredClaims
             $0.historyGaps = conclusion.historyGaps
-            $0.revoke(conclusion.revoked)
         }
+        revoked.insert(conclusion.revoked)
         let news = advance(to: committed.feed, touching: conclusion.touched)
         // Before anybody is answered: no later process may go on without what is acknowledged.
         if committed.hasChanged { leaveMark() }
@@ -308,7 +331,9 @@ package final class Store: Sendable {
         if !conclusion.revoked.isEmpty { observers.revoked(conclusion.revoked) }
         if hasFleetChanges { observers.fleetChanged(fleet.state) }
         if conclusion.counts.damaged > 0 { observers.damaged() }
-        if conclusion.hasLostRevocations { attempt("republish revocations", bringBackRevocations) }
+        if conclusion.hasLostRevocations {
+            attempt("republish revocations", revocations.republishMissing)
+        }
         if committed.hasChanged { observers.changed(news) }
         quarantine(committed.damage)
         if conclusion.wantsTrim { submit(.trim) }

@@ -5,69 +5,67 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 
-extension Store {
-    /// What waits for the next transaction, with whoever waits for its answer.
-    enum Job {
-        case write(WriteRequest, @Sendable (Result<[Receipt], StoreError>) -> Void)
-        case ingest([ReceivedCommits], @Sendable (Result<[IngestOutcome], StoreError>) -> Void)
-        case transfer(RightsWish, @Sendable () -> Void)
-        case damaged(Set<Damage>)
-        case judgeAnew(retired: Set<NodeID>, revocations: [Revocation])
-        case trim
-        case reconcileRetries
-        case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
-        case rewriteUnproven(exceptOf: Set<String>)
+/// Work that is queued for the next transaction, with its completion handler.
+enum StoreJob {
+    case write(WriteRequest, @Sendable (Result<[Receipt], StoreError>) -> Void)
+    case ingest([ReceivedCommits], @Sendable (Result<[IngestOutcome], StoreError>) -> Void)
+    case transfer(RightsWish, @Sendable () -> Void)
+    case damaged(Set<Damage>)
+    case judgeAnew(retired: Set<NodeID>, revocations: [Revocation])
+    case trim
+    case reconcileRetries
+    case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
+    case rewriteUnproven(exceptOf: Set<String>)
 
-        /// What the rules are asked.
-        var rules: [RecordJob] {
-            switch self {
-            case .write(let request, _): [.write(request)]
-            case .ingest(let messages, _): messages.map { .ingest($0) }
-            case .transfer(let wish, _): [.transfer(wish)]
-            case .damaged(let damage): [.damaged(damage)]
-            case .judgeAnew(let nodes, let list): [.judgeAnew(retired: nodes, revocations: list)]
-            case .trim: [.trim]
-            case .reconcileRetries: []
-            case .purge(let job, _): [.purge(job)]
-            case .rewriteUnproven(let sites): [.rewriteUnproven(exceptOf: sites)]
-            }
+    /// What the rules are asked.
+    var rules: [RecordJob] {
+        switch self {
+        case .write(let request, _): [.write(request)]
+        case .ingest(let messages, _): messages.map { .ingest($0) }
+        case .transfer(let wish, _): [.transfer(wish)]
+        case .damaged(let damage): [.damaged(damage)]
+        case .judgeAnew(let nodes, let list): [.judgeAnew(retired: nodes, revocations: list)]
+        case .trim: [.trim]
+        case .reconcileRetries: []
+        case .purge(let job, _): [.purge(job)]
+        case .rewriteUnproven(let sites): [.rewriteUnproven(exceptOf: sites)]
         }
+    }
 
-        /// Tells whoever waits what the rules have answered.
-        func answer(_ answers: inout ArraySlice<JobAnswer>) {
-            switch self {
-            case .write(_, let done):
-                guard case .written(let result)? = answers.popFirst() else {
-                    preconditionFailure("a write was answered as one")
-                }
-                done(result.mapError { StoreError($0) })
-            case .ingest(let messages, let done):
-                let outcomes = messages.map { _ in
-                    guard case .ingested(let outcome)? = answers.popFirst() else {
-                        preconditionFailure("a message was answered as one")
-                    }
-                    return outcome
-                }
-                done(.success(outcomes))
-            case .transfer(_, let done):
-                _ = answers.popFirst()
-                done()
-            case .purge(_, let done):
-                _ = answers.popFirst()
-                done(.success(()))
-            case .damaged, .judgeAnew, .trim, .rewriteUnproven: _ = answers.popFirst()
-            case .reconcileRetries: break
+    /// Tells whoever waits what the rules have answered.
+    func answer(_ answers: inout ArraySlice<JobAnswer>) {
+        switch self {
+        case .write(_, let done):
+            guard case .written(let result)? = answers.popFirst() else {
+                preconditionFailure("a write was answered as one")
             }
+            done(result.mapError { StoreError($0) })
+        case .ingest(let messages, let done):
+            let outcomes = messages.map { _ in
+                guard case .ingested(let outcome)? = answers.popFirst() else {
+                    preconditionFailure("a message was answered as one")
+                }
+                return outcome
+            }
+            done(.success(outcomes))
+        case .transfer(_, let done):
+            _ = answers.popFirst()
+            done()
+        case .purge(_, let done):
+            _ = answers.popFirst()
+            done(.success(()))
+        case .damaged, .judgeAnew, .trim, .rewriteUnproven: _ = answers.popFirst()
+        case .reconcileRetries: break
         }
+    }
 
-        func fail(_ error: StoreError) {
-            switch self {
-            case .write(_, let done): done(.failure(error))
-            case .ingest(_, let done): done(.failure(error))
-            case .purge(_, let done): done(.failure(error))
-            case .transfer(_, let done): done()
-            case .damaged, .judgeAnew, .trim, .rewriteUnproven, .reconcileRetries: break
-            }
+    func fail(_ error: StoreError) {
+        switch self {
+        case .write(_, let done): done(.failure(error))
+        case .ingest(_, let done): done(.failure(error))
+        case .purge(_, let done): done(.failure(error))
+        case .transfer(_, let done): done()
+        case .damaged, .judgeAnew, .trim, .rewriteUnproven, .reconcileRetries: break
         }
     }
 }

@@ -42,12 +42,6 @@ package enum StoreLimits {
     static let pageBytes = 1 << 20
     /// Changed leaves above which the digests are brought up to date in the background.
     package static let dirtyLeaves = 512
-    /// Tokens of a site that count at a time.
-    static let tokens = 4096
-    /// Tokens that were ever made for a site, and are looked at.
-    static let tokenRecords = 65_536
-    /// Questions of other servers that are looked at, at a time.
-    static let inquiries = 16
     /// Starts after which whoever has followed the feed since begins anew.
     package static let epochs = 1024
     /// Certificates that wait for room on the disk.

@@ -51,16 +51,10 @@ extension Store {
     /// Another holder of the lease has committed. Anything may have changed.
     func hear(_ notice: CommitNews.Notice) {
         caches.invalidateAll()
-        let all = (try? revocations()) ?? []
-        let revoked = present.withLock { present in
-            present.epoch = notice.epoch
-            defer { present.revoke(all) }
-            return all.filter {
-                !present.revoked.contains($0.node)
-                    || !present.revokedTickets.isSuperset(of: $0.serials)
-            }
-        }
-        if !revoked.isEmpty { observers.revoked(revoked) }
+        let all: [Revocation] = (try? revocations.all()) ?? []
+        present.withLock { $0.epoch = notice.epoch }
+        let new: [Revocation] = revoked.insert(all)
+        if !new.isEmpty { observers.revoked(new) }
         if fleet.refresh(after: .unknown) { observers.fleetChanged(fleet.state) }
         observers.changed(advance(to: notice.feed, touching: .unknown))
     }

@@ -6,51 +6,43 @@ internal import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
-extension Store {
-    /// What goes on from one transaction to the next.
-    struct Present {
-        /// Lives of one process that are remembered: one ends where another machine writes in it.
-        private static let livesMax = 64
+/// The in-memory state that each transaction passes to the next.
+struct ProcessState {
+    /// Lives of one process that are remembered: one ends where another machine writes in it.
+    private static let livesMax = 64
 
-        private(set) var life: Life
-        /// How many places of it are written.
-        private(set) var written: UInt64
-        private(set) var earlier: [Life] = []
-        var pulse = Pulse()
-        var epoch: [UInt8]
-        var stamp = HybridTime(0)
-        var revoked: Set<NodeID>
-        var revokedTickets: Set<[UInt8]>
-        var clockCorrection: Int64 = 0
-        var succession = RightsSuccession()
-        var deferredClaims: DeferredClaims = DeferredClaims()
-        var historyGaps: HistoryGaps = HistoryGaps()
+    private(set) var life: Life
+    /// How many places of it are written.
+    private(set) var written: UInt64
+    private(set) var earlier: [Life] = []
+    var pulse = Pulse()
+    var epoch: [UInt8]
+    var stamp = HybridTime(0)
+    var clockCorrection: Int64 = 0
+    var succession = RightsSuccession()
+    var deferredClaims: DeferredClaims = DeferredClaims()
+    var historyGaps: HistoryGaps = HistoryGaps()
 
-        init(_ start: StartDecision, revoked: Set<NodeID>, tickets: Set<[UInt8]>) {
-            (life, written, epoch) = (start.life, start.written, start.epoch)
-            (self.revoked, revokedTickets) = (revoked, tickets)
-        }
-
-        mutating func begin(_ next: Life) {
-            guard next != life else { return }
-            if !pulse.endLife() { earlier = (earlier + [life]).suffix(Self.livesMax) }
-            (life, written) = (next, 0)
-        }
-
-        mutating func revoke(_ revocations: [Revocation]) {
-            revoked.formUnion(revocations.map(\.node))
-            revokedTickets.formUnion(revocations.flatMap(\.serials))
-        }
-
-        /// Notes what was written just now.
-        mutating func count(_ messages: [CommitsMessage]) {
-            for message in messages where message.author.life == life {
-                // Bounded: this process has written each of these places.
-                written += message.through - message.after
-            }
-        }
+    init(_ start: StartDecision) {
+        (life, written, epoch) = (start.life, start.written, start.epoch)
     }
 
+    mutating func begin(_ next: Life) {
+        guard next != life else { return }
+        if !pulse.endLife() { earlier = (earlier + [life]).suffix(Self.livesMax) }
+        (life, written) = (next, 0)
+    }
+
+    /// Notes what was written just now.
+    mutating func count(_ messages: [CommitsMessage]) {
+        for message in messages where message.author.life == life {
+            // Bounded: this process has written each of these places.
+            written += message.through - message.after
+        }
+    }
+}
+
+extension Store {
     /// Tells the next process how far the store went.
     func leaveMark() {
         let position = lastPosition

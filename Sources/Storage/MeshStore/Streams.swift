@@ -18,20 +18,23 @@ package struct StreamChunk: Sendable {
     package init() {}
 }
 
-extension Store {
+/// Reads the commits that a peer has requested, one chunk at a time.
+package struct CommitStreams: Sendable {
+    let store: Store
+
     /// Reads the next part of what a peer is to get, about `SyncTuning.commitsBytes` of it.
     ///
     /// Every record and every commit is verified as it is read; what has rotted is not sent.
     package func next(_ request: StreamRequest) throws -> StreamChunk {
         switch request {
         case .tail(let scope, let author, let after), .history(let scope, let author, let after):
-            guard author.node == identity.certificate.node else { break }
+            guard author.node == store.identity.certificate.node else { break }
             let log = LogName(scope: scope, author: author)
-            try recovery.withLock { $0 }?.noteUnreplicated(log, after: after)
+            try store.recovery.withLock { $0 }?.noteUnreplicated(log, after: after)
         case .backfill, .dots, .commits, .evidence, .losers: break
         }
         var missing: Set<Damage> = []
-        let chunk = try read { snapshot in
+        let chunk = try store.read { snapshot in
             var reader = StreamReader(snapshot: snapshot)
             defer { missing = reader.missing }
             switch request {
@@ -43,7 +46,7 @@ extension Store {
                 let certificates = try snapshot.facts(.certificates(of: author.node)).certificates
                 reader.includesHistory =
                     certificates[author.node]?.first?.ticket.site
-                    == identity.certificate.ticket.site
+                    == store.identity.certificate.ticket.site
                 return try reader.withEvidence(try reader.tail(log, after), of: log)
             case .backfill(let scope, let author, let after, let through):
                 reader.includesHistory = true
@@ -68,7 +71,7 @@ extension Store {
                 return try reader.naming(try reader.losers(of: node, after: number))
             }
         }
-        quarantine(missing)
+        store.quarantine(missing)
         return chunk
     }
 }

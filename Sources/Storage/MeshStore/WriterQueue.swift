@@ -2,8 +2,6 @@
 
 /// The jobs of a store's writer, from their admission until somebody takes them to answer them.
 struct WriterQueue {
-    typealias Job = Store.Job
-
     enum Admission {
         /// The writer was idle, and the caller must start it.
         case start
@@ -12,9 +10,9 @@ struct WriterQueue {
     }
 
     enum Step {
-        case perform([Job])
+        case perform([StoreJob])
         /// These jobs were waiting when the disk failed.
-        case fail([Job])
+        case fail([StoreJob])
         /// Nothing is left. The callbacks were waiting for that.
         case idle([@Sendable () -> Void])
     }
@@ -27,9 +25,9 @@ struct WriterQueue {
     /// The error with which every job is refused for now.
     private(set) var suspension: StoreError?
 
-    private var waiting: [Job] = []
+    private var waiting: [StoreJob] = []
     /// The jobs of the current transaction, unless a suspension has answered them.
-    private var running: [Job] = []
+    private var running: [StoreJob] = []
     private var isBusy: Bool = false
     private var idleCallbacks: [@Sendable () -> Void] = []
 
@@ -38,7 +36,7 @@ struct WriterQueue {
         suspension ?? (isClosed ? .closed : isLeaving ? .leaving : nil)
     }
 
-    mutating func admit(_ job: Job) -> Admission {
+    mutating func admit(_ job: StoreJob) -> Admission {
         if let suspension { return .refused(suspension) }
         if isClosed { return .refused(.closed) }
         if isLeaving, case .write = job { return .refused(.leaving) }
@@ -60,10 +58,10 @@ struct WriterQueue {
     }
 
     /// The jobs to answer with the result of the current transaction.
-    mutating func takeRunning() -> [Job] { exchange(&running, with: []) }
+    mutating func takeRunning() -> [StoreJob] { exchange(&running, with: []) }
 
     /// - Returns: the jobs to fail with `error`.
-    mutating func suspend(_ error: StoreError?) -> [Job] {
+    mutating func suspend(_ error: StoreError?) -> [StoreJob] {
         suspension = error
         return error == nil ? [] : takeRunning() + exchange(&waiting, with: [])
     }

@@ -206,7 +206,7 @@ extension Store {
         for log in try consult({ try $0.logs(of: scope) }).sorted(by: { $0.author < $1.author }) {
             var rest: StreamRequest? = .tail(scope, log.author, after: 0)
             while let request = rest {
-                let chunk = try next(request)
+                let chunk = try streams.next(request)
                 messages += chunk.messages
                 rest = chunk.rest
             }
@@ -224,8 +224,8 @@ extension Store {
     package func reconcile(
         with other: Store, roundsMax: Int = 8
     ) async throws -> (rounds: Int, bytes: Int)? {
-        for certificate in try allCertificates() { try other.keep(certificate) }
-        for certificate in try other.allCertificates() { try keep(certificate) }
+        for certificate in try certificates.all() { try other.certificates.add(certificate) }
+        for certificate in try other.certificates.all() { try certificates.add(certificate) }
         let (own, peer) = (identity.certificate, other.identity.certificate)
         var bytes = 0
         for round in 1...roundsMax {
@@ -275,7 +275,7 @@ extension Store {
             var rest: StreamRequest? = request
             while let next = rest {
                 let sites = [self, other].map(\.identity.certificate.ticket.site)
-                let chunk = try self.next(sites[0] == sites[1] ? next.forNeighbour : next)
+                let chunk = try self.streams.next(sites[0] == sites[1] ? next.forNeighbour : next)
                 for message in chunk.messages {
                     let decoded = try CommitsMessage(decoding: message.encoded)
                     let received = ReceivedCommits(

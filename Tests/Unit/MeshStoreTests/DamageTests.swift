@@ -112,9 +112,9 @@ private let prices = Scope("prices@site/s1")!
         store.close()
         try mesh.rot(identity, "UPDATE certificate SET bytes = zeroblob(40)")
         store = try mesh.store(identity)
-        #expect(try store.certificates(of: centre.author.node).isEmpty)
-        try store.keep(centre.identity.certificate)
-        #expect(try store.certificates(of: centre.author.node) == [centre.identity.certificate])
+        #expect(try store.certificates.all(of: centre.author.node).isEmpty)
+        try store.certificates.add(centre.identity.certificate)
+        #expect(try store.certificates.all(of: centre.author.node) == [centre.identity.certificate])
         try await centre.put(menu, "k", "v")
         #expect(try await store.reconcile(with: centre) != nil)
         #expect(try store.text(menu, "k") == "v")
@@ -125,13 +125,13 @@ private let prices = Scope("prices@site/s1")!
     {
         var store = try await filled()
         let gone = mesh.identity("gone").certificate
-        try store.keep(gone)
+        try store.certificates.add(gone)
         store.close()
         try mesh.rot(identity, "UPDATE certificate SET bytes = zeroblob(40)")
         store = try mesh.store(identity)
-        #expect(try store.certificates(of: gone.node).isEmpty)
+        #expect(try store.certificates.all(of: gone.node).isEmpty)
         try store.scrubAll()
-        #expect(try store.certificates(of: gone.node) == [gone])
+        #expect(try store.certificates.all(of: gone.node) == [gone])
     }
 
     @Test func `of a commit that nobody else has yet is mended from the end of its log`()
@@ -231,7 +231,7 @@ private let prices = Scope("prices@site/s1")!
         try opened.scrubAll()
         // The one that wrote it all is lost; only what has rotted holds its logs.
         let late = try mesh.store(mesh.identity("late", site: "s2"))
-        for one in try opened.allCertificates() { try late.keep(one) }
+        for one in try opened.certificates.all() { try late.certificates.add(one) }
         for _ in 0..<3 { _ = try await late.reconcile(with: opened) }
         #expect(try late.text(menu, "k1") == "newer")
         for index in 2...3 { #expect(try late.text(menu, "k\(index)") == "v\(index)") }
@@ -241,7 +241,7 @@ private let prices = Scope("prices@site/s1")!
     {
         let store = try await filled()
         let writer = PeerWriter(mesh.identity("till"))
-        try store.keep(writer.identity.certificate)
+        try store.certificates.add(writer.identity.certificate)
         var (commits, previous): ([Commit], Digest?) = ([], nil)
         for place in 1...UInt64(600) {
             let record = try writer.record("k\(place)")
@@ -256,7 +256,7 @@ private let prices = Scope("prices@site/s1")!
         var request: StreamRequest? = .tail(prices, writer.author, after: 0)
         var sent: Set<String> = []
         while let next = request {
-            let chunk = try store.next(next)
+            let chunk = try store.streams.next(next)
             for record in chunk.messages.flatMap(\.commits).flatMap(\.records) {
                 sent.insert(try Record(decoding: record).key.description)
             }

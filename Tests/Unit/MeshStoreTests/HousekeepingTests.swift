@@ -128,7 +128,7 @@ import Testing
         store.lists.note([1], as: page, at: store.lists.find(page).mark)
         try server.remove([1])
         #expect(store.lists.find(page).page == [1])
-        #expect(try store.resume(cursor, of: store.epoch) { _ in true } == nil)
+        #expect(try store.bookmarks.resume(cursor, of: store.epoch) { _ in true } == nil)
         #expect(store.lists.find(page).page == nil)
     }
 }

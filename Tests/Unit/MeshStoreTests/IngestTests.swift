@@ -23,7 +23,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let store = try mesh.store(mesh.identity("receiver"))
         #expect(try await store.reconcile(with: centre) != nil)
         let writer = PeerWriter(mesh.identity("writer"))
-        try store.keep(writer.identity.certificate)
+        try store.certificates.add(writer.identity.certificate)
         return (mesh, store, writer)
     }
 
@@ -72,7 +72,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     @Test func `is refused outside the author's grant`() async throws {
         let (mesh, store, _) = try await scene()
         let stranger = PeerWriter(mesh.identity("stranger", site: "s10"))
-        try store.keep(stranger.identity.certificate)
+        try store.certificates.add(stranger.identity.certificate)
         let message = stranger.message(orders, [try stranger.record("a")])
         #expect(try await judge(store, message).refusal == .notGranted)
     }
@@ -126,7 +126,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
                 _ = try await judge(store, message)
                 _ = try await judge(store, writer.fill(message.commits))
             }
-            #expect(try store.forkedAuthors() == [writer.author])
+            #expect(try store.logs.forkedAuthors() == [writer.author])
             #expect(store.statistics.counts.forks > 0)
             #expect(try store.liveCount(in: prices) == 1)
             roots.insert(try store.root(of: prices))
@@ -147,7 +147,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let writer = PeerWriter(mesh.identity("writer"))
         for store in [one, two] {
             #expect(try await store.reconcile(with: centre) != nil)
-            try store.keep(writer.identity.certificate)
+            try store.certificates.add(writer.identity.certificate)
             _ = try await judge(store, writer.message(prices, [try writer.record("start")]))
         }
         let short = writer.message(prices, try names.map { try writer.record($0) }, first: 2)
@@ -157,11 +157,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         for _ in 0..<4 { _ = try await one.reconcile(with: two) }
         #expect(try one.root(of: prices) == two.root(of: prices))
         #expect([3, 6].contains(try one.liveCount(in: prices)))
-        #expect(try one.forkedAuthors() == [writer.author])
+        #expect(try one.logs.forkedAuthors() == [writer.author])
         // Whoever comes new gets it from either.
         let third = try mesh.store(mesh.identity("third"))
         #expect(try await third.reconcile(with: centre) != nil)
-        try third.keep(writer.identity.certificate)
+        try third.certificates.add(writer.identity.certificate)
         #expect(try await third.reconcile(with: two) != nil)
         #expect(try third.root(of: prices) == one.root(of: prices))
     }
@@ -175,7 +175,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         func server(_ name: String) async throws -> Store {
             let store = try mesh.store(mesh.identity(name))
             #expect(try await store.reconcile(with: centre) != nil)
-            for one in [writer, reader] { try store.keep(one.identity.certificate) }
+            for one in [writer, reader] { try store.certificates.add(one.identity.certificate) }
             return store
         }
         let one = try await server("one")
@@ -194,7 +194,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         for _ in 0..<3 { _ = try await late.reconcile(with: one) }
         #expect(try late.text(prices, "r") == "seen")
         #expect(try late.root(of: prices) == one.root(of: prices))
-        #expect(try late.forkedAuthors() == [writer.author])
+        #expect(try late.logs.forkedAuthors() == [writer.author])
     }
 
     @Test func `in one transaction with its own contradiction leaves nothing unproven`()
@@ -211,7 +211,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             _ = try await store.ingest([first, next, fill])
             // What is there can be shown to a peer, which takes it.
             let other = try mesh.store(mesh.identity("other\(seed)"))
-            try other.keep(writer.identity.certificate)
+            try other.certificates.add(writer.identity.certificate)
             #expect(try await other.reconcile(with: store) != nil)
             #expect(try other.root(of: prices) == store.root(of: prices))
         }
@@ -235,11 +235,11 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let third = writer.commit(
             prices, [try writer.record("a", "two")], first: 3, previous: gone.header.id(in: mesh))
         _ = try await judge(store, writer.run([start, third], after: 0))
-        #expect(try store.forkedAuthors().isEmpty)
+        #expect(try store.logs.forkedAuthors().isEmpty)
         let rival = writer.commit(
             prices, [try writer.record("a", "one")], first: 2, previous: after)
         #expect(try await judge(store, writer.fill([rival])).isFork)
-        #expect(try store.forkedAuthors() == [writer.author])
+        #expect(try store.logs.forkedAuthors() == [writer.author])
         #expect(try Set(store.values(prices, "a")) == ["one", "two"])
     }
 

@@ -15,7 +15,7 @@ private let orders = Scope("orders@site/s1")!
 extension Store {
     fileprivate func take(_ revocation: Revocation) async throws {
         _ = try await withCheckedThrowingContinuation { continuation in
-            revoke(revocation) { continuation.resume(with: $0) }
+            revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 }
@@ -46,7 +46,7 @@ extension Store {
     /// "tea" was written twice, so that nobody who comes later is sent the first.
     private func theft(knownTo witness: Store) async throws -> Theft {
         let identity = mesh.identity("thief")
-        try witness.keep(identity.certificate)
+        try witness.certificates.add(identity.certificate)
         let writer = PeerWriter(identity)
         var honest: [Commit] = []
         for (index, price) in ["1", "2"].enumerated() {
@@ -58,7 +58,8 @@ extension Store {
         _ = try await witness.take(writer.run(honest))
         let document = Revocation(
             of: writer.author.node, created: 1, reason: "",
-            cuts: try witness.logs(of: writer.author.node, before: nil).map(\.cut),
+            cuts: try witness.revocations.planCutoffs(of: writer.author.node, before: nil).map(
+                \.cut),
             key: mesh.revoke, mesh: mesh.root.meshID)
         return Theft(writer: writer, honest: honest, document: document)
     }
@@ -127,7 +128,7 @@ extension Store {
         }
         #expect(try await two.reconcile(with: one) != nil)
         let node = identity.certificate.node
-        let cuts = try one.logs(of: node, before: nil).map(\.cut)
+        let cuts = try one.revocations.planCutoffs(of: node, before: nil).map(\.cut)
         let parts = Revocation.shares(of: cuts, reason: "", most: 2).map { share in
             Revocation(
                 of: node, created: 1, reason: "", span: share.span, cuts: share.cuts,
@@ -166,7 +167,9 @@ extension Store {
         let node = identity.certificate.node
         let document = Revocation(
             of: node, created: 1, reason: "",
-            cuts: try one.logs(of: node, before: since).map(\.cut).filter { $0.through > 0 },
+            cuts: try one.revocations.planCutoffs(of: node, before: since).map(\.cut).filter {
+                $0.through > 0
+            },
             key: mesh.revoke, mesh: mesh.root.meshID)
         try await one.take(document)
         #expect(try one.values(prices, "tea") == ["honest"])
@@ -178,7 +181,7 @@ extension Store {
         let scope = Inventory.scope(of: prices)
         let write = Write(.put, Inventory.key(of: Inventory.name(of: list)), body: list)
         _ = try await thief.write(WriteRequest(scope: scope, writes: [write]))
-        try one.keep(thief.identity.certificate)
+        try one.certificates.add(thief.identity.certificate)
         let outcomes = try await one.ingest(thief.everything(of: scope))
         #expect(outcomes.map(\.waits) == [.revocation])
         #expect(try one.liveCount(in: scope) == 0)
@@ -190,14 +193,15 @@ extension Store {
         let one = try await store("a")
         let writers = ["x", "y"].map { PeerWriter(mesh.identity($0)) }
         for writer in writers {
-            try one.keep(writer.identity.certificate)
+            try one.certificates.add(writer.identity.certificate)
             let record = try writer.record(writer.identity.certificate.ticket.node)
             _ = try await one.take(writer.message(prices, [record]))
         }
         let documents = try writers.map { writer in
             Revocation(
                 of: writer.author.node, created: 1, reason: "",
-                cuts: try one.logs(of: writer.author.node, before: nil).map(\.cut),
+                cuts: try one.revocations.planCutoffs(of: writer.author.node, before: nil).map(
+                    \.cut),
                 key: mesh.revoke, mesh: mesh.root.meshID)
         }
         for document in documents { try await one.take(document) }
@@ -208,7 +212,7 @@ extension Store {
     @Test func `hides no value of a server that had been copied before`() async throws {
         let one = try await store("a")
         let identity = mesh.identity("copied")
-        try one.keep(identity.certificate)
+        try one.certificates.add(identity.certificate)
         let writer = PeerWriter(identity)
         func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
         let first = writer.commit(prices, [try writer.record("x")])
@@ -229,7 +233,7 @@ extension Store {
         #expect(try one.values(prices, "k").sorted() == ["a", "b"])
         let document = Revocation(
             of: writer.author.node, created: 1, reason: "",
-            cuts: try one.logs(of: writer.author.node, before: nil).map(\.cut),
+            cuts: try one.revocations.planCutoffs(of: writer.author.node, before: nil).map(\.cut),
             key: mesh.revoke, mesh: mesh.root.meshID)
         try await one.take(document)
         let late = try await store("b")

@@ -31,9 +31,9 @@ import Testing
                 scope: Scope("orders@site/s1")!,
                 author: Author(node: store.author.node, life: Life($0)))
         }
-        try store.keep(delivered: [logs[0]: 1, logs[1]: 2, logs[2]: 3])
-        try store.forget(delivered: [logs[0], logs[2]])
-        #expect(try store.deliveredPositions() == [logs[1]: 2])
+        try store.deliveries.save([logs[0]: 1, logs[1]: 2, logs[2]: 3])
+        try store.deliveries.remove([logs[0], logs[2]])
+        #expect(try store.deliveries.all() == [logs[1]: 2])
     }
 
     @Test func `open whichever byte of their first page has rotted`() throws {

@@ -110,7 +110,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             _ = try await centre.write(WriteRequest(scope: menu, writes: writes))
         }
         let site = try mesh.store(mesh.identity("a"))
-        try site.keep(centre.identity.certificate)
+        try site.certificates.add(centre.identity.certificate)
         _ = try await site.ingest(try centre.everything(of: NamespacePolicy.scope))
         let run = try #require(try centre.everything(of: menu).first)
         #expect(run.commits.count == 3)

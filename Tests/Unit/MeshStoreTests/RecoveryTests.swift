@@ -150,7 +150,7 @@ import Testing
     @Test func `a certificate whose key column is corrupt is found again`() throws {
         let certificate = peer.identity.certificate
         let store = try mesh.store(identity)
-        try store.keep(certificate)
+        try store.certificates.add(certificate)
         store.close()
         var bytes = try Data(contentsOf: URL(filePath: mesh.path(identity)))
         let key = certificate.node.array + Blake2b.hash(certificate.encoded).array
@@ -158,7 +158,7 @@ import Testing
         let (storage, isRebuilt) = try open(bytes)
         defer { storage.store.close() }
         #expect(isRebuilt)
-        #expect(try storage.store.certificates(of: certificate.node).count == 1)
+        #expect(try storage.store.certificates.all(of: certificate.node).count == 1)
     }
 
     /// What a server with no other source receives from `store`.

@@ -53,7 +53,7 @@ private let prices = Scope("prices@site/s1")!
                     decoding: identity.certificate.encoded, root: root, mayLack: .goodKey),
                 nodeKey: identity.nodeKey, linkKey: identity.linkKey, secrets: identity.secrets,
                 seeds: []))
-        try store.judgeAnew()
+        try store.revocations.applyRootDocument()
         store.settle()
         return store
     }
@@ -74,13 +74,13 @@ private let prices = Scope("prices@site/s1")!
         let store = try restarted(witness, by: root)
         #expect(try store.text(prices, "soup") == "4")
         #expect(try store.text(prices, "tea") == nil)
-        #expect(store.isRevoked(minted.certificate.node))
-        #expect(!store.isRevoked(honest.certificate.node))
+        #expect(store.revocations.isRevoked(minted.certificate.node))
+        #expect(!store.revocations.isRevoked(honest.certificate.node))
         // And again after a restart, from what is on disk.
         store.close()
         let again = try restarted(witness, by: root)
         #expect(try again.text(prices, "soup") == "4")
-        #expect(again.isRevoked(minted.certificate.node))
+        #expect(again.revocations.isRevoked(minted.certificate.node))
     }
 
     @Test func `takes in nothing more that unlisted servers wrote`() async throws {
@@ -99,8 +99,8 @@ private let prices = Scope("prices@site/s1")!
         let whole = try root(listing: [honest, witness])
         let store = try restarted(witness, by: try RootDocument(decoding: whole.encoded))
         #expect(try store.text(prices, "soup") == "0")
-        #expect(!store.isRevoked(honest.certificate.node))
-        #expect(!store.isRevoked(minted.certificate.node))
+        #expect(!store.revocations.isRevoked(honest.certificate.node))
+        #expect(!store.revocations.isRevoked(minted.certificate.node))
         store.close()
         let again = try restarted(witness, by: whole)
         #expect(try again.text(prices, "soup") == "4")
@@ -117,7 +117,7 @@ private let prices = Scope("prices@site/s1")!
                 AS BLOB) WHERE node = x'\(node)'
             """)
         let store = try restarted(witness, by: try root(listing: all))
-        #expect(!store.isRevoked(node))
+        #expect(!store.revocations.isRevoked(node))
         #expect(try store.consult { try $0.logs(of: prices) }.contains { $0.author.node == node })
     }
 
@@ -130,10 +130,10 @@ private let prices = Scope("prices@site/s1")!
             mesh: mesh.root.meshID)
         let (thief, other) = (try mesh.store(minted), try mesh.store(witness))
         _ = try await withCheckedThrowingContinuation { continuation in
-            thief.revoke(revocation) { continuation.resume(with: $0) }
+            thief.revocations.add(revocation) { continuation.resume(with: $0) }
         }
         #expect(try await other.reconcile(with: thief) != nil)
-        #expect(other.isRevoked(third))
+        #expect(other.revocations.isRevoked(third))
         other.close()
         let root = try root(listing: [honest, witness])
         let store = try restarted(witness, by: root)
@@ -141,7 +141,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(authors == [witness.certificate.node])
         let fresh = try restarted(honest, by: root)
         #expect(try await fresh.reconcile(with: store) != nil)
-        #expect(fresh.isRevoked(third))
+        #expect(fresh.revocations.isRevoked(third))
     }
 
     @Test func `keeps everything of servers that are listed`() throws {
@@ -176,14 +176,14 @@ private let prices = Scope("prices@site/s1")!
             cuts: [], key: mesh.revoke, mesh: mesh.root.meshID)
         let before = try mesh.store(witness)
         let isNew = try await withCheckedThrowingContinuation { continuation in
-            before.revoke(revocation) { continuation.resume(with: $0) }
+            before.revocations.add(revocation) { continuation.resume(with: $0) }
         }
         #expect(isNew)
-        #expect(before.isRevoked(honest.certificate.node))
+        #expect(before.revocations.isRevoked(honest.certificate.node))
         before.close()
         let store = try restarted(witness, by: try mesh.rotated(revoke: [TestMesh.key(90, 1)]))
-        #expect(!store.isRevoked(honest.certificate.node))
-        #expect(try store.revocations().isEmpty)
+        #expect(!store.revocations.isRevoked(honest.certificate.node))
+        #expect(try store.revocations.all().isEmpty)
         // What had gone comes from whoever has it.
         let one = try restarted(honest, by: try mesh.rotated(revoke: [TestMesh.key(90, 1)]))
         try await one.put(prices, "cake", "3")

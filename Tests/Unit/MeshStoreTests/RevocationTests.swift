@@ -37,14 +37,15 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let node = store.identity.certificate.node
         return Revocation(
             of: node, created: 1_700_000_000_000, reason: reason,
-            cuts: try witness.logs(of: node, before: nil).map(\.cut), key: mesh.revoke,
+            cuts: try witness.revocations.planCutoffs(of: node, before: nil).map(\.cut),
+            key: mesh.revoke,
             mesh: mesh.root.meshID)
     }
 
     @discardableResult
     private func revoke(_ revocation: Revocation, at store: Store) async throws -> Bool {
         try await withCheckedThrowingContinuation { continuation in
-            store.revoke(revocation) { continuation.resume(with: $0) }
+            store.revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 
@@ -60,10 +61,10 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         await #expect(throws: StoreError.self) {
             _ = try await site.write(WriteRequest(scope: Revocation.scope, writes: [elsewhere]))
         }
-        #expect(try site.revocations().isEmpty)
+        #expect(try site.revocations.all().isEmpty)
         #expect(try await revoke(good, at: site))
         #expect(try await !revoke(good, at: site))
-        #expect(site.isRevoked(node))
+        #expect(site.revocations.isRevoked(node))
     }
 
     @Test func `takes away what came past the cut, and brings back what that had superseded`()
@@ -90,7 +91,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         #expect(try one.text(orders, "o/1") == nil)
         #expect(try await one.reconcile(with: two) != nil)
         for store in [one, two] {
-            #expect(store.isRevoked(thief.identity.certificate))
+            #expect(store.revocations.isRevoked(thief.identity.certificate))
             #expect(try store.text(prices, "soup") == "4")
             #expect(try store.text(prices, "tea") == "2")
             #expect(try store.liveCount(in: orders) == 0)
@@ -115,7 +116,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         await #expect(throws: StoreError.revoked) { try await thief.put(prices, "tea", "3") }
         thief.close()
         thief = try mesh.store(identity)
-        #expect(thief.isRevoked(identity.certificate))
+        #expect(thief.revocations.isRevoked(identity.certificate))
         await #expect(throws: StoreError.revoked) { try await thief.put(prices, "tea", "3") }
         #expect(try thief.text(prices, "tea") == "2")
     }
@@ -143,7 +144,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         _ = try await thief.write(WriteRequest(scope: prices, writes: writes))
         #expect(try await thief.reconcile(with: one) != nil)
         let known = try #require(
-            try one.logs(of: thief.identity.certificate.node, before: nil).first)
+            try one.revocations.planCutoffs(of: thief.identity.certificate.node, before: nil).first)
         #expect(known.cut.through == 4)
         let within = Revocation.Cut(
             scope: prices, life: known.cut.life, through: 3)
@@ -152,7 +153,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             key: mesh.revoke, mesh: mesh.root.meshID)
         try await revoke(document, at: one)
         #expect(try one.liveCount(in: prices) == 1)
-        #expect(try one.logs(of: document.node, before: nil).map(\.frontier) == [1])
+        #expect(
+            try one.revocations.planCutoffs(of: document.node, before: nil).map(\.frontier) == [1])
     }
 
     @Test func `leaves out what was stamped at a time or later where the operator asks for it`()
@@ -169,7 +171,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         }
         let node = identity.certificate.node
         let through = { (since: UInt64?) in
-            try till.logs(of: node, before: since).map(\.cut.through)
+            try till.revocations.planCutoffs(of: node, before: since).map(\.cut.through)
         }
         #expect(try through(nil) == [3])
         #expect(try through(times[1]) == [1])
@@ -252,8 +254,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             }
             let other = stores[Int(random.next() % 3)]
             let thief = thieves[Int(random.next() % 2)]
-            let isRevoked = other.isRevoked(thief.identity.certificate)
-            let isRefused = thief.isRevoked(thief.identity.certificate)
+            let isRevoked = other.revocations.isRevoked(thief.identity.certificate)
+            let isRefused = thief.revocations.isRevoked(thief.identity.certificate)
             if random.next() % 2 == 0, !isRevoked, !isRefused {
                 #expect(try await other.reconcile(with: thief) != nil)
             }
@@ -291,7 +293,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let waiting = DispatchSemaphore(value: 0)
         let busy = Task { try await one.put(orders, "busy", "x") }
         one.ingest(messages.map { ReceivedCommits($0) }) { _ in waiting.signal() }
-        one.revoke(document) { _ in waiting.signal() }
+        one.revocations.add(document) { _ in waiting.signal() }
         _ = try await busy.value
         await Task.detached { for _ in 0..<2 { waiting.wait() } }.value
         #expect(try one.text(prices, "soup") == "4")
@@ -336,7 +338,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     {
         let one = try await store("a")
         let identity = mesh.identity("thief")
-        try one.keep(identity.certificate)
+        try one.certificates.add(identity.certificate)
         let writer = PeerWriter(identity)
         let author = writer.author
         let first = writer.commit(prices, [try writer.record("w")])
@@ -348,7 +350,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             mesh: mesh.root.meshID)
         try await revoke(document, at: one)
         #expect(try one.liveCount(in: prices) == 0)
-        #expect(try one.logs(of: author.node, before: nil).isEmpty)
+        #expect(try one.revocations.planCutoffs(of: author.node, before: nil).isEmpty)
         let fresh = try await store("b")
         #expect(try await fresh.reconcile(with: one) != nil)
     }
@@ -358,7 +360,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     {
         let one = try await store("a")
         let carrier = mesh.identity("carrier")
-        try one.keep(carrier.certificate)
+        try one.certificates.add(carrier.certificate)
         let writer = PeerWriter(carrier)
         func message(_ node: NodeID, _ reason: String) throws -> CommitsMessage {
             let document = Revocation(
@@ -371,15 +373,15 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         }
         let victim: NodeID = TestMesh.bytes(4, 4)
         _ = try await one.ingest([try message(victim, "real")])
-        #expect(one.isRevoked(victim))
+        #expect(one.revocations.isRevoked(victim))
         // The carrier's key is stolen: of two commits in one place the lower identity lives.
         let decoys = try (0..<20).map { try message(TestMesh.bytes(5, UInt8($0)), "decoy") }
         for decoy in decoys { _ = try await one.ingest([decoy.asFill]) }
         one.settle()
-        #expect(one.isRevoked(victim))
+        #expect(one.revocations.isRevoked(victim))
         let fresh = try await store("b")
         #expect(try await fresh.reconcile(with: one) != nil)
-        #expect(fresh.isRevoked(victim))
+        #expect(fresh.revocations.isRevoked(victim))
     }
 }
 

@@ -78,10 +78,10 @@ private let all: [String: NamespacePolicy] = ["menu": .menu]
 
     @Test func `of which a part is read after it was closed gives an error`() async throws {
         centre.close()
-        #expect(throws: StoreError.self) { try centre.addresses() }
+        #expect(throws: StoreError.self) { try centre.peers.addresses() }
         #expect(throws: StoreError.self) { try centre.text(menu, "needle") }
         #expect(throws: StoreError.self) { try centre.root(of: menu) }
-        #expect(throws: StoreError.self) { try centre.keep(identity.certificate) }
+        #expect(throws: StoreError.self) { try centre.certificates.add(identity.certificate) }
         #expect(throws: StoreError.self) { try centre.scrubAll() }
     }
 }

@@ -56,14 +56,14 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let identity = mesh.identity("centre", site: "hq", central: true)
         let store = try mesh.store(identity)
         let node = identity.certificate.node
-        try store.remember(node, at: "10.0.0.1:7374")
-        try store.depart(node, words: [1])
+        try store.peers.remember(node, at: "10.0.0.1:7374")
+        try store.peers.recordDeparture(of: node, message: [1])
         store.close()
         let again = try mesh.store(identity)
-        #expect(try again.addresses() == [node: "10.0.0.1:7374"])
-        #expect(try again.departures() == [node: [1]])
-        try again.depart(node, words: nil)
-        #expect(try again.departures().isEmpty)
+        #expect(try again.peers.addresses() == [node: "10.0.0.1:7374"])
+        #expect(try again.peers.departures() == [node: [1]])
+        try again.peers.recordDeparture(of: node, message: nil)
+        #expect(try again.peers.departures().isEmpty)
     }
 
     @Test func `refuses files from before the first release, and says what to do`() throws {

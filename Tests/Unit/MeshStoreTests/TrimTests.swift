@@ -31,7 +31,7 @@ private let prices = Scope("prices@site/s1")!
         for number in 0..<6 {
             let revocations = try ["a", "b"].map { name in
                 let thief = PeerWriter(mesh.identity("thief-\(number)\(name)"))
-                try store.keep(thief.identity.certificate)
+                try store.certificates.add(thief.identity.certificate)
                 return (
                     thief.message(prices, [try thief.record(name, "thief's")]),
                     Revocation(
@@ -42,8 +42,8 @@ private let prices = Scope("prices@site/s1")!
             for (message, _) in revocations { _ = try await store.take(message) }
             _ = try await withCheckedThrowingContinuation { continuation in
                 store.write(write) { _ in
-                    store.revoke(revocations[0].1) { _ in
-                        store.revoke(revocations[1].1) { continuation.resume(with: $0) }
+                    store.revocations.add(revocations[0].1) { _ in
+                        store.revocations.add(revocations[1].1) { continuation.resume(with: $0) }
                     }
                 }
             }
@@ -87,7 +87,7 @@ private let prices = Scope("prices@site/s1")!
         #expect(try await honest.reconcile(with: centre) != nil)
         #expect(try await store.reconcile(with: centre) != nil)
         var thieves = ["one", "other"].map { Thief(PeerWriter(mesh.identity($0))) }
-        for thief in thieves { try store.keep(thief.writer.identity.certificate) }
+        for thief in thieves { try store.certificates.add(thief.writer.identity.certificate) }
 
         let stolen = try (0..<200).map { number in
             let old = try #require(try store.get(try RecordKey("soup/\(number)"), in: prices))
@@ -111,7 +111,7 @@ private let prices = Scope("prices@site/s1")!
                 of: thief.writer.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
                 mesh: mesh.root.meshID)
             _ = try await withCheckedThrowingContinuation { continuation in
-                store.revoke(revocation) { continuation.resume(with: $0) }
+                store.revocations.add(revocation) { continuation.resume(with: $0) }
             }
         }
         let back = try (0..<200).count { try store.values(prices, "soup/\($0)") == ["4"] }

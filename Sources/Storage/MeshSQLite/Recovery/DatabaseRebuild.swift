@@ -84,7 +84,7 @@ struct DatabaseRebuild {
             store.settle()
         }
         _ = try records.inspect(after: .beginning, limit: 0)
-        try store.reapplyRevocations()
+        try store.revocations.reapply()
         store.settle()
         if let error = store.failure { throw error }
         if store.statistics.isDiskFull.load(ordering: .relaxed) { throw StoreError.diskFull }

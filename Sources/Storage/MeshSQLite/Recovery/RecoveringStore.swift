@@ -90,7 +90,7 @@ package struct RecoveringStore: NodeStorage {
             try files.installCommittedDraft()
             notify(.rebuildFinished(salvagedRecords: report.salvagedRecords, repairs: repairs))
             let opened = try openStore(CorruptionGuard(files))
-            opened.store.compareCertificates()
+            opened.store.certificates.repairCopies()
             return opened
         }
 

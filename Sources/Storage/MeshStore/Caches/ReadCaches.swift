@@ -14,22 +14,13 @@ final class ReadCaches: Sendable {
     let bookmarks = Mutex(Bookmarks())
     /// The known records of each scope, as of a number of transactions.
     let counts = Mutex<(written: Int, counts: [Scope: UInt64])?>(nil)
-    let tokens: ScopeCache<AppTokens>
-    /// Token authors whose certificate covers this server's grants. Certificates only accumulate.
-    let tokenAuthors = Mutex<Set<NodeID>>([])
-    let addresses: ScopeCache<[NodeID: AppAddresses]>
-
-    init(site: String, appSite: String) {
-        tokens = ScopeCache(SiteTokens.scope(of: appSite))
-        addresses = ScopeCache(SiteAddresses.scope(of: site))
-    }
+    let derived: DerivedValues = DerivedValues()
 
     /// Call after a commit and before its jobs are answered.
     func invalidate(_ touched: TouchedKeys, policies touchesPolicies: Bool) {
         keys.withLock { $0.forget(touched) }
         lists.forget(touched)
-        tokens.invalidate(touched)
-        addresses.invalidate(touched)
+        derived.invalidate(touched)
         if touchesPolicies { policies.withLock { $0.forget() } }
     }
 
@@ -40,25 +31,39 @@ final class ReadCaches: Sendable {
     }
 }
 
-/// One value derived from the records of one scope.
-final class ScopeCache<Value: Sendable>: Sendable {
-    private let scope: Scope
-    private let cached = Mutex<(value: Value?, generation: UInt64)>((nil, 0))
+/// Values that the store's users compute from the records of a scope, one for each type.
+final class DerivedValues: Sendable {
+    private struct Entry {
+        let scope: Scope
+        var value: (any Sendable)?
+        var generation: UInt64 = 0
+    }
 
-    init(_ scope: Scope) { self.scope = scope }
+    private let entries: Mutex<[ObjectIdentifier: Entry]> = Mutex([:])
 
     /// Loads outside the lock, which event loops take. A value that was read before a change is
     /// not cached after it.
-    func value(orLoad load: () throws -> Value) throws -> Value {
-        let known = cached.withLock { $0 }
-        if let value = known.value { return value }
-        let value = try load()
-        cached.withLock { if $0.generation == known.generation { $0.value = value } }
+    func value<Value: Sendable>(of scope: Scope, orLoad load: () throws -> Value) throws -> Value {
+        let key = ObjectIdentifier(Value.self)
+        let known: Entry = entries.withLock { entries in
+            if let entry = entries[key] { return entry }
+            let entry = Entry(scope: scope)
+            entries[key] = entry
+            return entry
+        }
+        guard known.scope == scope else { return try load() }
+        if let cached = known.value, let value = cached as? Value { return value }
+        let value: Value = try load()
+        entries.withLock { if $0[key]?.generation == known.generation { $0[key]?.value = value } }
         return value
     }
 
     func invalidate(_ touched: TouchedKeys) {
-        guard touched.areUnknown || touched.scopes.contains(scope) else { return }
-        cached.withLock { $0 = (nil, $0.generation + 1) }
+        entries.withLock { entries in
+            for (key, entry) in entries
+            where touched.areUnknown || touched.scopes.contains(entry.scope) {
+                entries[key] = Entry(scope: entry.scope, generation: entry.generation + 1)
+            }
+        }
     }
 }

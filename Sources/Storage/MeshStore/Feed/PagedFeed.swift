@@ -161,7 +161,7 @@ package struct PagedFeed: Sendable {
         let survey = ScopeSurvey(
             heads: heads.reversed(), sealed: try snapshot.sealedLogs(in: scope),
             revoked: try snapshot.facts(Needs()).revoked,
-            isRepairing: try store.repairs?.isRepairing(scope, in: snapshot) ?? false,
+            isRepairing: try store.repairs.isRepairing(scope, in: snapshot),
             writer: store.author)
         if skips {
             followers[scope]?.skip(survey)
@@ -229,7 +229,9 @@ package struct PagedFeed: Sendable {
                 } else {
                     let name = KeyName(scope: scope, key: key)
                     let cause =
-                        versions?.isEmpty == true ? try store.removal(of: name, in: snapshot) : nil
+                        versions?.isEmpty == true
+                        ? try store.purging.removal(
+                            of: name, in: snapshot, root: store.identity.root) : nil
                     if cause != .expired {
                         page.add(followers[scope]?.takeRemoval(of: key, leaving: versions))
                     }

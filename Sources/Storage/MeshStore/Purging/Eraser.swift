@@ -37,17 +37,19 @@ package struct Eraser: Sendable {
             try scan.read(log, through: head.frontier) { page in
                 let covered = page.rows.filter { erasures.covers($0.held.record, at: $0.held.dot) }
                 if !covered.isEmpty {
-                    try store.purge(.rows(log, page.range, covered.map { ($0, .remove) }))
+                    try store.purges.run(.rows(log, page.range, covered.map { ($0, .remove) }))
                 }
                 return true
             }
         }
-        for node in try store.nodesWithLosers() { try trimLosers(of: node, in: scope, erasures) }
+        for node in try store.logs.nodesWithLosers() {
+            try trimLosers(of: node, in: scope, erasures)
+        }
     }
 
     /// Records that these erasures are done, in the database that they were done to.
     package func confirm(_ erasures: ErasureSet, of scope: Scope) throws {
-        try store.purge(.mark(Self.mark(of: scope), Self.hash(of: erasures)))
+        try store.purges.run(.mark(Self.mark(of: scope), Self.hash(of: erasures)))
     }
 
     private func trimLosers(of node: NodeID, in scope: Scope, _ erasures: ErasureSet) throws {
@@ -65,7 +67,7 @@ package struct Eraser: Sendable {
                 else { continue }
                 let replacement = CommitsMessage(
                     scope: scope, author: message.author, after: 0, through: 0, commits: [rest])
-                try store.purge(.replaceLoser(commit.header.id(in: mesh), with: replacement))
+                try store.purges.run(.replaceLoser(commit.header.id(in: mesh), with: replacement))
             }
         }
     }

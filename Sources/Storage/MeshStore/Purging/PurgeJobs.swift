@@ -5,15 +5,17 @@ package import MeshRules
 internal import Synchronization
 
 /// Blocking calls for background work, which runs on a reader thread.
-extension Store {
+package struct PurgeJobs: Sendable {
     private static let noticesPerJob = 4096
 
+    let store: Store
+
     func wait<Value: Sendable>(
-        for job: (@escaping @Sendable (Result<Value, StoreError>) -> Void) -> Job
+        for job: (@escaping @Sendable (Result<Value, StoreError>) -> Void) -> StoreJob
     ) throws(StoreError) -> Value {
         let done = DispatchSemaphore(value: 0)
         let outcome = Mutex<Result<Value, StoreError>?>(nil)
-        submit(
+        store.submit(
             job { result in
                 outcome.withLock { $0 = result }
                 done.signal()
@@ -22,34 +24,34 @@ extension Store {
         return try (outcome.withLock { $0 } ?? .failure(.closed)).get()
     }
 
-    func purge(_ job: PurgeJob) throws(StoreError) { try wait { .purge(job, $0) } }
+    func run(_ job: PurgeJob) throws(StoreError) { try wait { .purge(job, $0) } }
 
     /// Adds a sample to the timeline that is stored under a name. See `FeedTimeline.note`.
     func timeline(_ name: String, at now: UInt64, interval: Duration, span: Duration) throws
         -> FeedTimeline
     {
         let mark = "timeline/\(name)"
-        let stored = FeedTimeline(decoding: try read { try $0.mark(mark) })
+        let stored = FeedTimeline(decoding: try store.read { try $0.mark(mark) })
         var timeline = stored
-        timeline.note(end: lastPosition, at: now, interval: interval, span: span)
-        if timeline != stored { try purge(.mark(mark, timeline.encoded)) }
+        timeline.note(end: store.lastPosition, at: now, interval: interval, span: span)
+        if timeline != stored { try run(.mark(mark, timeline.encoded)) }
         return timeline
     }
 
     /// Makes cursors before a position unusable. Call it before the feed loses a deletion.
     func raiseHorizon(to position: FeedPosition) throws(StoreError) {
-        guard position > purging.horizon else { return }
-        try purge(.mark(PurgeState.horizonMark, Array(position.description.utf8)))
-        purging.raiseHorizon(to: position)
+        guard position > store.purging.horizon else { return }
+        try run(.mark(PurgeState.horizonMark, Array(position.description.utf8)))
+        store.purging.raiseHorizon(to: position)
     }
 
     /// Deletes the feed's notices of removed records up to a position, and with them their keys.
     package func forgetNotices(through position: FeedPosition) throws {
-        while let last = try read({
+        while let last = try store.read({
             try $0.lastNotice(through: position, limit: Self.noticesPerJob)
         }) {
             try raiseHorizon(to: last)
-            try purge(.forgetNotices(through: last))
+            try run(.forgetNotices(through: last))
         }
     }
 }

@@ -17,7 +17,7 @@ struct PurgeListing {
     var isEveryAuthorSettled: Bool { scan.logs.allSatisfy { isSettled($0.log.author.node) } }
 
     private func isSettled(_ node: NodeID) -> Bool {
-        evidence.settled.contains(node) || store.isRevoked(node)
+        evidence.settled.contains(node) || store.revocations.isRevoked(node)
     }
 
     func listEntries(olderThan period: Duration) throws {
@@ -59,7 +59,7 @@ struct PurgeListing {
         }
         for (author, end) in forgotten { plan.finish(author, frontier: end) }
         let requests = try lists.requests(adding: plan.additions, knownCount: scan.knownCount)
-        for request in requests { _ = try store.wait { .write(request, $0) } }
+        for request in requests { _ = try store.purges.wait { .write(request, $0) } }
         return !requests.isEmpty
     }
 }

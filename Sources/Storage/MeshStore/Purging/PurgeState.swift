@@ -103,6 +103,6 @@ package final class PurgeState: Sendable {
 extension RecordSnapshot {
     /// All documents under a prefix of a built-in scope.
     func everything(in scope: Scope, prefix: [UInt8]) throws -> [KeyState] {
-        try Store.list(scope, prefix: prefix, after: nil, limit: .max, self) { _ in false }
+        try list(scope, prefix: prefix, after: nil, limit: .max) { _ in false }
     }
 }

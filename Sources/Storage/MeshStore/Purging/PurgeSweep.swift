@@ -34,17 +34,17 @@ struct PurgeSweep {
                 // A hidden tombstone leaves the feed without a notice.
                 let tombstones = actions.filter { $0.0.isLive && $0.0.held.record.kind == .delete }
                 if let last = tombstones.map(\.0.position).max() {
-                    try store.raiseHorizon(to: last)
+                    try store.purges.raiseHorizon(to: last)
                 }
                 let mayBeSpent = page.rows.isEmpty && scan.sealed[log.author] != nil
                 if !actions.isEmpty || page.hasEmptyCommits || mayBeSpent {
                     for part in Self.split(actions) {
-                        try store.purge(.rows(log, page.range, part))
+                        try store.purges.run(.rows(log, page.range, part))
                     }
                 }
                 return true
             }
-            if head.firstHole != nil { try store.purge(.forgetHoles(log, listed)) }
+            if head.firstHole != nil { try store.purges.run(.forgetHoles(log, listed)) }
         }
         return isComplete
     }
@@ -71,7 +71,7 @@ struct PurgeSweep {
         let hidden = try store.read { try $0.facts(needs).undo[hider] ?? [] }
         var rest = hidden.filter { !lists.contains($0.held.dot) }[...]
         while !rest.isEmpty {
-            try store.purge(.restore(Array(rest.prefix(Self.restoresPerJob))))
+            try store.purges.run(.restore(Array(rest.prefix(Self.restoresPerJob))))
             rest = rest.dropFirst(Self.restoresPerJob)
         }
     }

@@ -47,7 +47,7 @@ package struct Purger: Sendable {
         timers = timers.filter { !news.isGeneral && !news.audiences.contains($0.key.audience) }
         next = Timer(start: now, wait: Self.retry)
         // A scope of a namespace with a short retention may appear at any time.
-        let periods = try store.policies().compactMap(\.document.retention.period?.duration)
+        let periods = try store.policies.all().compactMap(\.document.retention.period?.duration)
         var wait = min(Self.waitMax, periods.min() ?? Self.waitMax)
         var failure: (any Error)?
         for scope in try store.scopes() where !scope.isOfMesh {
@@ -71,9 +71,10 @@ package struct Purger: Sendable {
 
     private func forgetOldNotices(at now: UInt64) throws {
         let lifetime = Self.noticeLifetime
-        let timeline = try store.timeline(
+        let timeline = try store.purges.timeline(
             "notices", at: now, interval: Self.waitMax, span: lifetime)
         let dated = timeline.position(aged: lifetime, at: now)
-        try store.forgetNotices(through: max(dated, store.lastPosition.earlier(by: lifetime)))
+        try store.purges.forgetNotices(
+            through: max(dated, store.lastPosition.earlier(by: lifetime)))
     }
 }

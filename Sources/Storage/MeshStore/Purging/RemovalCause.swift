@@ -3,17 +3,20 @@
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshTrust
 
-extension Store {
+extension PurgeState {
     /// Why a key has lost its records; nil for a revocation, a repair or a missed tombstone.
-    func removal(of name: KeyName, in snapshot: any RecordSnapshot) throws -> Removal? {
-        if let erasures = purging.erasures[name.scope], erasures.firstStamp(of: name.key) != nil,
+    func removal(of name: KeyName, in snapshot: any RecordSnapshot, root: RootDocument) throws
+        -> Removal?
+    {
+        if let erasures = erasures[name.scope], erasures.firstStamp(of: name.key) != nil,
             try Eraser.isPending(erasures, of: name.scope, snapshot)
         {
             return .erased
         }
         guard let key = BuiltIn.policyKey(of: name.scope.namespace) else { return nil }
         let bodies = try snapshot.versions(of: key).map(\.held.record.body)
-        return PolicyDocument.ordered(bodies, root: identity.root).first.flatMap(Removal.init)
+        return PolicyDocument.ordered(bodies, root: root).first.flatMap(Removal.init)
     }
 }

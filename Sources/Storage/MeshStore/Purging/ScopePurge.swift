@@ -38,7 +38,7 @@ struct ScopePurge {
     mutating func run(_ evidence: PurgeEvidence) throws -> Duration {
         let before = progress
         let next = min(try list(evidence), try sweep())
-        if progress != before { try store.purge(.mark(mark, progress.encoded)) }
+        if progress != before { try store.purges.run(.mark(mark, progress.encoded)) }
         return next
     }
 
@@ -61,7 +61,8 @@ struct ScopePurge {
     private mutating func list(_ evidence: PurgeEvidence) throws -> Duration {
         let (rule, input) = (rule(at: evidence.now), Array(policies.etag.utf8))
         guard rule.retention != .forever,
-            NamespacePolicy.purgeLists.admits(store.directory.own, to: PurgeList.scope(for: scope))
+            NamespacePolicy.purgeLists.admits(
+                store.certificates.own, to: PurgeList.scope(for: scope))
         else {
             report(nil)
             return rule.interval
@@ -95,7 +96,7 @@ struct ScopePurge {
         let span = rule.retention.period?.duration ?? PurgeRule.lateWriteGrace
         guard evidence.canMeasure(span) else { return rule }
         var dated = rule
-        dated.timeline = try store.timeline(
+        dated.timeline = try store.purges.timeline(
             scope.description, at: rule.now, interval: rule.interval / 2, span: span)
         return dated
     }
@@ -119,7 +120,7 @@ struct ScopePurge {
     private mutating func sweep() throws -> Duration {
         let (rule, records) = (rule(at: store.milliseconds), try listRecords())
         let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
-        let revocations = try store.revocations().count
+        let revocations = try store.revocations.all().count
         let input = Blake2b.hash(Array("\(policies.etag) \(etag) \(revocations)".utf8)).array
         let remaining = progress.sweep.remaining(of: rule.interval, now: rule.now, input: input)
         guard remaining == .zero else { return remaining }
@@ -133,7 +134,7 @@ struct ScopePurge {
             }
             // A consumer from another server may have missed tombstones that never came here.
             if let period = rule.retention.period {
-                try store.raiseHorizon(to: newest.position.earlier(by: period.duration))
+                try store.purges.raiseHorizon(to: newest.position.earlier(by: period.duration))
             }
         }
         let sweep = PurgeSweep(store: store, scope: scope, rule: rule, lists: lists, scan: scan)

@@ -18,7 +18,9 @@ package struct AccessScopes {
 
     let store: Store
 
-    private var tokens: Scope { SiteTokens.scope(of: store.appSite) }
+    private var tokens: Scope {
+        Scope(namespace: AppToken.namespace, audience: .site(store.appSite))
+    }
     private var rebuilds: MissingRecords {
         store.recovery.withLock { $0 }?.missing ?? MissingRecords()
     }

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
+package import MeshCore
 internal import MeshCrypto
 internal import MeshRules
 package import MeshTrust
 internal import Synchronization
 
 /// The verified certificates of all known nodes.
-struct CertificateDirectory {
+package struct CertificateDirectory: Sendable {
     let store: Store
 
     /// The in-memory part of the directory.
@@ -15,7 +15,7 @@ struct CertificateDirectory {
         /// This node's certificates; each enrolment adds one.
         fileprivate let own: Mutex<[Certificate]>
         /// Certificates that wait for disk space.
-        fileprivate let unkept = Mutex<[Certificate]>([])
+        fileprivate let deferred = Mutex<[Certificate]>([])
         /// Every certificate, and the newest of each node in name order.
         fileprivate let roll = Mutex<(all: [Certificate], sorted: [Certificate])>(([], []))
 
@@ -33,63 +33,63 @@ struct CertificateDirectory {
         cache.own.withLock { $0 = facts.certificates[current.node] ?? [current] }
     }
 
-    /// The certificates of a node that were ever shown here, the newest first.
-    func certificates(of node: NodeID) throws -> [Certificate] {
-        let kept = try keptCertificates(of: node)
-        let others = cache.unkept.withLock { $0.filter { $0.node == node } }
+    /// Every known certificate of a node, the newest first.
+    package func all(of node: NodeID) throws -> [Certificate] {
+        let kept = try stored(of: node)
+        let others = cache.deferred.withLock { $0.filter { $0.node == node } }
         return others.isEmpty ? kept : Certificate.newestFirst(kept + others)
     }
 
-    private func keptCertificates(of node: NodeID) throws -> [Certificate] {
+    private func stored(of node: NodeID) throws -> [Certificate] {
         try store.read { try $0.facts(.certificates(of: node)) }.certificates[node] ?? []
     }
 
-    /// The certificate by which a node is known now.
-    func certificate(of node: NodeID) throws -> Certificate? {
-        try certificates(of: node).first
+    /// A node's newest certificate.
+    package func latest(of node: NodeID) throws -> Certificate? {
+        try all(of: node).first
     }
 
-    /// Keeps a certificate that was verified.
-    func keep(_ certificate: Certificate) throws {
+    /// Stores a certificate that the caller has verified.
+    package func add(_ certificate: Certificate) throws {
         if let refusal = store.suspension {
-            if try keptCertificates(of: certificate.node).contains(certificate) { return }
+            if try stored(of: certificate.node).contains(certificate) { return }
             throw refusal
         }
         // Only a hint for the next start, by which it links with the same node as now.
-        try? store.noteUse(certificate)
-        if try keptCertificates(of: certificate.node).contains(certificate) { return }
+        try? store.peers.recordTicketUse(certificate)
+        if try stored(of: certificate.node).contains(certificate) { return }
         try store.records.keep(certificate)
-        // See `compareCertificates`, which makes up for one that can't be kept now.
+        // See `repairCopies`, which makes up for one that can't be kept now.
         let bytes = certificate.encoded
         try? store.notes.keep(.certificate, Blake2b.hash(bytes).array, value: bytes)
         if certificate.node == store.identity.certificate.node { try reloadOwn() }
     }
 
-    /// Keeps a certificate that was verified; on a full disk once there is room, and shows it until
-    /// then: who joins meanwhile may know nobody else.
-    func keepSoon(_ certificate: Certificate) throws {
-        do { try keep(certificate) } catch {
+    /// Like `add`, but after a transient error such as a full disk it serves the certificate from
+    /// memory, because a node that joins meanwhile may know no other peer.
+    package func addOrDefer(_ certificate: Certificate) throws {
+        do { try add(certificate) } catch {
             guard StoreError(error).isTransient else { throw error }
-            cache.unkept.withLock { list in
+            cache.deferred.withLock { list in
                 if list.contains(certificate) { return }
                 list = (list + [certificate]).suffix(StoreLimits.certificatesUnkept)
             }
         }
     }
 
-    /// Keeps the certificates that there was no room for, as far as there is now.
-    func keepLate() {
-        for certificate in cache.unkept.withLock({ $0 }) {
-            guard (try? keep(certificate)) != nil else { return }
-            cache.unkept.withLock { $0.removeAll { $0 == certificate } }
+    /// Stores the deferred certificates, until one fails.
+    package func addDeferred() {
+        for certificate in cache.deferred.withLock({ $0 }) {
+            guard (try? add(certificate)) != nil else { return }
+            cache.deferred.withLock { $0.removeAll { $0 == certificate } }
         }
     }
 
-    /// The certificate by which each node is known, by name.
-    func certificates() throws -> [Certificate] {
-        let all = try allCertificates()
+    /// The newest certificate of each node, ordered by site and name.
+    package func latest() throws -> [Certificate] {
+        let all: [Certificate] = try self.all()
         return cache.roll.withLock { roll in
-            // They seldom change, and to put 10,000 in order takes longer than all that is said.
+            // Certificates seldom change, and sorting 10,000 would dominate the request.
             if roll.all != all { roll = (all, Self.sorted(all)) }
             return roll.sorted
         }
@@ -109,21 +109,21 @@ struct CertificateDirectory {
         }.map { all[$0] }
     }
 
-    /// Every certificate that was ever shown here.
-    func allCertificates() throws -> [Certificate] { try store.read { try $0.certificates() } }
+    /// Every stored certificate that the root document accepts.
+    package func all() throws -> [Certificate] { try store.read { try $0.certificates() } }
 
-    /// Those, and those of nodes that the root document has taken out: for commands that hold keys.
-    func shownCertificates() throws -> [Certificate] {
+    /// Adds the certificates that retired keys have signed, which key rotation needs.
+    package func allIncludingRetired() throws -> [Certificate] {
         try store.read { try $0.certificates() + $0.retiredCertificates() }
     }
 
-    /// Certificates lie in two files: what has rotted in one is written anew from the other. Of a
-    /// server that is gone no other may have one, and nobody new takes its records without.
-    func compareCertificates() {
+    /// Restores the certificates in the records from their copies in the notes, and vice versa.
+    /// No peer may have that of a removed server, and without it new nodes reject its records.
+    package func repairCopies() {
         func named(_ list: [[UInt8]]) -> [Digest: [UInt8]] {
             Dictionary(list.map { (Blake2b.hash($0), $0) }, uniquingKeysWith: { one, _ in one })
         }
-        guard let all = try? allCertificates(), let kept = try? store.notes.all(.certificate) else {
+        guard let all = try? self.all(), let kept = try? store.notes.all(.certificate) else {
             return
         }
         let (held, copies) = (named(all.map(\.encoded)), named(kept.map(\.value)))

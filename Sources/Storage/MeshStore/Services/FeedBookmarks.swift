@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
+package import MeshCore
 internal import MeshCrypto
 package import MeshReplication
 package import MeshRules
@@ -95,7 +95,7 @@ package struct FollowerStart: Sendable {
 }
 
 /// Creates and resumes change feed bookmarks, including those of other servers of the site.
-struct FeedBookmarks {
+package struct FeedBookmarks: Sendable {
     let store: Store
 
     /// Where a follower stands that has come to a position of the feed; nil where there is more to
@@ -108,7 +108,7 @@ struct FeedBookmarks {
     ///   - name: the same for the same scopes.
     ///   - damage: `damageMet` from before the changes were read. What could not be read was not
     ///     told, so where more was met the bookmark counts at this server alone.
-    func bookmark(
+    package func make(
         at position: FeedPosition, of name: String, since damage: Int, _ scopes: (Scope) -> Bool
     ) throws -> Bookmark? {
         let bookmark = try bookmark(at: position, of: name, scopes)
@@ -131,7 +131,7 @@ struct FeedBookmarks {
     }
 
     /// A page of records, and from where to follow them.
-    func listToFollow(
+    package func listToFollow(
         _ scope: Scope, prefix: [UInt8], limit: Int, isLast: (KeyState) -> Bool
     ) throws -> (states: [KeyState], bookmark: Bookmark) {
         // Read before the records, so that nothing that comes meanwhile is left out.
@@ -140,8 +140,8 @@ struct FeedBookmarks {
             let checkpoint = try checkpoint(
                 of: { $0.namespace == scope.namespace }, snapshot)
             return (
-                try Store.list(
-                    scope, prefix: prefix, after: nil, limit: limit, snapshot, isLast: isLast),
+                try snapshot.list(
+                    scope, prefix: prefix, after: nil, limit: limit, isLast: isLast),
                 Bookmark(position: position, checkpoint: checkpoint?.encoded)
             )
         }
@@ -182,7 +182,7 @@ struct FeedBookmarks {
     /// A position that has come no further than what is left of its epoch says it all. One of a
     /// neighbour is of no use here, and the follower goes on from what it was told of each log. So
     /// does one whose row was trimmed, unless a repair has restarted the feed.
-    func resume(
+    package func resume(
         _ bookmark: Bookmark, of epoch: [UInt8], _ scopes: (Scope) -> Bool
     ) throws -> FollowerStart? {
         let start = try start(at: bookmark, of: epoch, scopes)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshContent
 package import MeshCore
 package import MeshReplication
 internal import MeshRules
@@ -95,7 +96,9 @@ package struct FleetChanges: Sendable {
     // MARK: Receipts
 
     /// Where the servers of a site write their receipts.
-    package static func receiptScope(of site: String) -> Scope { SiteAddresses.scope(of: site) }
+    package static func receiptScope(of site: String) -> Scope {
+        Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
+    }
 
     /// The receipt that a server wrote itself; nil if there is none here.
     package func receipt(of server: Certificate) throws -> FleetReceipt? {

@@ -1,58 +1,65 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
-internal import MeshTrust
+package import MeshCore
+package import MeshTrust
 
 /// What this node remembers about its peers across restarts.
-struct PeerNotes {
-    let store: Store
+package struct PeerNotes: Sendable {
+    private let notes: any NoteStore
+    private let wallMilliseconds: @Sendable () -> UInt64
 
-    /// Keeps where a node was last met.
-    func remember(_ node: NodeID, at address: Address) throws {
-        try store.notes.keep(.address, node.array, value: Array(address.description.utf8))
+    init(notes: any NoteStore, wallMilliseconds: @escaping @Sendable () -> UInt64) {
+        self.notes = notes
+        self.wallMilliseconds = wallMilliseconds
     }
 
-    /// Where nodes were last met.
-    func addresses() throws -> [NodeID: Address] {
+    /// Stores the address at which a node was last reached.
+    package func remember(_ node: NodeID, at address: Address) throws {
+        try notes.keep(.address, node.array, value: Array(address.description.utf8))
+    }
+
+    /// The last known address of each node.
+    package func addresses() throws -> [NodeID: Address] {
         try named(.address).compactMapValues { Address(String(decoding: $0, as: UTF8.self)) }
     }
 
-    /// Keeps the words with which a node left; nil if it is back.
-    func depart(_ node: NodeID, words: [UInt8]?) throws {
-        try store.notes.keep(.departure, node.array, value: words)
+    /// Stores a node's leave message; nil deletes it when the node is back.
+    package func recordDeparture(of node: NodeID, message: [UInt8]?) throws {
+        try notes.keep(.departure, node.array, value: message)
     }
 
-    /// The words of nodes that left.
-    func departures() throws -> [NodeID: [UInt8]] { try named(.departure) }
+    /// The leave messages of the nodes that have left.
+    package func departures() throws -> [NodeID: [UInt8]] { try named(.departure) }
 
-    /// Keeps that a node was seen with a ticket, unless another was before.
-    func noteUse(_ card: Certificate) throws {
-        try store.notes.keepFirst(.ticket, card.ticket.serial, value: card.node.array)
+    /// Stores which node used a ticket, unless another node used it first.
+    package func recordTicketUse(_ certificate: Certificate) throws {
+        try notes.keepFirst(.ticket, certificate.ticket.serial, value: certificate.node.array)
     }
 
     /// The node that was the first to be seen with each ticket, by serial.
-    func firstUses() throws -> [[UInt8]: NodeID] {
-        let notes = try store.notes.all(.ticket).compactMap { note in
+    package func firstTicketUsers() throws -> [[UInt8]: NodeID] {
+        let pairs = try notes.all(.ticket).compactMap { note in
             NodeID(note.value).map { (note.name, $0) }
         }
-        return Dictionary(notes, uniquingKeysWith: { first, _ in first })
+        return Dictionary(pairs, uniquingKeysWith: { first, _ in first })
     }
 
-    /// Keeps what nodes said last of themselves, and how long ago that was.
-    func keep(reports: [(node: NodeID, report: [UInt8], age: Duration)]) throws {
-        try store.notes.keep(
+    /// Stores each node's latest status report with its age.
+    package func save(reports: [(node: NodeID, report: [UInt8], age: Duration)]) throws {
+        try notes.keep(
             .report,
             reports.map { node, report, age in
                 var writer = WireWriter()
                 let past = UInt64(max(0, age.nanoseconds / 1_000_000))
-                writer.u64(store.milliseconds - min(store.milliseconds, past))
+                let now: UInt64 = wallMilliseconds()
+                writer.u64(now - min(now, past))
                 return (node.array, writer.bytes + report)
             })
     }
 
-    /// What nodes said last of themselves, and how long ago.
-    func reports() throws -> [NodeID: (bytes: [UInt8], age: Duration)] {
-        let now = store.milliseconds
+    /// The stored status reports with their current ages.
+    package func reports() throws -> [NodeID: (bytes: [UInt8], age: Duration)] {
+        let now = wallMilliseconds()
         return try named(.report).compactMapValues { value in
             var reader = WireReader(value)
             guard let said = try? reader.u64(), let bytes = try? reader.take(reader.left) else {
@@ -63,9 +70,9 @@ struct PeerNotes {
     }
 
     private func named(_ kind: NoteKind) throws -> [NodeID: [UInt8]] {
-        let notes = try store.notes.all(kind).compactMap { note in
+        let pairs = try notes.all(kind).compactMap { note in
             NodeID(note.name).map { ($0, note.value) }
         }
-        return Dictionary(notes, uniquingKeysWith: { first, _ in first })
+        return Dictionary(pairs, uniquingKeysWith: { first, _ in first })
     }
 }

@@ -50,26 +50,26 @@ package struct KnownPolicy: Sendable {
 }
 
 /// The namespace policies that this node knows.
-struct PolicyCatalog {
+package struct PolicyCatalog: Sendable {
     let store: Store
 
     /// The policy of a namespace for new writes, if one is known here.
-    func policy(of namespace: String) throws -> NamespacePolicy? {
-        try current(namespace)?.policy
+    package func current(of namespace: String) throws -> NamespacePolicy? {
+        try cached(namespace)?.policy
     }
 
-    /// How durable a write of a namespace is to be where its app does not say.
-    func acknowledged(of namespace: String) throws -> AckLevel {
-        try current(namespace)?.acknowledged ?? .local
+    /// The acknowledgement level of a namespace's writes that do not request one.
+    package func defaultAckLevel(of namespace: String) throws -> AckLevel {
+        try cached(namespace)?.acknowledged ?? .local
     }
 
-    private func current(_ namespace: String) throws -> CurrentPolicy? {
+    private func cached(_ namespace: String) throws -> CurrentPolicy? {
         if let builtIn = BuiltIn.policy(of: namespace) {
             return CurrentPolicy(policy: builtIn, acknowledged: .local)
         }
         let (known, generation) = store.caches.policies.withLock { ($0[namespace], $0.generation) }
         if let known { return known }
-        guard let document = try knownPolicies(of: namespace).first?.document else { return nil }
+        guard let document = try all(of: namespace).first?.document else { return nil }
         let current = CurrentPolicy(
             policy: document.policy, acknowledged: document.acknowledged)
         store.caches.policies.withLock { $0.note(current, of: namespace, read: generation) }
@@ -78,7 +78,7 @@ struct PolicyCatalog {
 
     /// Every policy that is known of a namespace, the current one first: two sides of a cut may
     /// have made one each, and what was written under either stands.
-    func knownPolicies(of namespace: String) throws -> [KnownPolicy] {
+    package func all(of namespace: String) throws -> [KnownPolicy] {
         guard let name = BuiltIn.policyKey(of: namespace),
             let state = try store.read({ try $0.state(of: name) })
         else { return [] }
@@ -95,11 +95,11 @@ struct PolicyCatalog {
     }
 
     /// Every namespace known here with its policies, by name.
-    func policies() throws -> [KnownPolicy] {
+    package func all() throws -> [KnownPolicy] {
         let prefix = Array("namespaces/".utf8)
         return try store.list(NamespacePolicy.scope, prefix: prefix, after: nil, limit: 10_000)
             .flatMap { state in
-                try NamespacePolicy.namespace(of: state.key).map { try knownPolicies(of: $0) } ?? []
+                try NamespacePolicy.namespace(of: state.key).map { try all(of: $0) } ?? []
             }
     }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
+package import MeshCore
 internal import MeshReplication
 internal import MeshRules
 internal import Synchronization
@@ -8,19 +8,31 @@ internal import Synchronization
 /// Refuses operations that would take missing records for absent ones while a scope is repaired.
 ///
 /// The mesh's own namespaces are exempt: a server needs what it has of them to repair itself.
-struct RepairGate {
+package struct RepairGate: Sendable {
     /// How long a corrupt row counts as under repair. No peer may have it, so this must end.
     private static let repairWindow = Duration.seconds(600)
 
     let store: Store
-    let journal: any RecoveryStatus
+
+    /// Nil while the gate is off.
+    private var journal: (any RecoveryStatus)? { store.recovery.withLock { $0 } }
+
+    /// Turns the gate on. A serving node does; offline tools read whatever is there.
+    package func enable(following journal: any RecoveryStatus) {
+        store.recovery.withLock { $0 = journal }
+    }
 
     private var recentDamageAge: Duration? {
         store.statistics.sinceDamage.flatMap { $0 < Self.repairWindow ? $0 : nil }
     }
 
+    /// Whether a scope may lack records that a peer has yet to send again.
+    ///
     /// - Parameter snapshot: The caller's, if it is reading one.
-    func isRepairing(_ scope: Scope, in snapshot: (any RecordSnapshot)? = nil) throws -> Bool {
+    package func isRepairing(_ scope: Scope, in snapshot: (any RecordSnapshot)? = nil) throws
+        -> Bool
+    {
+        guard let journal else { return false }
         if journal.awaitsRefill(of: scope) { return true }
         guard let age = recentDamageAge else { return false }
         // Damage that a read has just found is not yet counted in the database.
@@ -28,15 +40,21 @@ struct RepairGate {
         return try snapshot?.holeCount(in: scope) ?? store.damageCount(in: scope) > 0
     }
 
-    func requireComplete(_ scope: Scope) throws {
+    /// Throws `StoreError.repairing` while a scope is repaired.
+    package func requireComplete(_ scope: Scope) throws {
         if try !scope.isOfMesh && isRepairing(scope) { throw StoreError.repairing(scope) }
     }
 
+    /// Throws `StoreError.repairing` while any of the namespaces is repaired.
+    package func requireComplete(namespaces: some Sequence<String>, site: String?) throws {
+        for namespace in namespaces { try requireComplete(namespace: namespace, site: site) }
+    }
+
     /// - Parameter site: Whose scope to check; nil for every scope of the namespace.
-    func requireComplete(namespace: String, site: String?) throws {
-        guard journal.awaitsRefill || recentDamageAge != nil else { return }
+    package func requireComplete(namespace: String, site: String?) throws {
+        guard let journal, journal.awaitsRefill || recentDamageAge != nil else { return }
         var scopes = try site == nil ? store.scopes().filter { $0.namespace == namespace } : []
-        if let policy = try store.policy(of: namespace) {
+        if let policy = try store.policies.current(of: namespace) {
             scopes.append(policy.scope(of: namespace, site: site ?? store.appSite))
         }
         for scope in scopes { try requireComplete(scope) }
@@ -46,7 +64,7 @@ struct RepairGate {
     func write(
         _ request: WriteRequest, done: @escaping @Sendable (Result<[Receipt], StoreError>) -> Void
     ) {
-        guard journal.awaitsRefill else { return store.submit(.write(request, done)) }
+        guard let journal, journal.awaitsRefill else { return store.submit(.write(request, done)) }
         let parts = ([request.first] + request.others).filter { part in
             part.writes.contains { $0.condition != .none } && !part.scope.isOfMesh
                 && journal.awaitsRefill(of: part.scope)

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshContent
-internal import MeshCore
+package import MeshCore
 internal import MeshReplication
 internal import MeshRules
-internal import MeshTrust
+package import MeshTrust
 internal import Synchronization
 
 /// Plans, stores and reapplies revocations.
-struct Revocations {
+package struct Revocations: Sendable {
     let store: Store
 
     /// The inventories that a revocation may name, retained from planning until it is signed.
@@ -17,14 +17,13 @@ struct Revocations {
     }
 
     /// Every revocation that is known here, in the order of their hashes.
-    func revocations() throws -> [Revocation] { try store.read { try $0.revocations() } }
+    package func all() throws -> [Revocation] { try store.read { try $0.revocations() } }
 
-    /// Brings in a revocation that a peer, a person or a file gave; answers whether it was not
-    /// known here.
+    /// Stores a revocation, and completes with whether it is new here.
     ///
-    /// Then the lists that it names are written, where this server has made them: it did when it
-    /// was asked what would stand (`logs(of:before:)`).
-    func revoke(
+    /// It also writes the inventories that the revocation names, if this server built them in
+    /// `planCutoffs(of:before:)`.
+    package func add(
         _ revocation: Revocation, done: @escaping @Sendable (Result<Bool, StoreError>) -> Void
     ) {
         let write = Write(
@@ -67,34 +66,31 @@ struct Revocations {
         store.write(next) { _ in self.write(lists.dropFirst(), then: done) }
     }
 
-    /// Writes anew what is known of revocations and is no live record any more, so that it goes on
-    /// to others.
-    func bringBackRevocations() throws {
-        for revocation in try revocations()
+    /// Rewrites each known revocation that has lost its record, so that it still replicates.
+    package func republishMissing() throws {
+        for revocation in try all()
         where try store.get(revocation.key, in: Revocation.scope) == nil {
-            revoke(revocation) { store.report($0, of: "republish a revocation") }
+            add(revocation) { store.report($0, of: "republish a revocation") }
         }
     }
 
     /// Whether a node is known to be revoked by its identity.
-    func isRevoked(_ node: NodeID) -> Bool {
-        store.present.withLock { $0.revoked.contains(node) }
+    package func isRevoked(_ node: NodeID) -> Bool {
+        store.revoked.contains(node)
     }
 
     /// Whether a node, or its ticket, is known to be revoked; cheap enough to ask for each link.
-    func isRevoked(_ card: Certificate) -> Bool {
-        store.present.withLock {
-            $0.revoked.contains(card.node) || $0.revokedTickets.contains(card.ticket.serial)
-        }
+    package func isRevoked(_ certificate: Certificate) -> Bool {
+        store.revoked.contains(certificate)
     }
 
-    /// Judges by the root document what was judged by an earlier one; asked for at each start, as
-    /// one may have come since the last.
+    /// Revalidates the records against the root document, which may have changed since the last
+    /// start.
     ///
-    /// What nodes wrote goes whose enrol keys were retired; what stands by its own signatures is
-    /// brought anew. Revocations that are held and count, cut. This node's own records stay: where
-    /// it is out itself it takes no more writes, and an operator may let it stand after all.
-    func judgeAnew() throws {
+    /// It removes the records of nodes whose enrolment keys are retired, republishes those that
+    /// carry their own signatures, and applies the valid revocations. This node's records stay: if
+    /// it is retired itself it accepts no writes, and an operator may still allowlist it.
+    package func applyRootDocument() throws {
         guard store.identity.root.version > 1, store.identity.root.isWhole else { return }
         let nodes = try store.read { try $0.retired() }
         let retired = Set(nodes).subtracting([store.identity.certificate.node])
@@ -109,7 +105,7 @@ struct Revocations {
         }
         store.submit(.judgeAnew(retired: retired, revocations: revocations))
         store.settle()
-        try bringBackRevocations()
+        try republishMissing()
         for (scope, record) in documents {
             let write = Write(
                 .put, record.key, contentType: record.contentType, body: record.body)
@@ -120,7 +116,7 @@ struct Revocations {
     }
 
     /// Applies the revocations among the replicated records again, after a rebuild.
-    func reapplyRevocations() throws {
+    package func reapply() throws {
         store.submit(.judgeAnew(retired: [], revocations: try replicatedRevocations()))
     }
 
@@ -135,8 +131,8 @@ struct Revocations {
         try store.list(scope, prefix: [], after: nil, limit: .max).flatMap(\.versions)
     }
 
-    /// What a revocation would let stand of a node's logs, and how far each goes. See `CutPlan`.
-    func logs(
+    /// Where a revocation would cut off each log of a node, with the log's frontier. See `CutPlan`.
+    package func planCutoffs(
         of node: NodeID, before since: UInt64?
     ) throws -> [(cut: Revocation.Cut, frontier: UInt64)] {
         var made: [[UInt8]: [UInt8]] = [:]

@@ -41,7 +41,7 @@ package struct Scrubber: Sendable {
     /// A commit whose row has rotted is noted as it is read. What is found is taken out and fetched
     /// again; nothing else goes with it.
     package func step(after cursor: ScrubCursor, limit: Int = 64) throws -> ScrubStep {
-        if cursor == .beginning { store.compareCertificates() }
+        if cursor == .beginning { store.certificates.repairCopies() }
         let mesh = store.identity.root.meshID
         var (damage, isMended) =
             try store.pages?.inspect(after: cursor, limit: limit) ?? ([], false)

@@ -4,21 +4,42 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
+internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
 /// The API tokens of a site's apps, which its servers share as records.
 struct SiteTokens {
-    let store: Store
+    /// The tokens of this server's own site, cached until one of them changes.
+    private final class Cached: Sendable {
+        let tokens: AppTokens
+        /// Authors whose certificate covers this server's grants. Certificates only accumulate.
+        let trustedAuthors: Mutex<Set<NodeID>> = Mutex([])
 
-    static func scope(of site: String) -> Scope {
+        init(_ tokens: AppTokens) { self.tokens = tokens }
+    }
+
+    /// The most tokens of a site that are valid at a time.
+    private static let validMax: Int = 4096
+    /// The most token records that are read, including expired and revoked ones.
+    private static let recordsMax: Int = 65_536
+
+    private let store: Store
+
+    init(store: Store) { self.store = store }
+
+    private static func scope(of site: String) -> Scope {
         Scope(namespace: AppToken.namespace, audience: .site(site))
     }
 
-    /// The tokens of a site with the servers where they were made, by name.
-    func tokens(of site: String) throws -> AppTokens {
-        guard site == store.appSite else { return try readTokens(of: site) }
-        return try store.caches.tokens.value { try readTokens(of: site) }
+    /// A site's tokens with the servers that created them, ordered by name.
+    func all(of site: String) throws -> AppTokens {
+        try site == store.appSite ? cached().tokens : readTokens(of: site)
+    }
+
+    private func cached() throws -> Cached {
+        let site: String = store.appSite
+        return try store.cached(from: Self.scope(of: site)) { Cached(try readTokens(of: site)) }
     }
 
     private func readTokens(of site: String) throws -> AppTokens {
@@ -26,7 +47,7 @@ struct SiteTokens {
         return try store.read { snapshot in
             var entries: [AppTokens.Entry] = []
             var after = AppToken.prefix
-            while entries.count < StoreLimits.tokenRecords {
+            while entries.count < Self.recordsMax {
                 let page = try snapshot.states(
                     in: scope, from: after, including: false, limit: 256
                 ).prefix { $0.key.starts(with: AppToken.prefix) }
@@ -46,57 +67,59 @@ struct SiteTokens {
         }
     }
 
-    /// The token of a secret; nil for one that is not known, or counts no more. All hashes are
-    /// compared, each in constant time.
-    func token(of secret: String) throws -> AppToken? {
+    /// The token of a secret; nil if it is unknown, expired or revoked. It compares every hash,
+    /// each in constant time.
+    func token(withSecret secret: String) throws -> AppToken? {
         let hash = Blake2b.hash(Array(secret.utf8))
         var found: (token: AppToken, author: NodeID)?
-        for one in try tokens(of: store.appSite).all
+        let cached: Cached = try cached()
+        for one in cached.tokens.all
         where Sodium.equal(one.token.hash.array, hash.array) {
             found = one
         }
-        guard let found, found.token.stands(at: store.milliseconds), try isHonoured(found.author)
+        guard let found, found.token.stands(at: store.milliseconds),
+            try isTrusted(found.author, in: cached)
         else {
             return nil
         }
         return found.token
     }
 
-    /// A token gives no more than the server has that made it: one of the centre's site that is not
-    /// of the centre would else have central servers write for it.
-    private func isHonoured(_ author: NodeID) throws -> Bool {
+    /// A token grants no more than the server that created it has. Otherwise an ordinary server at
+    /// the centre's site could make central servers write on its behalf.
+    private func isTrusted(_ author: NodeID, in cached: Cached) throws -> Bool {
         let own = store.identity.certificate
         if author == own.node { return true }
-        if store.caches.tokenAuthors.withLock({ $0.contains(author) }) { return true }
-        let certificates = try store.certificates(of: author)
+        if cached.trustedAuthors.withLock({ $0.contains(author) }) { return true }
+        let certificates = try store.certificates.all(of: author)
         let isCovered = certificates.contains {
             // Partitions serve each other's requests anyway.
             $0.ticket.hasGrants(of: own.ticket)
                 || (own.ticket.isCentral && $0.ticket.partition != nil)
         }
-        if isCovered { store.caches.tokenAuthors.withLock { _ = $0.insert(author) } }
+        if isCovered { cached.trustedAuthors.withLock { _ = $0.insert(author) } }
         return isCovered
     }
 
-    /// Whether a token that was found still stands.
-    func stands(_ token: AppToken) throws -> Bool {
+    /// Whether a token that was accepted earlier has neither expired nor been revoked.
+    func isValid(_ token: AppToken) throws -> Bool {
         try token.stands(at: store.milliseconds)
-            && tokens(of: store.appSite).all.contains { $0.token == token }
+            && all(of: store.appSite).all.contains { $0.token == token }
     }
 
-    /// Makes a token for a site's apps.
+    /// Creates a token for a site's apps.
     ///
     /// - Parameter expires: milliseconds since 1970; 0 for never.
-    /// - Returns: the secret, once.
-    func makeToken(
+    /// - Returns: the secret, which is not stored.
+    func create(
         _ name: String, _ grants: [AppGrant], expires: UInt64, of site: String
     ) async throws -> String {
-        let known = try tokens(of: site).all.filter { $0.token.stands(at: store.milliseconds) }
+        let known = try all(of: site).all.filter { $0.token.stands(at: store.milliseconds) }
         guard !known.contains(where: { $0.token.name == name }) else {
             throw StoreError.limit(
                 "a token named '\(name)' already exists; revoke it or choose another name")
         }
-        guard known.count < StoreLimits.tokens else {
+        guard known.count < Self.validMax else {
             throw StoreError.limit(
                 "the site already has \(known.count) tokens, which is the limit; revoke unused ones"
             )
@@ -108,11 +131,11 @@ struct SiteTokens {
         return secret
     }
 
-    /// Takes the tokens of a name back, at all servers of their site.
+    /// Revokes the tokens of a name at all servers of their site.
     ///
     /// - Returns: whether there was any.
-    func revokeTokens(named name: String, of site: String) async throws -> Bool {
-        let found = try tokens(of: site).all.filter { $0.token.name == name }
+    func revoke(named name: String, of site: String) async throws -> Bool {
+        let found = try all(of: site).all.filter { $0.token.name == name }
         if found.isEmpty { return false }
         try await write(found.map { ($0.token.revocationKey, []) }, of: site)
         return true

@@ -4,40 +4,41 @@ internal import MeshContent
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshStore
 internal import MeshTrust
 
 /// The addresses at which apps reach the servers of this site.
 struct SiteAddresses {
-    let store: Store
+    private let store: Store
 
-    private var statusScope: Scope { Self.scope(of: store.site) }
+    init(store: Store) { self.store = store }
 
-    static func scope(of site: String) -> Scope {
-        Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
+    private var statusScope: Scope {
+        Scope(namespace: ContentSpecification.statusNamespace, audience: .site(store.site))
     }
 
-    /// Where apps reach the servers of this site, as each says of itself.
-    func appAddresses() throws -> [NodeID: AppAddresses] {
-        try store.caches.addresses.value {
+    /// The addresses that each server advertises.
+    func all() throws -> [NodeID: AppAddresses] {
+        try store.cached(from: statusScope) {
             var all: [NodeID: AppAddresses] = [:]
             let states = try store.list(
                 statusScope, prefix: AppAddresses.prefix, after: nil, limit: 1000)
             for version in states.flatMap(\.versions) {
-                // Only what a server says of itself counts.
+                // A server may advertise only its own addresses.
                 let author = version.dot.author.node
-                guard let said = try? AppAddresses(decoding: version.record.body),
+                guard let advertised = try? AppAddresses(decoding: version.record.body),
                     try AppAddresses.key(of: author) == version.record.key
                 else { continue }
-                all[author] = said
+                all[author] = advertised
             }
             return all
         }
     }
 
-    /// Tells the site where apps reach this server, unless that was told.
-    func tell(_ addresses: AppAddresses) async throws {
+    /// Publishes this server's addresses, unless they are unchanged.
+    func advertise(_ addresses: AppAddresses) async throws {
         let node = store.identity.certificate.node
-        let known = try appAddresses()[node]
+        let known = try all()[node]
         if known ?? AppAddresses([]) == addresses { return }
         let write = Write(
             .put, try AppAddresses.key(of: node), contentType: AppAddresses.contentType,
@@ -45,20 +46,20 @@ struct SiteAddresses {
         _ = try await store.write(WriteRequest(scope: statusScope, writes: [write]))
     }
 
-    /// Who says that it holds the address that the site's servers share; nil if nobody has.
-    func holder(ofAddress address: String) throws -> NodeID? {
+    /// The server that has claimed an address that the site's servers share, if any.
+    func holder(of address: String) throws -> NodeID? {
         try store.get(AppAddresses.key(ofShared: address), in: statusScope)?.value?.dot.author.node
     }
 
-    /// Says that this server holds it.
-    func claim(address: String) async throws {
+    /// Records that this server holds a shared address.
+    func claim(_ address: String) async throws {
         let write = Write(
             .put, try AppAddresses.key(ofShared: address), contentType: AppAddresses.contentType)
         _ = try await store.write(WriteRequest(scope: statusScope, writes: [write]))
     }
 
-    /// Says that it can hold it no more.
-    func release(address: String) async throws {
+    /// Withdraws the claim to a shared address.
+    func release(_ address: String) async throws {
         let write = Write(.delete, try AppAddresses.key(ofShared: address))
         _ = try await store.write(WriteRequest(scope: statusScope, writes: [write]))
     }

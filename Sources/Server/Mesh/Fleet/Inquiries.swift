@@ -3,51 +3,56 @@
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshStore
 internal import MeshTrust
 
 /// Diagnostic requests to servers of other sites and their responses, carried as records.
 struct Inquiries {
-    let store: Store
+    /// The most requests that `pending` reads.
+    private static let readMax: Int = 16
+
+    private let store: Store
+
+    init(store: Store) { self.store = store }
 
     private static func scope(of site: String) -> Scope {
         Scope(namespace: Inquiry.namespace, audience: .site(site))
     }
 
-    /// Whether a server may ask others: those that may write the mesh's policies, the centre's.
-    private static func mayAsk(_ certificate: Certificate) -> Bool {
+    /// Only the centre's servers, which may write the mesh's policies, may send requests.
+    private static func maySend(_ certificate: Certificate) -> Bool {
         certificate.allows(.write, NamespacePolicy.scope)
     }
 
-    /// Whether this server may ask others.
-    var mayAsk: Bool { Self.mayAsk(store.identity.certificate) }
+    /// Whether this server may send requests.
+    var maySend: Bool { Self.maySend(store.identity.certificate) }
 
-    /// Asks a server.
-    func ask(_ inquiry: Inquiry, to certificate: Certificate) async throws {
+    func send(_ inquiry: Inquiry, to certificate: Certificate) async throws {
         try await write(
             Inquiry.key(to: certificate.node, by: store.identity.certificate.node), inquiry.encoded,
             of: certificate.ticket.site)
     }
 
-    /// What a server has answered this one last, by its own signature.
-    func answer(of certificate: Certificate) throws -> Inquiry.Answer? {
+    /// The latest response to this server that the other server has signed itself.
+    func response(from certificate: Certificate) throws -> Inquiry.Answer? {
         let key = try Inquiry.Answer.key(of: certificate.node, to: store.identity.certificate.node)
         let state = try store.get(key, in: Self.scope(of: certificate.ticket.site))
         let own = state?.versions.first { $0.dot.author.node == certificate.node }
         return own.flatMap { try? Inquiry.Answer(decoding: $0.record.body) }
     }
 
-    /// What servers ask this one that may, and it has not answered yet.
-    func inquiries() throws -> [(asker: NodeID, inquiry: Inquiry)] {
+    /// The authorised requests to this server that have no response yet.
+    func pending() throws -> [(asker: NodeID, inquiry: Inquiry)] {
         let (own, scope) = (store.identity.certificate.node, Self.scope(of: store.site))
         let states = try store.list(
-            scope, prefix: Inquiry.prefix(to: own), after: nil, limit: StoreLimits.inquiries)
+            scope, prefix: Inquiry.prefix(to: own), after: nil, limit: Self.readMax)
         return try states.flatMap(\.versions).compactMap { version in
             let asker = version.dot.author.node
             guard let inquiry = try? Inquiry(decoding: version.record.body),
                 try Inquiry.key(to: own, by: asker) == version.record.key,
-                try store.certificates(of: asker).contains(where: Self.mayAsk)
+                try store.certificates.all(of: asker).contains(where: Self.maySend)
             else { return nil }
-            // Others of the site could write there, and keep this server from answering.
+            // A neighbour could write to that key, and so suppress the response.
             let last = try store.get(Inquiry.Answer.key(of: own, to: asker), in: scope)?.versions
                 .first { $0.dot.author.node == own }
             let answer = last.flatMap { try? Inquiry.Answer(decoding: $0.record.body) }
@@ -55,8 +60,7 @@ struct Inquiries {
         }
     }
 
-    /// Answers a server.
-    func answer(_ asker: NodeID, _ answer: Inquiry.Answer) async throws {
+    func respond(to asker: NodeID, with answer: Inquiry.Answer) async throws {
         try await write(
             Inquiry.Answer.key(of: store.identity.certificate.node, to: asker), answer.encoded,
             of: store.site)

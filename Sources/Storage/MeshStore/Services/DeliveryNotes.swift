@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// How far the centre has confirmed each log, so that a restart can count the undelivered records.
+package struct DeliveryNotes: Sendable {
+    /// Each removal takes a transaction, and a start waits for them.
+    private static let removalsMax: Int = 64
+
+    private let notes: any NoteStore
+
+    init(notes: any NoteStore) { self.notes = notes }
+
+    /// Stores how far the centre has confirmed some logs.
+    package func save(_ positions: [LogName: UInt64]) throws {
+        try notes.keep(
+            .delivered,
+            positions.sorted { $0.key < $1.key }.map { log, position in
+                var value = WireWriter()
+                value.u64(position)
+                return (Self.noteName(of: log), value.bytes)
+            })
+    }
+
+    /// Deletes the confirmations of spent logs, a limited number at a time.
+    package func remove(_ logs: Set<LogName>) throws {
+        for log in logs.sorted().prefix(Self.removalsMax) {
+            try notes.keep(.delivered, Self.noteName(of: log), value: nil)
+        }
+    }
+
+    private static func noteName(of log: LogName) -> [UInt8] {
+        var name = WireWriter()
+        name.scope(log.scope)
+        name.author(log.author)
+        return name.bytes
+    }
+
+    /// The stored confirmations.
+    package func all() throws -> [LogName: UInt64] {
+        var positions: [LogName: UInt64] = [:]
+        for note in try notes.all(.delivered) {
+            var (name, value) = (WireReader(note.name), WireReader(note.value))
+            guard let scope = try? name.scope(), let author = try? name.author() else { continue }
+            positions[LogName(scope: scope, author: author)] = try? value.u64()
+        }
+        return positions
+    }
+}

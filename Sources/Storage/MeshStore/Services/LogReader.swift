@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+package import MeshReplication
+internal import MeshRules
+
+/// Answers queries about the stored logs.
+package struct LogReader: Sendable {
+    private let source: any SnapshotSource
+    private let mesh: MeshID
+
+    init(source: any SnapshotSource, mesh: MeshID) {
+        self.source = source
+        self.mesh = mesh
+    }
+
+    /// A log's frontier and last commit; nil if the log is absent, forked or corrupt.
+    package func end(of log: LogName) throws -> HeldRun? {
+        let head = try source.read { try $0.head(of: log) }
+        guard head.isWhole, head.frontier > 0 else { return nil }
+        return HeldRun(after: 0, through: head.frontier, commit: head.id)
+    }
+
+    /// The commit that contains a sequence number; nil unless all its records are stored and
+    /// `end(of:)` knows the log.
+    package func held(_ sequence: UInt64, of log: LogName) throws -> HeldRun? {
+        guard let end = try end(of: log), sequence <= end.through else { return nil }
+        var needs = Needs()
+        needs.commits[log] = [sequence...sequence]
+        let commits = try source.read { try $0.facts(needs) }.commits[log] ?? []
+        guard let commit = commits.first(where: { $0.header.range.contains(sequence) }),
+            commit.proof.presentCount == commit.header.count,
+            commit.rows.count == commit.header.count, commit.rows.values.allSatisfy(\.isWhole)
+        else { return nil }
+        let header = commit.header
+        return HeldRun(
+            after: header.first - 1, through: header.last,
+            commit: header.id(in: mesh))
+    }
+
+    /// The logs of user records that some nodes wrote, with their frontiers.
+    package func userLogs(
+        by isAuthor: (NodeID) -> Bool
+    ) throws -> [(log: LogName, frontier: UInt64)] {
+        try source.read { snapshot in
+            try snapshot.scopes().filter { !$0.isOfMesh }.flatMap { scope in
+                try snapshot.heads(in: scope, limit: .max).filter { isAuthor($0.log.author.node) }
+                    .map { (log: $0.log, frontier: $0.head.frontier) }
+            }
+        }
+    }
+
+    /// When the first stored commit after a position of a log was written.
+    package func firstStamp(of log: LogName, after position: UInt64) throws -> HybridTime? {
+        try source.read { snapshot in
+            guard
+                let commit = try snapshot.commits(of: log, after: position, limit: 1).commits.first,
+                let row = try snapshot.rows(of: log, in: commit.header.range).first
+            else { return nil }
+            return try Record(decoding: row.bytes).stamp
+        }
+    }
+
+    /// The authors that have signed two commits with overlapping sequence numbers.
+    package func forkedAuthors() throws -> [Author] {
+        try source.read { snapshot in
+            let logs = try snapshot.logsWithEvidence(in: nil).filter { log in
+                let headers = try snapshot.evidence(of: log).map(\.header)
+                return LogHead.Shown(headers, in: mesh)?.forksAt != nil
+            }
+            return Set(logs.map(\.author)).sorted()
+        }
+    }
+
+    /// The nodes whose losing fork commits are stored.
+    package func nodesWithLosers() throws -> [NodeID] {
+        try source.read { try $0.nodesWithLosers() }
+    }
+}
