@@ -97,7 +97,7 @@ extension MeshNode {
         let linked = Set(await snapshot().peers.map(\.certificate.node))
         let own = store.identity.certificate.node
         let absent = try store.deposits.wards().filter {
-            $0 != own && !linked.contains($0) && !store.isRevoked($0)
+            $0 != own && !linked.contains($0) && !store.revocations.isRevoked($0)
         }
         guard absent.isEmpty else {
             throw MeshError(

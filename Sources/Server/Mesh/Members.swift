@@ -44,11 +44,11 @@ extension MeshNode {
     /// any peer can link.
     func recall() {
         post(.mayDial(configuration.networks + BeaconPort.attachedNetworks()))
-        post(.revoked((try? store.revocations()) ?? []))
+        post(.revoked((try? store.revocations.all()) ?? []))
         post(.known(KnownNode.all(in: store)))
         post(.fleet(store.fleet.state))
         post(.recalledDelivery((try? store.storedDelivery()) ?? []))
         if let seal = store.seal { post(.sealed(under: seal)) }
-        post(.keepsLosers(of: (try? store.nodesWithLosers()) ?? []))
+        post(.keepsLosers(of: (try? store.logs.nodesWithLosers()) ?? []))
     }
 }

@@ -131,8 +131,8 @@ public final class MeshNode: Sendable {
     /// - Parameter ready: called once links are accepted, with the port they are accepted on.
     public func run(ready: @escaping @Sendable (Int) async -> Void = { _ in }) async throws {
         store.observe(storeObservers(onFailure: { self.fail($0) }))
-        try store.judgeAnew()
-        try store.bringBackRevocations()
+        try store.revocations.applyRootDocument()
+        try store.revocations.republishMissing()
         await contentLane.open()
         recall()
         let port = linkPort()

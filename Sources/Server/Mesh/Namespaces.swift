@@ -22,7 +22,7 @@ package struct Namespaces: Sendable {
     /// The policies of the namespaces that `isVisible` accepts.
     package func list(where isVisible: (String) -> Bool) throws -> NamespacesView {
         NamespacesView(
-            namespaces: try store.policies().filter { isVisible($0.namespace) }.map {
+            namespaces: try store.policies.all().filter { isVisible($0.namespace) }.map {
                 var view = view($0.namespace, $0.policy)
                 (view.id, view.current) = ($0.id.description, $0.isCurrent)
                 view.ack = $0.document.acknowledged.name
@@ -56,7 +56,7 @@ package struct Namespaces: Sendable {
         guard document.namespace == name else {
             throw Problem(.badNamespace, "the policy is for '\(document.namespace)', not '\(name)'")
         }
-        let history = try store.knownPolicies(of: name)
+        let history = try store.policies.all(of: name)
         if let known = history.first {
             if known.document == document { return (view(name, known.policy), false) }
             guard known.document.retention != .dropped else {
@@ -129,13 +129,13 @@ package struct Namespaces: Sendable {
             let logs = try store.consult { try $0.trie(of: scope) }.states
             for log in logs.sorted(by: { $0.author < $1.author }) {
                 let isNew = authors.insert(log.author.node).inserted
-                for card in isNew ? try store.certificates(of: log.author.node) : [] {
+                for card in isNew ? try store.certificates.all(of: log.author.node) : [] {
                     try await write(
                         line(["kind": "certificate", "bytes": Hex.encode(card.encoded)]))
                 }
                 var rest: StreamRequest? = .tail(scope, log.author, after: 0)
                 while let request = rest {
-                    let chunk = try store.next(request)
+                    let chunk = try store.streams.next(request)
                     for commit in chunk.messages.flatMap(\.commits) {
                         var writer = WireWriter()
                         commit.encode(to: &writer)

@@ -78,7 +78,7 @@ extension MeshNode {
         let id = LinkID(connection.number)
         connections.add(connection, as: id)
         let mayLink = certificate.isApproved && peer.certificate.isApproved
-        if mayLink, !store.isRevoked(peer.certificate) {
+        if mayLink, !store.revocations.isRevoked(peer.certificate) {
             contentLane.linkUp(id.number, peer.certificate)
             if certificate.ticket.isCentral, peer.certificate.ticket.isCentral {
                 partitionState.relay.linkUp(connection, peer.certificate)

@@ -15,7 +15,9 @@ extension MeshNode {
 
     /// Why apps had better use another server now; nil if nothing speaks against this one.
     package func obstacle() async -> String? {
-        if store.isRevoked(certificate) { return "this server was revoked and accepts no writes" }
+        if store.revocations.isRevoked(certificate) {
+            return "this server was revoked and accepts no writes"
+        }
         if let suspension = store.suspension { return "\(suspension)" }
         if diskMonitor.lacksDescriptors { return "the server has no file descriptors left" }
         if let corruption = storage.corruption {
@@ -46,6 +48,6 @@ extension MeshNode {
 
     /// Whether a key that is absent from `scope` may only be waiting for a peer to resend it.
     package func isRepairing(_ scope: Scope) throws -> Bool {
-        try store.isRepairing(scope)
+        try store.repairs.isRepairing(scope)
     }
 }

@@ -45,8 +45,8 @@ struct SharedAddress {
     mutating func share() async {
         while !Task.isCancelled {
             switch duty.decide(await view(), at: node.now) {
-            case .hold: if !hold() { try? await node.store.release(address: text) }
-            case .claim: if hold() { try? await node.store.claim(address: text) }
+            case .hold: if !hold() { try? await SiteAddresses(store: node.store).release(text) }
+            case .claim: if hold() { try? await SiteAddresses(store: node.store).claim(text) }
             case .leave: leave()
             }
             try? await Task.sleep(for: Self.pause)
@@ -56,7 +56,7 @@ struct SharedAddress {
 
     private mutating func view() async -> AddressDuty.View {
         let own = node.certificate.node
-        let holder = try? node.store.holder(ofAddress: text)
+        let holder = try? SiteAddresses(store: node.store).holder(of: text)
         let isBarred = ContinuousClock.now < barredUntil
         if holder == own {
             return AddressDuty.View(
@@ -66,7 +66,7 @@ struct SharedAddress {
         if let holder, present.contains(holder) {
             return AddressDuty.View(holder: holder, present: present, isReady: true)
         }
-        let members = ((try? node.store.appAddresses()) ?? [:]).filter { _, said in
+        let members = ((try? SiteAddresses(store: node.store).all()) ?? [:]).filter { _, said in
             said.urls.contains {
                 $0.hasPrefix("http://\(text):") || $0.hasPrefix("https://\(text):")
             }

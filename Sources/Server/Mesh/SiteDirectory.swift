@@ -17,9 +17,9 @@ package struct SiteDirectory: Sendable {
     package func servers() async throws -> ServersView {
         let (own, site, store) = (node.certificate.node, node.certificate.ticket.site, node.store)
         let members = await node.snapshot().members
-        let addresses = try store.appAddresses()
-        let servers = try store.certificates().filter {
-            $0.ticket.site == site && !store.isRevoked($0)
+        let addresses = try SiteAddresses(store: store).all()
+        let servers = try store.certificates.latest().filter {
+            $0.ticket.site == site && !store.revocations.isRevoked($0)
         }.map { certificate in
             let id = certificate.node
             let state = id == own ? .alive : members[id]?.state ?? .away
@@ -35,10 +35,12 @@ package struct SiteDirectory: Sendable {
     }
 
     /// The URLs that the site's servers have published.
-    package func urls() throws -> [String] { try node.store.appAddresses().values.flatMap(\.urls) }
+    package func urls() throws -> [String] {
+        try SiteAddresses(store: node.store).all().values.flatMap(\.urls)
+    }
 
     /// Publishes this server's URLs to its site, unless they are unchanged.
     package func publish(_ urls: [String]) async throws {
-        try await node.store.tell(AppAddresses(urls))
+        try await SiteAddresses(store: node.store).advertise(AppAddresses(urls))
     }
 }

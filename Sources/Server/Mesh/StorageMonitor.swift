@@ -108,7 +108,7 @@ struct StorageMonitor {
         let snapshot = await node.snapshot()
         if snapshot.peers.isEmpty {
             return !Task.isCancelled && snapshot.addresses.isEmpty
-                && (try? node.store.certificates().count) == 1
+                && (try? node.store.certificates.latest().count) == 1
         }
         return snapshot.hasCaughtUp(at: node.store.site)
     }

@@ -33,7 +33,7 @@ extension StorageBackend {
             wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
         request.writeRefusal = StoreError(refusal: DiskProbe(directory).testReopening())
         let storage = try open(request) { StorageMonitor.log($0, to: logger) }
-        storage.store.guardRepairs(following: storage.journal)
+        storage.store.repairs.enable(following: storage.journal)
         return storage
     }
 }

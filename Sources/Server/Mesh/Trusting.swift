@@ -103,7 +103,7 @@ extension MeshNode {
 
     /// Takes an operator's word for a box that waits. The box has it with its next call.
     func approve(_ approved: Certificate) throws {
-        try store.keep(approved)
+        try store.certificates.add(approved)
         post(.known([KnownNode(approved)]))
     }
 

@@ -86,28 +86,28 @@ package enum StoreWork: Sendable {
         case .compare(let id, let session, let turn):
             return compare(store, id, session: session, turn: turn)
         case .read(let id, let request):
-            let chunk = (try? store.next(request)) ?? StreamChunk()
+            let chunk = (try? store.streams.next(request)) ?? StreamChunk()
             return .chunk(id, chunk.messages, rest: chunk.rest)
         case .keep(let id, let bytes):
             let certificate = try? Certificate(decoding: bytes, root: store.identity.root)
-            guard let certificate, (try? store.keepSoon(certificate)) != nil else {
+            guard let certificate, (try? store.certificates.addOrDefer(certificate)) != nil else {
                 return .certificate(id, nil)
             }
             return .certificate(id, certificate)
         case .remember(let node, let address):
             // Only a hint for the next start: where it can't be kept, nothing is lost.
-            try? store.remember(node, at: address)
+            try? store.peers.remember(node, at: address)
             return nil
         case .depart(let node, let words):
             // Members tell each other again whenever they link.
-            try? store.depart(node, words: words)
+            try? store.peers.recordDeparture(of: node, message: words)
             return nil
         case .succession(let succession):
             store.setSuccession(succession)
             return nil
         case .heed(let id, let bytes):
             let revocation = try? Revocation(decoding: bytes, root: store.identity.root)
-            if let revocation { store.revoke(revocation) { _ in } }
+            if let revocation { store.revocations.add(revocation) { _ in } }
             return .heeded(id, isGood: revocation != nil)
         case .keepKey(let id, let node, let key):
             let isKept = (try? store.deposits.keep(key, of: node)) != nil
@@ -115,10 +115,11 @@ package enum StoreWork: Sendable {
         case .findKey(let id, let node, let name):
             return .foundKey(id, (try? store.deposits.key(name, of: node)) ?? nil)
         case .measure(let id, let log, let place):
-            let end = (try? place == 0 ? store.end(of: log) : store.held(place, of: log)) ?? nil
+            let end =
+                (try? place == 0 ? store.logs.end(of: log) : store.logs.held(place, of: log)) ?? nil
             return .measured(id, log, end)
         case .look:
-            store.keepLate()
+            store.certificates.addDeferred()
             var holdings = Holdings()
             // Where nothing can be read, nothing new is said of it.
             guard let known = try? store.knownCounts() else { return nil }
@@ -132,12 +133,12 @@ package enum StoreWork: Sendable {
             return nil
         case .keepReports(let reports, let delivered):
             // Hints for the next start, as addresses are.
-            if !reports.isEmpty { try? store.keep(reports: reports) }
-            if !delivered.isEmpty { try? store.keep(delivered: delivered) }
+            if !reports.isEmpty { try? store.peers.save(reports: reports) }
+            if !delivered.isEmpty { try? store.deliveries.save(delivered) }
             return nil
         case .show(let id, let node):
             // The newest comes first: by that one the node is known.
-            let certificates = (try? store.certificates(of: node)) ?? []
+            let certificates = (try? store.certificates.all(of: node)) ?? []
             return .shown(id, certificates.map(\.encoded))
         }
     }

@@ -25,7 +25,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         store = try mesh.store(mesh.identity("s"))
         #expect(try await store.reconcile(with: centre) != nil)
         liar = PeerWriter(mesh.identity("liar"))
-        try store.keep(liar.identity.certificate)
+        try store.certificates.add(liar.identity.certificate)
     }
 
     @Test func `who names places that nobody wrote is not taken, and harms no key`() async throws {
@@ -62,7 +62,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
 
     @Test func `is taken up to his lie, and goes on once it has come true`() async throws {
         let writer = PeerWriter(mesh.identity("writer"))
-        try store.keep(writer.identity.certificate)
+        try store.certificates.add(writer.identity.certificate)
         let first = liar.commit(prices, [try liar.record("a")])
         let second = liar.commit(
             prices, [try liar.record("b", seen: [writer.dot(1)])], first: 2,
@@ -78,7 +78,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
 
     @Test func `whose log names another that names it back is taken with it`() async throws {
         let writer = PeerWriter(mesh.identity("writer"))
-        try store.keep(writer.identity.certificate)
+        try store.certificates.add(writer.identity.certificate)
         // What was superseded is not sent: neither log has a commit that could come first.
         let mine = liar.message(prices, [try liar.record("a", seen: [writer.dot(2)])])
         let theirs = writer.message(
@@ -94,7 +94,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let future = try liar.record("a", seen: [liar.dot(1)])
         #expect(try await store.take(liar.message(prices, [future])).refusal == .badContext)
         let other = PeerWriter(mesh.identity("other"))
-        try store.keep(other.identity.certificate)
+        try store.certificates.add(other.identity.certificate)
         let gone = try other.record("o", kind: .delete)
         #expect(try await store.take(other.message(orders, [gone])).refusal == .wrongMerge)
         let newer = Record(
@@ -140,7 +140,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             #expect(try await store.reconcile(with: centre) != nil)
             for number in 0..<150 {
                 let writer = PeerWriter(mesh.identity("w\(side)-\(number)"))
-                try store.keep(writer.identity.certificate)
+                try store.certificates.add(writer.identity.certificate)
                 let seen = try store.get(RecordKey("k"), in: prices)?.versions ?? []
                 let dots = seen.flatMap { $0.record.context.dots + [$0.dot] }
                 let record = try writer.record("k", "\(side) \(number)", seen: dots)
@@ -211,8 +211,8 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         for store in [one, two] {
             #expect(try store.values(scope, "b") == ["new"])
             #expect(try store.values(scope, "a") == ["entry", "value"])
-            #expect(try store.knownPolicies(of: "orders").map(\.policy) == [log, register])
-            #expect(try store.policy(of: "orders") == log)
+            #expect(try store.policies.all(of: "orders").map(\.policy) == [log, register])
+            #expect(try store.policies.current(of: "orders") == log)
         }
         // New writes are made under the one that was signed last, everywhere.
         await #expect(throws: StoreError.exists(try RecordKey("b"))) {
@@ -226,7 +226,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     @Test func `takes no policy that an operator has not signed, whoever brings it`() async throws {
         let store = try mesh.store(mesh.identity("s"))
         let thief = PeerWriter(mesh.identity("centre", site: "hq", central: true))
-        try store.keep(thief.identity.certificate)
+        try store.certificates.add(thief.identity.certificate)
         func record(_ body: [UInt8], of namespace: String = "orders") throws -> Record {
             Record(
                 kind: .put, stamp: HybridTime(1), key: try NamespacePolicy.key(of: namespace),
@@ -245,10 +245,10 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
             let outcome = try await store.take(thief.message(NamespacePolicy.scope, [one]))
             #expect(outcome.refusal == .badPolicy)
         }
-        #expect(try store.policies().isEmpty)
+        #expect(try store.policies.all().isEmpty)
         let good = try record(signed(mesh.enrol))
         #expect(try await store.take(thief.message(NamespacePolicy.scope, [good])).stored == 1)
-        #expect(try store.policy(of: "orders") == .orders)
+        #expect(try store.policies.current(of: "orders") == .orders)
     }
 
     @Test func `shows nothing wider that was written under a narrower policy`() async throws {
@@ -275,10 +275,10 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
     {
         let centre = try mesh.store(mesh.identity("centre", site: "hq", central: true))
         let store = try mesh.store(mesh.identity("s"))
-        try store.keep(centre.identity.certificate)
+        try store.certificates.add(centre.identity.certificate)
         try await create("prices", .prices, at: centre)
         let writer = PeerWriter(mesh.identity("w"))
-        try store.keep(writer.identity.certificate)
+        try store.certificates.add(writer.identity.certificate)
         let message = writer.message(prices, [try writer.record("a")])
         guard case .policy(_, "prices")? = try await store.take(message).waits else {
             Issue.record("it does not wait for its policy")
@@ -298,10 +298,10 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let old = PeerWriter(mesh.identity("till"))
         let new = mesh.identity("till", site: "s2", key: old.identity.nodeKey)
         for certificate in [old.identity.certificate, new.certificate] {
-            try centre.keep(certificate)
+            try centre.certificates.add(certificate)
         }
-        #expect(try centre.certificates(of: new.certificate.node).count == 2)
-        #expect(try centre.certificate(of: new.certificate.node)?.ticket.site == "s2")
+        #expect(try centre.certificates.all(of: new.certificate.node).count == 2)
+        #expect(try centre.certificates.latest(of: new.certificate.node)?.ticket.site == "s2")
         #expect(
             try await centre.take(old.message(prices, [try old.record("a", "paid")])).stored == 1)
         let later = try mesh.store(mesh.identity("later", site: "hq", central: true))
@@ -311,7 +311,7 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
         let strict = try mesh.store(mesh.identity("strict"))
         #expect(try await strict.reconcile(with: centre) != nil)
         let other = PeerWriter(mesh.identity("moved", site: "s2"))
-        try strict.keep(other.identity.certificate)
+        try strict.certificates.add(other.identity.certificate)
         #expect(
             try await strict.take(other.message(prices, [try other.record("b")])).refusal
                 == .notGranted)

@@ -212,7 +212,7 @@ import Testing
             of: site.liar.author.node, created: 1, reason: "", cuts: [], key: site.mesh.revoke,
             mesh: site.mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            site.one.revoke(document) { continuation.resume(with: $0) }
+            site.one.revocations.add(document) { continuation.resume(with: $0) }
         }
         #expect(try site.one.shown(stock, "a") == #"{"value":140}"#)
     }

@@ -27,7 +27,7 @@ private let orders = Scope("orders@site/s1")!
     /// Where a follower stands that was told of all that a store has.
     private func standing(_ store: Store) throws -> Bookmark {
         try #require(
-            try store.bookmark(at: store.lastPosition, of: "x", since: store.damageMet, apps))
+            try store.bookmarks.make(at: store.lastPosition, of: "x", since: store.damageMet, apps))
     }
 
     /// The keys that a store tells whoever has come to a place of another; nil if it sends him
@@ -35,7 +35,9 @@ private let orders = Scope("orders@site/s1")!
     private func told(
         _ store: Store, to place: Bookmark, of other: Store
     ) throws -> [String]? {
-        guard let start = try store.resume(place, of: other.epoch, apps) else { return nil }
+        guard let start = try store.bookmarks.resume(place, of: other.epoch, apps) else {
+            return nil
+        }
         return try store.changes(after: start.position, limit: 5000).changes
             .filter { apps($0.scope) && !start.covers($0) }.map(\.key.description)
     }
@@ -68,7 +70,7 @@ private let orders = Scope("orders@site/s1")!
     @Test func `lists anew where not all is that it heard: it may be lost for ever`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let thief = PeerWriter(mesh.identity("thief"))
-        for store in [one, two] { try store.keep(thief.identity.certificate) }
+        for store in [one, two] { try store.certificates.add(thief.identity.certificate) }
         _ = try await one.take(thief.message(prices, [try thief.record("x", "free")]))
         let place = try standing(one)
         #expect(try told(two, to: place, of: one) == nil)
@@ -79,7 +81,7 @@ private let orders = Scope("orders@site/s1")!
             of: thief.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            two.revoke(document) { continuation.resume(with: $0) }
+            two.revocations.add(document) { continuation.resume(with: $0) }
         }
         #expect(try told(two, to: place, of: one) == nil)
     }
@@ -89,7 +91,7 @@ private let orders = Scope("orders@site/s1")!
     {
         let (mesh, one, two) = try await stores(.sqlite)
         let clone = PeerWriter(mesh.identity("clone"))
-        for store in [one, two] { try store.keep(clone.identity.certificate) }
+        for store in [one, two] { try store.certificates.add(clone.identity.certificate) }
         _ = try await one.take(clone.message(prices, [try clone.record("x", "here")]))
         _ = try await two.take(clone.message(prices, [try clone.record("x", "there")]))
         #expect(try told(two, to: try standing(one), of: one) == nil)
@@ -100,7 +102,7 @@ private let orders = Scope("orders@site/s1")!
     @Test func `is told the beginning of a log that two machines wrote`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let clone = PeerWriter(mesh.identity("clone"))
-        for store in [one, two] { try store.keep(clone.identity.certificate) }
+        for store in [one, two] { try store.certificates.add(clone.identity.certificate) }
         let first = clone.commit(orders, [try clone.record("here")])
         let rival = clone.commit(orders, [try clone.record("there")])
         let end = clone.commit(
@@ -117,7 +119,7 @@ private let orders = Scope("orders@site/s1")!
     @Test func `goes on also where a site has a thousand logs`() async throws {
         let (mesh, one, two) = try await stores(.sqlite)
         let till = mesh.identity("till")
-        for store in [one, two] { try store.keep(till.certificate) }
+        for store in [one, two] { try store.certificates.add(till.certificate) }
         func sales(_ days: ClosedRange<UInt64>) throws -> [CommitsMessage] {
             try days.map { day in
                 let writer = PeerWriter(till, life: day &* 0x9e37_79b9_7f4a_7c15)

@@ -55,7 +55,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         var generator = SeededGenerator(seed: UInt64(run))
         let stores = [try await store("a"), try await store("b"), try await store("c")]
         for (place, store) in stores.enumerated() {
-            try store.keep(liar.identity.certificate)
+            try store.certificates.add(liar.identity.certificate)
             // Each heard another history first, and some of the others in any order.
             #expect(try await store.take(liar.run(histories[place])).hasAdvanced)
             let others = histories.flatMap(\.self).filter { _ in generator.next() % 2 == 0 }
@@ -84,7 +84,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
             draw += 1
         }
         let stores = [try await store("a"), try await store("b")]
-        for store in stores { try store.keep(liar.identity.certificate) }
+        for store in stores { try store.certificates.add(liar.identity.certificate) }
         #expect(try await stores[0].take(liar.run(short)).hasAdvanced)
         try await stores[0].put(prices, "k/4", "newer")
         #expect(try await stores[1].take(liar.run([long])).hasAdvanced)
@@ -116,7 +116,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     @Test func `shows again what its loser had replaced, and tells followers`() async throws {
         let till = PeerWriter(mesh.identity("till"))
         let store = try await store("a")
-        try store.keep(till.identity.certificate)
+        try store.certificates.add(till.identity.certificate)
         let old = try #require(try await store.put(prices, "tea", "old").dot)
         let loser = till.commit(
             prices, [try till.record("tea", seen: [old]), try till.record("new")])
@@ -137,7 +137,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     @Test func `keeps every entry of both, however long they went on`() async throws {
         let till = PeerWriter(mesh.identity("till"))
         let store = try await store("a")
-        try store.keep(till.identity.certificate)
+        try store.certificates.add(till.identity.certificate)
         let count = 900
         var keys: Set<String> = []
         for name in ["one", "other"] {
@@ -160,7 +160,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         #expect(held.count >= count)
         var request: StreamRequest? = .losers(of: till.author.node)
         while let next = request {
-            let chunk = try store.next(next)
+            let chunk = try store.streams.next(next)
             for record in chunk.messages.flatMap(\.commits).flatMap(\.records) {
                 held.insert(try Record(decoding: record).key.description)
             }

@@ -30,7 +30,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
     private func store(_ name: String) async throws -> Store {
         let store = try mesh.store(mesh.identity(name))
         #expect(try await store.reconcile(with: centre) != nil)
-        for one in [liar, reader] { try store.keep(one.identity.certificate) }
+        for one in [liar, reader] { try store.certificates.add(one.identity.certificate) }
         return store
     }
 
@@ -127,8 +127,10 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
         _ = try await one.take(liar.run([winner]))
         _ = try await one.take(liar.fill([other]))
         func keptOf(_ commit: Commit) throws -> [Int] {
-            try one.next(.losers(of: liar.identity.certificate.node)).messages.flatMap(\.commits)
-                .first { $0.header == commit.header }?.proof.presentOffsets ?? []
+            try one.streams.next(.losers(of: liar.identity.certificate.node)).messages.flatMap(
+                \.commits
+            )
+            .first { $0.header == commit.header }?.proof.presentOffsets ?? []
         }
         // Records that were dead where a relay got them push out none that lived elsewhere.
         _ = try await one.take(liar.fill([part(loser, [4])]))
@@ -211,7 +213,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices]
                 liar, ["r"], first: UInt64(place), above: commits[place - 1],
                 after: commits[place - 2])
             #expect(try await one.take(liar.fill([rival])).isFork)
-            let shown = try one.next(.evidence(prices, liar.author)).messages
+            let shown = try one.streams.next(.evidence(prices, liar.author)).messages
                 .flatMap(\.commits).map(\.header.first)
             #expect(shown.min() == UInt64(place) && shown.count >= 2)
         }

@@ -59,7 +59,7 @@ extension Store {
         let revocation = Revocation(
             of: node, created: 1, reason: "", cuts: cuts, key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            centre.revoke(revocation) { continuation.resume(with: $0) }
+            centre.revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 
@@ -90,10 +90,11 @@ extension Store {
         #expect(try late.values(prices, "soup") == ["first day"])
         // Neither is shown as behind, and an app goes from the one to the other.
         #expect(try [centre, late].map { try $0.knownCounts()[prices] } == [16, 16])
-        let place = try centre.bookmark(at: centre.lastPosition, of: "app", since: 0) {
+        let place = try centre.bookmarks.make(at: centre.lastPosition, of: "app", since: 0) {
             $0 == prices
         }
-        #expect(try late.resume(#require(place), of: centre.epoch) { $0 == prices } != nil)
+        #expect(
+            try late.bookmarks.resume(#require(place), of: centre.epoch) { $0 == prices } != nil)
     }
 
     @Test(arguments: StoreKind.allCases)
@@ -128,7 +129,10 @@ extension Store {
         try await centre.delete(prices, "secret")
         try await pass(days: 6)
         let node = identity.certificate.node
-        if isRevoked { try await revoke(node, cuts: centre.logs(of: node, before: nil).map(\.cut)) }
+        if isRevoked {
+            try await revoke(
+                node, cuts: centre.revocations.planCutoffs(of: node, before: nil).map(\.cut))
+        }
         let late = try await join("late")
         #expect(try await late.reconcile(with: absent) != nil)
         for store in [late, absent] { #expect(try store.values(prices, "secret") == []) }
@@ -166,7 +170,7 @@ extension Store {
         try await centre.delete(prices, "tea")
         let late = try await join("late")
         _ = try await late.take(sealer.run([seal(lives[1])]))
-        let standing = try late.logs(of: identity.certificate.node, before: nil)
+        let standing = try late.revocations.planCutoffs(of: identity.certificate.node, before: nil)
         #expect(standing.map(\.cut.life) == [lives[1]])
     }
 
@@ -178,7 +182,7 @@ extension Store {
         }
         let twin = PeerWriter(identity, life: life.value)
         let log = LogName(scope: prices, author: twin.author)
-        let winner = try #require(try centre.end(of: log)).commit
+        let winner = try #require(try centre.logs.end(of: log)).commit
         let tries = try (1...200).map {
             twin.commit(prices, [try twin.record("soup", "acknowledged", stamp: $0)])
         }
@@ -187,8 +191,8 @@ extension Store {
         #expect(try await centre.take(twin.fill([loser])).outvoted.count == 1)
         try FileManager.default.removeItem(atPath: mesh.path(identity))
         try await boot { till in
-            #expect(try till.end(of: log) == nil)
-            for message in try centre.next(.losers(of: twin.author.node)).messages {
+            #expect(try till.logs.end(of: log) == nil)
+            for message in try centre.streams.next(.losers(of: twin.author.node)).messages {
                 _ = try await till.take(message)
             }
         }
@@ -199,13 +203,13 @@ extension Store {
     @Test func `has no log without records stand where it is revoked by time`() async throws {
         try await pass(days: 3)
         let (late, node) = (try await join("late"), identity.certificate.node)
-        #expect(try late.logs(of: node, before: nil).count == 2)
-        #expect(try late.logs(of: node, before: .max).count == 1)
+        #expect(try late.revocations.planCutoffs(of: node, before: nil).count == 2)
+        #expect(try late.revocations.planCutoffs(of: node, before: .max).count == 1)
     }
 
     @Test func `has no write taken before it is known what that replaces`() async throws {
         let lives = (1...3).map { PeerWriter(identity, life: $0) }
-        try centre.keep(identity.certificate)
+        try centre.certificates.add(identity.certificate)
         _ = try await centre.take(lives[0].message(prices, [lives[0].record("tea", "old")]))
         // The second life had inherited the first. Only a later push of it arrives.
         _ = try await centre.take(lives[1].message(prices, [lives[1].record("tea")], first: 2))
@@ -217,7 +221,7 @@ extension Store {
     @Test func `signs no place of its own future that a liar has named`() async throws {
         let liar = PeerWriter(mesh.identity("liar"))
         try await boot { till in
-            try till.keep(liar.identity.certificate)
+            try till.certificates.add(liar.identity.certificate)
             for life in [Life(1), Life(2)] {
                 let commit = seal(life)
                 _ = try await till.take(
@@ -237,7 +241,7 @@ extension Store {
         func id(_ commit: Commit) -> Digest { commit.header.id(in: mesh.root.meshID) }
         let first = seal(liar.author.life)
         let second = try #require((1...).lazy.map { seal(Life($0)) }.first { id($0) < id(first) })
-        try centre.keep(identity.certificate)
+        try centre.certificates.add(identity.certificate)
         let others = [try await join("a"), try await join("b")]
         _ = try await centre.take(liar.message(prices, [try liar.record("tea")]))
         try await centre.put(prices, "tea", "honest")

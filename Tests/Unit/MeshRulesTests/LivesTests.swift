@@ -30,7 +30,7 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
 
     private func open(memory: StoredStart? = nil) async throws -> Store {
         let store = try mesh.store(identity, memory: memory)
-        if try store.policy(of: "prices") == nil {
+        if try store.policies.current(of: "prices") == nil {
             #expect(try await store.reconcile(with: centre) != nil)
         }
         return store

@@ -67,7 +67,7 @@ struct MergeSite {
         self.liar = liar
         for store in [one, other] {
             #expect(try await store.reconcile(with: centre) != nil)
-            try store.keep(liar.identity.certificate)
+            try store.certificates.add(liar.identity.certificate)
         }
     }
 

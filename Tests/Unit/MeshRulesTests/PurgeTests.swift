@@ -145,7 +145,9 @@ private struct Fleet {
     @Test func revokingTheCentreRestoresWhatItsListHid() async throws {
         let fleet = try await Fleet()
         let receipt = try await fleet.shop.put(carts, "k", "x")
-        let honest = try fleet.shop.logs(of: fleet.centre.author.node, before: nil).map(\.cut)
+        let honest = try fleet.shop.revocations.planCutoffs(
+            of: fleet.centre.author.node, before: nil
+        ).map(\.cut)
         try await fleet.forge([receipt.dot!], in: carts)
         try await fleet.sync(fleet.shop)
         try fleet.purge(fleet.shop)
@@ -155,7 +157,8 @@ private struct Fleet {
         let revocation = Revocation(
             of: fleet.centre.author.node, created: fleet.clocks[0].now, reason: "stolen",
             cuts: honest, serials: [], key: fleet.mesh.revoke, mesh: fleet.mesh.root.meshID)
-        await withCheckedContinuation { done in fleet.shop.revoke(revocation) { _ in done.resume() }
+        await withCheckedContinuation { done in
+            fleet.shop.revocations.add(revocation) { _ in done.resume() }
         }
         try fleet.purge(fleet.shop)
         #expect(try fleet.shop.text(carts, "k") == "x")

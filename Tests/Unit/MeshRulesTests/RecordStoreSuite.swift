@@ -46,7 +46,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     func `takes what a peer sends once, and gives it on`(kind: StoreKind) async throws {
         let (mesh, centre, store) = try await scene(kind)
         let writer = PeerWriter(mesh.identity("w"))
-        try store.keep(writer.identity.certificate)
+        try store.certificates.add(writer.identity.certificate)
         let message = writer.message(prices, [try writer.record("a"), try writer.record("b")])
         #expect(try await store.take(message).stored == 2)
         #expect(try await store.take(message).isDuplicate)
@@ -62,7 +62,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let begin = store.lastPosition
         try await store.put(prices, "a", "1")
         let writer = PeerWriter(mesh.identity("w"))
-        try store.keep(writer.identity.certificate)
+        try store.certificates.add(writer.identity.certificate)
         _ = try await store.take(writer.message(prices, [try writer.record("x", "thief's")]))
         let (changes, reached) = try store.changes(after: begin, limit: 10)
         #expect(changes.map(\.key.description) == ["a", "x"])
@@ -70,7 +70,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
             of: writer.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
             mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            store.revoke(document) { continuation.resume(with: $0) }
+            store.revocations.add(document) { continuation.resume(with: $0) }
         }
         let (more, end) = try store.changes(after: reached, limit: 10)
         #expect(more.contains { $0.key.description == "x" && $0.version == nil })
@@ -178,11 +178,13 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let node = thief.identity.certificate.node
         let document = Revocation(
             of: node, created: 1, reason: "",
-            cuts: try stores[1].logs(of: node, before: nil).map(\.cut).filter { $0.through > 3 }
-                .map { .init(scope: $0.scope, life: $0.life, through: $0.through / 2) },
+            cuts: try stores[1].revocations.planCutoffs(of: node, before: nil).map(\.cut).filter {
+                $0.through > 3
+            }
+            .map { .init(scope: $0.scope, life: $0.life, through: $0.through / 2) },
             key: mesh.revoke, mesh: mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            stores[Int(seed % 2)].revoke(document) { continuation.resume(with: $0) }
+            stores[Int(seed % 2)].revocations.add(document) { continuation.resume(with: $0) }
         }
         #expect(try await stores[0].reconcile(with: stores[1]) != nil)
         for scope in [prices, orders, Revocation.scope] {
@@ -223,7 +225,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let (importer, editor) = (
             PeerWriter(mesh.identity("importer")), PeerWriter(mesh.identity("editor"))
         )
-        for one in [importer, editor] { try store.keep(one.identity.certificate) }
+        for one in [importer, editor] { try store.certificates.add(one.identity.certificate) }
         let bulk = try (1...1000).map { try importer.record("k\($0)") }
         #expect(try await store.take(importer.message(prices, bulk)).stored == 1000)
         let before = records.commitsWritten

@@ -31,7 +31,7 @@ private let prices = Scope("prices@site/s1")!
     private func run(_ price: String) async throws -> (store: Store, life: Life) {
         let machine = try #require(RuntimeFolder(folder))
         let store = try mesh.store(identity, machine: machine)
-        if try store.policy(of: "prices") == nil {
+        if try store.policies.current(of: "prices") == nil {
             #expect(try await store.reconcile(with: centre) != nil)
         }
         try await store.put(prices, "tea", price)

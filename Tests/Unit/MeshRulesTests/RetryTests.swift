@@ -299,7 +299,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
             of: shop.servers[0].author.node, created: 1, reason: "", cuts: [],
             key: shop.mesh.revoke, mesh: shop.mesh.root.meshID)
         _ = try await withCheckedThrowingContinuation { continuation in
-            shop.servers[1].revoke(revocation) { continuation.resume(with: $0) }
+            shop.servers[1].revocations.add(revocation) { continuation.resume(with: $0) }
         }
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-71}"#)
     }

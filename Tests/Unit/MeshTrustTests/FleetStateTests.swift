@@ -115,7 +115,7 @@ import Testing
         }
         let (addition, removal) = (north(true, at: 1), north(false, at: 2))
         let store = try mesh.store(identity)
-        try store.keep(carrier.identity.certificate)
+        try store.certificates.add(carrier.identity.certificate)
         #expect(try await store.take(try message(removal, stamp: 1)).stored == 1)
         // The commit with the lower hash takes the place.
         for stamp: UInt64 in 1...64 {

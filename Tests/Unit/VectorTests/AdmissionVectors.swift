@@ -32,9 +32,12 @@ import Testing
             mesh.identity("judge", site: "hq", central: true, key: TestMesh.key(7, 7)))
         for vector in given {
             switch vector.format {
-            case "certificate": try store.keep(Certificate(decoding: vector.bytes, root: mesh.root))
+            case "certificate":
+                try store.certificates.add(Certificate(decoding: vector.bytes, root: mesh.root))
             case "revocation":
-                store.revoke(try Revocation(decoding: vector.bytes, root: mesh.root)) { _ in }
+                store.revocations.add(try Revocation(decoding: vector.bytes, root: mesh.root)) {
+                    _ in
+                }
             default:
                 let name = try PolicyDocument(decoding: vector.bytes, root: mesh.root).namespace
                 let write = Write(.put, try NamespacePolicy.key(of: name), body: vector.bytes)

@@ -179,7 +179,7 @@ final class Crowd: Sendable {
 
     /// Signs one order per server, then pushes them all. They are not in the shared store.
     private func sendOrders(_ members: [Member]) throws {
-        guard let policy = try store.policy(of: OrderLog.namespace) else {
+        guard let policy = try store.policies.current(of: OrderLog.namespace) else {
             // The policy is still on its way from the centre.
             return DispatchQueue.global().asyncAfter(deadline: .now() + 0.1) { [feed] in
                 feed.yield(.orders)

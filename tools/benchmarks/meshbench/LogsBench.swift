@@ -25,7 +25,7 @@ enum LogsBench {
         let policy = try bed.policy(writer)
         for store in [stores.0, stores.1] {
             for known in [writer, stores.0.identity, stores.1.identity] {
-                try store.keep(known.certificate)
+                try store.certificates.add(known.certificate)
             }
             _ = try await store.ingest([policy])
         }
@@ -67,7 +67,7 @@ enum LogsBench {
     /// What the first store has written itself.
     private static func tails(_ store: Store) throws -> [[CommitsMessage]] {
         let scope = Scope(namespace: "stock", audience: .all)
-        return [try store.next(.tail(scope, store.author, after: 0)).messages]
+        return [try store.streams.next(.tail(scope, store.author, after: 0)).messages]
     }
 
     /// - Returns: milliseconds of this process's CPU, half for each side.

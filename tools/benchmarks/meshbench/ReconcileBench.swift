@@ -71,7 +71,7 @@ enum ReconcileBench {
                 identity, "w\(author)", count: perAuthor, bytes: 16, perCommit: 1000)
             if author == 0 { messages.insert(try bed.policy(identity), at: 0) }
             for store in [stores.0, stores.1] {
-                try store.keep(identity.certificate)
+                try store.certificates.add(identity.certificate)
                 for start in stride(from: 0, to: messages.count, by: 16) {
                     let part = Array(messages[start..<min(start + 16, messages.count)])
                     for outcome in try await store.ingest(part) where outcome.refusal != nil {
@@ -81,8 +81,8 @@ enum ReconcileBench {
             }
         }
         for store in [stores.0, stores.1] {
-            try store.keep(sides.0.certificate)
-            try store.keep(sides.1.certificate)
+            try store.certificates.add(sides.0.certificate)
+            try store.certificates.add(sides.1.certificate)
             try store.consult { _ in }
             store.close()
         }

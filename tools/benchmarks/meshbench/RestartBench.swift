@@ -41,7 +41,7 @@ enum RestartBench {
             let before = Measure.cpuSeconds()
             for round in 0..<writes {
                 // Each time for another follower: what one was told is remembered until a change.
-                _ = try store.bookmark(
+                _ = try store.bookmarks.make(
                     at: store.lastPosition, of: "\(round)", since: store.damageMet
                 ) { $0 == Bed.scope }
             }
@@ -66,7 +66,7 @@ enum RestartBench {
 
     /// What another server is sent of the present life.
     private static func told(_ store: Store, _ scope: Scope) throws -> Int {
-        try store.next(.tail(scope, store.author, after: 0)).messages.reduce(0) {
+        try store.streams.next(.tail(scope, store.author, after: 0)).messages.reduce(0) {
             $0 + $1.encoded.count
         }
     }

@@ -15,7 +15,7 @@ enum StartBench {
         let identity = try join(bed, data)
         let store = try bed.store("\(data)/mesh.sqlite", identity)
         let author = bed.identity("w")
-        try store.keep(author.certificate)
+        try store.certificates.add(author.certificate)
         var messages = try bed.log(author, "w", count: 1_000_000, bytes: 100, perCommit: 1000)
         messages.insert(try bed.policy(author), at: 0)
         for start in stride(from: 0, to: messages.count, by: 16) {

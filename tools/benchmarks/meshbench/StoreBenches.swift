@@ -147,7 +147,7 @@ enum ApplyBench {
         var ratios: [Double] = []
         for run in 0..<runs {
             let store = try bed.store("\(bed.directory)/s\(run)", bed.identity("a"))
-            try store.keep(author.certificate)
+            try store.certificates.add(author.certificate)
             _ = try await store.ingest([try bed.policy(author)])
             let seconds = try await Measure.seconds {
                 for start in stride(from: 0, to: messages.count, by: 8) {

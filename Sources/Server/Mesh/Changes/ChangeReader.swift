@@ -33,7 +33,7 @@ package struct ChangeReader: Sendable {
 
     /// Reads the database.
     package mutating func next() throws -> Step {
-        if case .token(let token) = filter.access, try !store.stands(token) {
+        if case .token(let token) = filter.access, try !SiteTokens(store: store).isValid(token) {
             throw MeshError(.unauthorised, "the token has expired or was revoked")
         }
         // In a new epoch, records may be visible that the feed never reported.
@@ -51,7 +51,7 @@ package struct ChangeReader: Sendable {
             }
             return .changes(wanted.map { record(of: $0) })
         }
-        let bookmark = try store.bookmark(at: position, of: filter.cacheKey, since: before) {
+        let bookmark = try store.bookmarks.make(at: position, of: filter.cacheKey, since: before) {
             filter.includes($0)
         }
         guard let bookmark else { return .changes([]) }

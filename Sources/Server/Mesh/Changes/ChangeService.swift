@@ -38,7 +38,8 @@ public struct ChangeService: Sendable {
         }
         let cursor = try FeedCursor(text)
         guard
-            let start = try store.resume(cursor.bookmark, of: cursor.epoch, { filter.includes($0) })
+            let start = try store.bookmarks.resume(
+                cursor.bookmark, of: cursor.epoch, { filter.includes($0) })
         else { throw MeshError.cursorGone }
         return ChangeReader(store, filter, from: start)
     }

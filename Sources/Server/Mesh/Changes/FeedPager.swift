@@ -25,7 +25,7 @@ package struct FeedPager: Sendable {
 
     /// Reads the next events from the database. After an error the pager is unusable.
     package mutating func next() throws -> (events: [FeedEvent], isCaughtUp: Bool) {
-        if case .token(let token) = access, try !store.stands(token) {
+        if case .token(let token) = access, try !SiteTokens(store: store).isValid(token) {
             throw MeshError(.unauthorised, "the token has expired or was revoked")
         }
         do {

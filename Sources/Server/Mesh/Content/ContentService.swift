@@ -48,7 +48,7 @@ package struct ContentService: Sendable {
         let store = lane.store
         return try await lane.run { worker in
             var servers: [NodeID: ContentOverview.Server] = [:]
-            for certificate in try store.certificates() {
+            for certificate in try store.certificates.latest() {
                 servers[certificate.node] = Self.server(store.fleet.state.current(certificate))
             }
             let time = worker.time

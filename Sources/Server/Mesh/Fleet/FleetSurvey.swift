@@ -28,7 +28,7 @@ struct FleetSurvey {
 
     /// Reads the database, so it must not run on an event loop.
     init(_ node: MeshNode) async throws {
-        await self.init(node, certificates: try node.store.certificates())
+        await self.init(node, certificates: try node.store.certificates.latest())
     }
 
     init(_ node: MeshNode, certificates stored: [Certificate]) async {
@@ -111,7 +111,8 @@ struct FleetSurvey {
         let (member, exchange) = (snapshot.members[id], snapshot.exchanges[id])
         let standing = ServerStanding(
             name: ticket.node, site: ticket.site, member, exchange, peer: link,
-            reports: snapshot.reports, node: id, isRevoked: node.store.isRevoked(certificate),
+            reports: snapshot.reports, node: id,
+            isRevoked: node.store.revocations.isRevoked(certificate),
             overdue: snapshot.overdue, now: now)
         var facts = ServerFacts(id: id, standing: standing)
         facts.isCentral = ticket.isCentral

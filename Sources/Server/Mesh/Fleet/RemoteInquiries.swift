@@ -53,7 +53,7 @@ package struct RemoteInquiries: Sendable {
         }
         let target = try await node.fleet.certificate(of: server)
         if target.node == own.node { return await reply(to: topic, subject) }
-        guard node.store.mayAsk else {
+        guard Inquiries(store: node.store).maySend else {
             throw Problem(.forbidden, "only a central server can query others; run this there")
         }
         let inquiry = Inquiry(number: .random(in: .min ... .max), topic, subject: subject)
@@ -70,9 +70,11 @@ package struct RemoteInquiries: Sendable {
             try await Task.sleep(for: Self.pollInterval)
         }
         defer { state.open.withLock { _ = $0.remove(target.node) } }
-        try await node.store.ask(inquiry, to: target)
+        try await Inquiries(store: node.store).send(inquiry, to: target)
         while ContinuousClock.now < deadline {
-            if let answer = try node.store.answer(of: target), answer.number == inquiry.number {
+            if let answer = try Inquiries(store: node.store).response(from: target),
+                answer.number == inquiry.number
+            {
                 return (answer.status, answer.body)
             }
             try await Task.sleep(for: Self.pollInterval)
@@ -84,11 +86,11 @@ package struct RemoteInquiries: Sendable {
     func respond() async {
         guard let wakes = node.changeHub.wakes() else { return }
         for await _ in wakes {
-            for (asker, inquiry) in (try? node.store.inquiries()) ?? [] {
+            for (asker, inquiry) in (try? Inquiries(store: node.store).pending()) ?? [] {
                 let (status, body) = await reply(to: inquiry.topic, inquiry.subject)
                 let answer = Inquiry.Answer(number: inquiry.number, status: status, body: body)
                 // A full disk cannot store the reply; the centre learns that from the report.
-                try? await node.store.answer(asker, answer)
+                try? await Inquiries(store: node.store).respond(to: asker, with: answer)
             }
             try? await Task.sleep(for: .milliseconds(250))
         }

@@ -19,13 +19,14 @@ struct StoredFacts: Sendable {
 
     /// Blocks on the disk.
     init(_ store: Store, after last: StoredFacts) throws {
-        certificates = try store.certificates()
-        forked = try store.forkedAuthors()
+        certificates = try store.certificates.latest()
+        forked = try store.logs.forkedAuthors()
         corruptRecords = try store.damageCount(in: nil)
         databaseBytes = try store.diskBytes()
         // Reading revocations verifies each of them, so it is done only when they have changed.
-        revokedCount = certificates.count { store.isRevoked($0) }
-        revocations = revokedCount == last.revokedCount ? last.revocations : try store.revocations()
+        revokedCount = certificates.count { store.revocations.isRevoked($0) }
+        revocations =
+            revokedCount == last.revokedCount ? last.revocations : try store.revocations.all()
     }
 
     func revocationReason(of certificate: Certificate) -> String? {

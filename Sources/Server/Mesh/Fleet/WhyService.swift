@@ -22,7 +22,7 @@ struct WhyService {
         if let address = survey.fleet.addresses.first(where: { $0.address == subject }) {
             return WhyView(subject, diagnosis.address(address), addresses: [AddressView(address)])
         }
-        if let policy = try node.store.policy(of: subject) {
+        if let policy = try node.store.policies.current(of: subject) {
             let scope = policy.scope(of: subject, site: node.store.appSite)
             guard case .site = scope.audience, node.certificate.ticket.isCentral else {
                 return try why(scope)
@@ -53,7 +53,7 @@ struct WhyService {
         let replicas = survey.fleet.servers.filter { $0.certificate.allows(.read, scope) }
         let cause = Diagnosis(Assessment(facts)).scope(
             scope, replicas: Set(replicas.map(\.facts.id)),
-            hasPolicy: try node.store.policy(of: scope.namespace) != nil)
+            hasPolicy: try node.store.policies.current(of: scope.namespace) != nil)
         return WhyView(scope.description, cause)
     }
 

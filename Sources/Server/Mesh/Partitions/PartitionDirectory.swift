@@ -126,11 +126,11 @@ package struct PartitionDirectory: Sendable {
 
     /// Whether a namespace has records per site, so that one partition holds only part of it.
     package func isPerSite(_ namespace: String) throws -> Bool {
-        try node.store.policy(of: namespace).map { $0.audience == .site } ?? true
+        try node.store.policies.current(of: namespace).map { $0.audience == .site } ?? true
     }
 
     /// Whether a name is that of a namespace with records per site, and not merely unknown.
     package func isKnownPerSite(_ name: String) throws -> Bool {
-        try node.store.policy(of: name)?.audience == .site
+        try node.store.policies.current(of: name)?.audience == .site
     }
 }

@@ -78,7 +78,7 @@ struct PartitionHeir: Sendable {
             let cards = member.certificates.compactMap { Hex.decode($0) }
                 .compactMap { try? Certificate(decoding: $0, root: store.identity.root) }
             guard let card = cards.first, card.node != node.certificate.node else { continue }
-            for card in cards { try store.keep(card) }
+            for card in cards { try store.certificates.add(card) }
             for key in member.keys.compactMap({ Hex.decode($0).flatMap { Bytes32($0) } }) {
                 try store.deposits.keep(key, of: card.node)
             }

@@ -72,7 +72,7 @@ package struct LiveQuery: Sendable {
             return false
         }
         guard case .token(let token) = access else { return true }
-        return try node.store.stands(token)
+        return try SiteTokens(store: node.store).isValid(token)
     }
 
     /// The current result; nil while its index is being rebuilt. Reads the database.

@@ -36,7 +36,7 @@ package struct Acknowledger: Sendable {
         }
         let level =
             try options.acknowledgement?.wire
-            ?? namespaces.map { try node.store.acknowledged(of: $0) }.max() ?? .local
+            ?? namespaces.map { try node.store.policies.defaultAckLevel(of: $0) }.max() ?? .local
         return Requirement(level: level, wait: wait)
     }
 
@@ -50,7 +50,7 @@ package struct Acknowledger: Sendable {
             guard access.knows(scope.namespace) else {
                 throw MeshError.denied("reading \(scope.namespace)", needs: "\(scope.namespace):r")
             }
-            guard let end = try node.store.end(of: LogName(scope: scope, author: dot.author)),
+            guard let end = try node.store.logs.end(of: LogName(scope: scope, author: dot.author)),
                 end.through >= dot.sequence
             else {
                 throw MeshError(
@@ -125,7 +125,7 @@ package struct Acknowledger: Sendable {
         }
         // Another server's write was on its disk before it came here. Only that server can ask
         // who else has it.
-        let ticket = (try? node.store.certificate(of: author))?.ticket
+        let ticket = (try? node.store.certificates.latest(of: author))?.ticket
         let isMet =
             switch required.level {
             case .local: true
@@ -137,7 +137,8 @@ package struct Acknowledger: Sendable {
 
     private func server(_ id: NodeID) -> Acknowledgement.Server {
         let own = node.certificate
-        let ticket = id == own.node ? own.ticket : (try? node.store.certificate(of: id))?.ticket
+        let ticket =
+            id == own.node ? own.ticket : (try? node.store.certificates.latest(of: id))?.ticket
         return Acknowledgement.Server(site: ticket?.site, name: ticket?.node ?? id.description)
     }
 

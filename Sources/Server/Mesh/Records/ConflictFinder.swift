@@ -29,7 +29,7 @@ package struct ConflictFinder: Sendable {
         let start = try after.map(Self.start)
         // Concurrent increments add up.
         let candidates = Set(
-            try store.policies().filter { $0.policy.merge != .counter }.map(\.namespace))
+            try store.policies.all().filter { $0.policy.merge != .counter }.map(\.namespace))
         let scopes = try store.scopes().filter { scope in
             guard candidates.contains(scope.namespace), access.mayRead(scope.namespace),
                 wanted.isEmpty || wanted.contains(scope.namespace), !store.fleet.isWithdrawn(scope)

@@ -63,7 +63,7 @@ struct Definitions: Sendable {
     }
 
     private func write(_ writes: [Write]) async throws {
-        guard store.mayAsk else {
+        guard Inquiries(store: store).maySend else {
             throw MeshError(
                 .forbidden,
                 "only a central server can change this \(kind); repeat the request there")

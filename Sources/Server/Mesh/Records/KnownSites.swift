@@ -22,7 +22,7 @@ package final class KnownSites: Sendable {
             !node.partitions.isDivided
                 || node.partitions.map.share(of: site).owner == node.store.site
         else { return nil }
-        let all = Set(try node.store.allCertificates().map(\.ticket.site))
+        let all = Set(try node.store.certificates.all().map(\.ticket.site))
             .union([node.certificate.ticket.site])
         names.withLock { $0 = all }
         if all.contains(site) { return nil }

@@ -62,7 +62,7 @@ package struct RecordReader: Sendable {
         if let state = try store.get(key, in: scope) {
             // These values combine several records, of which some may be missing.
             if state.versions.contains(where: { $0.merge == .counter || $0.merge == .fields }) {
-                try store.requireComplete(scope)
+                try store.repairs.requireComplete(scope)
             }
             let epoch = store.epoch
             return Versions(
@@ -101,7 +101,7 @@ package struct RecordReader: Sendable {
                 budget.spend(on: $0)
             }
         } else {
-            let first = try store.listToFollow(scope, prefix: prefix, limit: limit) {
+            let first = try store.bookmarks.listToFollow(scope, prefix: prefix, limit: limit) {
                 budget.spend(on: $0)
             }
             (states, cursor) = (first.states, FeedCursor(epoch: epoch, first.bookmark).text)

@@ -24,18 +24,18 @@ struct ScopeResolver {
     }
 
     func policy(of namespace: String) throws -> NamespacePolicy {
-        if let policy = try node.store.policy(of: namespace) { return policy }
+        if let policy = try node.store.policies.current(of: namespace) { return policy }
         guard node.store.accessScopes.hasAllPolicies else {
             throw MeshError.catchingUp("namespaces")
         }
         // The policy may have arrived between the lookup and that check.
-        if let policy = try node.store.policy(of: namespace) { return policy }
+        if let policy = try node.store.policies.current(of: namespace) { return policy }
         throw StoreError.unknownNamespace(namespace)
     }
 
     /// Whether a namespace belongs to a group that this node's site was removed from.
     func isWithdrawn(_ namespace: String) throws -> Bool {
-        guard let policy = try node.store.policy(of: namespace) else { return false }
+        guard let policy = try node.store.policies.current(of: namespace) else { return false }
         return node.store.fleet.isWithdrawn(policy.scope(of: namespace, site: node.store.site))
     }
 

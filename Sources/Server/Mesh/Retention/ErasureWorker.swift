@@ -55,7 +55,7 @@ struct ErasureWorker {
         try await Task.sleep(for: Self.noticePeriod)
         // If this fails, queries see the erased rows only until the scrub replaces the index.
         try? node.queryEngine.index.catchUp()
-        try store.forgetNotices(through: end)
+        try store.purges.forgetNotices(through: end)
         try await FileScrub(node: node).run(for: pending)
         // The mark is in the database itself, so a backup that has the bytes lacks the mark.
         for (scope, erasures) in pending {

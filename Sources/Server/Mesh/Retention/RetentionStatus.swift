@@ -18,7 +18,7 @@ struct RetentionStatus {
         case .clock:
             return "nothing expires until another linked server confirms this server's clock"
         case .outdated(let node):
-            let ticket = try store.certificate(of: node)?.ticket
+            let ticket = try store.certificates.latest(of: node)?.ticket
             let name = ticket.map { "\($0.site)/\($0.node)" } ?? node.description
             return "nothing is removed from \(scope) until \(name) is upgraded or revoked"
         case .overflow:

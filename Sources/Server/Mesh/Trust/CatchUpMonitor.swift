@@ -77,14 +77,14 @@ struct CatchUpMonitor: Sendable {
     private func isOnlyHolder(of scope: Scope) throws -> Bool {
         guard isCentral else { return false }
         let own = store.identity.certificate.node
-        let isShared = try store.certificates().contains {
-            $0.node != own && $0.allows(.read, scope) && !store.isRevoked($0)
+        let isShared = try store.certificates.latest().contains {
+            $0.node != own && $0.allows(.read, scope) && !store.revocations.isRevoked($0)
         }
         if isShared { return false }
         // A database without policies has not learnt of the other servers yet.
         if try scopes.hasPolicies() { return true }
         return try configuration.seeds.isEmpty && store.identity.seeds.isEmpty
-            && store.addresses().isEmpty
+            && store.peers.addresses().isEmpty
     }
 
     private func setMarker(_ isBehind: Bool) throws {

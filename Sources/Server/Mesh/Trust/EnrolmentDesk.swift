@@ -36,11 +36,11 @@ package struct EnrolmentDesk: Sendable {
         guard certificate.approval != nil else {
             throw MeshError(.approvalRefused, "the server's ticket does not require approval")
         }
-        guard !store.isRevoked(certificate) else {
+        guard !store.revocations.isRevoked(certificate) else {
             throw MeshError(
                 .approvalRefused, "the server or its ticket is revoked; issue a new ticket")
         }
-        let isNew = try !store.certificates(of: certificate.node).contains(certificate)
+        let isNew = try !store.certificates.all(of: certificate.node).contains(certificate)
         try node.approve(certificate)
         return isNew
     }
@@ -48,14 +48,17 @@ package struct EnrolmentDesk: Sendable {
     /// Every certificate that this node has seen, including those of retired keys.
     package func allCertificates() throws -> AllCertificatesView {
         AllCertificatesView(
-            certificates: try store.shownCertificates().map { Hex.encode($0.encoded) })
+            certificates: try store.certificates.allIncludingRetired().map {
+                Hex.encode($0.encoded)
+            })
     }
 
     /// All certificates of one server.
     package func certificates(of server: Certificate) throws -> CertificatesView {
         CertificatesView(
             node: server.ticket.node, id: server.node.description, site: server.ticket.site,
-            certificates: try store.certificates(of: server.node).map { Hex.encode($0.encoded) })
+            certificates: try store.certificates.all(of: server.node).map { Hex.encode($0.encoded) }
+        )
     }
 
     /// Lets a locked server fetch its escrowed key from this one, once, within 15 minutes.

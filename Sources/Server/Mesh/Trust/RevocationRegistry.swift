@@ -13,11 +13,11 @@ package struct RevocationRegistry: Sendable {
 
     package func all() throws -> RevocationsView {
         let tickets = Dictionary(
-            try store.certificates().map { ($0.node, $0.ticket) },
+            try store.certificates.latest().map { ($0.node, $0.ticket) },
             uniquingKeysWith: { first, _ in first })
         return RevocationsView(
             meshId: store.identity.root.meshID.description,
-            revocations: try store.revocations().map { revocation in
+            revocations: try store.revocations.all().map { revocation in
                 let (ticket, id) = (tickets[revocation.node], revocation.node.description)
                 // A revocation of unused tickets names no server.
                 let name = revocation.node == .zero ? "-" : String(id.prefix(8))
@@ -43,7 +43,7 @@ package struct RevocationRegistry: Sendable {
             revocation = try Revocation(decoding: encoded, root: store.identity.root)
         } catch { throw MeshError(.revocationRefused, "\(error)") }
         return try await withCheckedThrowingContinuation { continuation in
-            store.revoke(revocation) { continuation.resume(with: $0) }
+            store.revocations.add(revocation) { continuation.resume(with: $0) }
         }
     }
 
@@ -60,7 +60,7 @@ package struct RevocationRegistry: Sendable {
             isSelf: server.node == node.certificate.node, neighbours: neighbours.map(\.node),
             absent: neighbours.filter { $0.state == .away || $0.state == .suspect }.map(\.node),
             unheld: unreadableGrants(of: server),
-            logs: try store.logs(of: server.node, before: since).map {
+            logs: try store.revocations.planCutoffs(of: server.node, before: since).map {
                 .init(
                     scope: $0.cut.scope.description, life: $0.cut.life.description,
                     through: $0.cut.through, known: $0.frontier,

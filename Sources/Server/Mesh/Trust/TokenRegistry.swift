@@ -20,7 +20,7 @@ package struct TokenRegistry: Sendable {
         // These are read first, because the lookup may miss records that arrive during it.
         let isComplete = store.accessScopes.hasAllTokens
         let mayAccept = store.accessScopes.mayAcceptTokens(uptime: node.uptime)
-        let token = try store.token(of: secret)
+        let token = try SiteTokens(store: store).token(withSecret: secret)
         guard token == nil ? isComplete : mayAccept else {
             throw MeshError.catchingUp("tokens and revocations")
         }
@@ -34,9 +34,11 @@ package struct TokenRegistry: Sendable {
 
     package func all(of site: String?) throws -> [TokenView] {
         let names = Dictionary(
-            try store.certificates().map { ($0.node, "\($0.ticket.site)/\($0.ticket.node)") },
+            try store.certificates.latest().map {
+                ($0.node, "\($0.ticket.site)/\($0.ticket.node)")
+            },
             uniquingKeysWith: { first, _ in first })
-        return try store.tokens(of: try resolve(site)).all.map { token, author in
+        return try SiteTokens(store: store).all(of: try resolve(site)).all.map { token, author in
             TokenView(
                 name: token.name, allow: token.grants.map(\.text),
                 expiresMs: token.expires == 0 ? nil : token.expires,
@@ -56,7 +58,7 @@ package struct TokenRegistry: Sendable {
                 .badToken, "a token needs 1 to \(AppToken.grantsMax) valid grants, such as orders:w"
             )
         }
-        let secret = try await store.makeToken(
+        let secret = try await SiteTokens(store: store).create(
             wanted.name, grants, expires: wanted.expiresMs ?? 0, of: try resolve(site))
         return TokenView(
             name: wanted.name, allow: grants.map(\.text), expiresMs: wanted.expiresMs,
@@ -65,7 +67,7 @@ package struct TokenRegistry: Sendable {
 
     package func revoke(named name: String, of site: String?) async throws {
         let isComplete = store.accessScopes.hasAllTokens
-        guard try await store.revokeTokens(named: name, of: try resolve(site)) else {
+        guard try await SiteTokens(store: store).revoke(named: name, of: try resolve(site)) else {
             guard isComplete else { throw MeshError.catchingUp("tokens") }
             throw MeshError(.notFound, "no token is named '\(name)' (run: meshctl token list)")
         }

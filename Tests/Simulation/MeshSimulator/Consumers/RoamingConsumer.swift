@@ -59,7 +59,7 @@ struct RoamingConsumer {
                 }
             }
             if reached == position {
-                next = try store.bookmark(at: reached, of: "apps", since: damage, scopes)
+                next = try store.bookmarks.make(at: reached, of: "apps", since: damage, scopes)
             }
             position = reached
         }
@@ -72,7 +72,9 @@ struct RoamingConsumer {
         to node: SimulatedNode, store: Store, scopes: (Scope) -> Bool
     ) throws -> Bool {
         connection = (node.index, node.process, store.epoch)
-        let resumed = try bookmark.flatMap { try store.resume($0, of: bookmarkEpoch, scopes) }
+        let resumed = try bookmark.flatMap {
+            try store.bookmarks.resume($0, of: bookmarkEpoch, scopes)
+        }
         start = resumed ?? FollowerStart(at: store.lastPosition)
         position = start.position
         return resumed != nil

@@ -44,7 +44,7 @@ struct RetentionWorkers {
         for (scope, erasures) in pending { try eraser.removeRows(of: scope, erasures) {} }
         let end = store.lastPosition
         try notify()
-        try store.forgetNotices(through: end)
+        try store.purges.forgetNotices(through: end)
         for (scope, erasures) in pending { try eraser.confirm(erasures, of: scope) }
     }
 }

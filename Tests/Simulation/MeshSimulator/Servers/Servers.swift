@@ -111,14 +111,14 @@ final class Servers {
             seed: scheduler.draw(), now: now)
         runtime.storeFree = now
         monitor.recordStart(of: node, generation: store.author.life)
-        let revocations = (try? store.revocations()) ?? []
+        let revocations = (try? store.revocations.all()) ?? []
         observer(.started, node)
         schedule(after: .milliseconds(scheduler.draw(below: 1000)), on: node) {
             self.observer(.consumersReconnect, node)
         }
         post(.revoked(revocations), to: node)
         post(.known(KnownNode.all(in: store)), to: node)
-        post(.keepsLosers(of: (try? store.nodesWithLosers()) ?? []), to: node)
+        post(.keepsLosers(of: (try? store.logs.nodesWithLosers()) ?? []), to: node)
         tick(node, process: node.process)
     }
 
@@ -442,7 +442,7 @@ final class Servers {
     /// A failure of the disk is no error here, because the operator imports the revocation again.
     func importRevocation(_ revocation: Revocation, at node: SimulatedNode) {
         guard let store = node.store else { return }
-        guard case .success? = waitForStore({ store.revoke(revocation, done: $0) }) else {
+        guard case .success? = waitForStore({ store.revocations.add(revocation, done: $0) }) else {
             if node.disk.fault == .full || endIfDiskFailed(node) { return }
             return log.fail("\(node.name) does not take a revocation")
         }

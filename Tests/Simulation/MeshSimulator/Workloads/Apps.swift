@@ -92,7 +92,7 @@ final class Apps {
         _ node: SimulatedNode, _ store: Store, namespace: String,
         random: inout SeededGenerator
     ) throws -> Prepared? {
-        guard let policy = try store.policy(of: namespace) else { return nil }
+        guard let policy = try store.policies.current(of: namespace) else { return nil }
         let isCentral = node.identity.certificate.ticket.isCentral
         if policy.writers == .central, !isCentral { return nil }
         let scope = policy.scope(of: namespace, site: node.site)

@@ -26,7 +26,7 @@ struct CounterClients {
     /// Takes from the bounded counter or, one time in four, adds to it.
     func sell(at node: SimulatedNode) {
         do {
-            guard let policy = try node.store?.policy(of: Self.namespace),
+            guard let policy = try node.store?.policies.current(of: Self.namespace),
                 policy.writers != .central || node.site == "centre"
             else { return }
             let amount = Int64(scheduler.draw(in: 1...4) * (scheduler.draw(below: 4) == 0 ? 3 : -1))
@@ -51,7 +51,7 @@ struct CounterClients {
     /// Adds one to the busy counter. One request in six also reaches a neighbour, at once or late.
     func rush(at node: SimulatedNode) {
         do {
-            guard let policy = try node.store?.policy(of: Self.namespace) else { return }
+            guard let policy = try node.store?.policies.current(of: Self.namespace) else { return }
             let write = Write(.increment(1), try RecordKey(Self.busyKey))
             let request: WriteRequest = request(write, named: "rush", under: policy, at: node)
             history.rush.recordRequest(1, at: node.site)
@@ -111,7 +111,7 @@ struct CounterClients {
 
     /// A malformed value reads as `Int64.min`, which no ledger accepts.
     private func value(of key: String, at node: SimulatedNode) throws -> Int64? {
-        guard let store = node.store, let policy = try store.policy(of: Self.namespace),
+        guard let store = node.store, let policy = try store.policies.current(of: Self.namespace),
             let state = try store.get(
                 try RecordKey(key), in: policy.scope(of: Self.namespace, site: node.site))
         else { return nil }

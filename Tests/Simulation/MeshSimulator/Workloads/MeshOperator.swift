@@ -75,7 +75,10 @@ final class MeshOperator {
     func revoke(_ node: SimulatedNode, through witness: SimulatedNode, tries: Int = 30) {
         history.sales.exempt(node.site)
         let evidence = witness.readStore(reportingTo: log) { store in
-            (try store.logs(of: node.id, before: nil), try apps.everything(store))
+            (
+                try store.revocations.planCutoffs(of: node.id, before: nil),
+                try apps.everything(store)
+            )
         }
         guard let (logs, shown) = evidence else {
             guard tries > 1 else {

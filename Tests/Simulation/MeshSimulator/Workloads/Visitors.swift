@@ -35,7 +35,7 @@ struct Visitors {
                     policy: policy.id(for: "notes", in: mesh), key: visitor.nodeKey, mesh: mesh)
                 let message = CommitsMessage(
                     scope: Apps.notes, author: author, after: 0, through: 1, commits: [commit])
-                try store.keep(visitor.certificate)
+                try store.certificates.add(visitor.certificate)
                 store.ingest([ReceivedCommits(message)]) { _ in }
                 history.oracle.acknowledge(id)
             }

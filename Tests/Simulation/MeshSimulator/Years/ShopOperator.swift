@@ -147,7 +147,9 @@ struct ShopOperator {
         let days = min(retentionDays / 3, 10)
         let since = pick([nil, chain.morning - UInt64(days) * 86_400_000])
         if since != nil { clients.oracle.withdrawExpiries(since: clients.oracle.today - days) }
-        let cuts = try chain.store(of: witness).logs(of: victim.id, before: since).map(\.cut)
+        let cuts = try chain.store(of: witness).revocations.planCutoffs(
+            of: victim.id, before: since
+        ).map(\.cut)
             .filter { $0.through > 0 }
         for revocation in cluster.trust.revocations(
             of: victim.identity.certificate, cuts: cuts, most: 1000)
