@@ -9,6 +9,8 @@ internal import MeshTrust
 
 /// The addresses at which apps reach the servers of this site.
 struct SiteAddresses {
+    private static let serversMax: Int = 1000
+
     private let store: Store
 
     init(store: Store) { self.store = store }
@@ -22,7 +24,10 @@ struct SiteAddresses {
         try store.cached(from: statusScope) {
             var all: [NodeID: AppAddresses] = [:]
             let states = try store.list(
-                statusScope, prefix: AppAddresses.prefix, after: nil, limit: 1000)
+                statusScope, prefix: AppAddresses.prefix, after: nil, limit: Self.serversMax)
+            if states.count == Self.serversMax {
+                store.reportTruncation(of: "app addresses", at: Self.serversMax)
+            }
             for version in states.flatMap(\.versions) {
                 // A server may advertise only its own addresses.
                 let author = version.dot.author.node

@@ -42,6 +42,7 @@ package struct InterfaceAddress: Sendable {
         // An address with a label is listed as "eth0:1"; sysfs knows only "eth0".
         let name = device.name.prefix { $0 != ":" }
         let path = "/sys/class/net/\(name)/address"
+        // An unreadable address fails the initialiser below.
         let text = (try? String(contentsOfFile: path, encoding: .utf8)) ?? ""
         let hardware = text.split { !$0.isHexDigit }.compactMap { UInt8($0, radix: 16) }
         guard hardware.count == 6 else { return nil }

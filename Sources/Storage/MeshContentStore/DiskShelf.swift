@@ -62,15 +62,21 @@ package final class DiskShelf: ContentShelf {
     private var lastManifest: (id: Digest, bytes: [UInt8])?
     /// Bytes that stay free whatever is published.
     let reserve: UInt64
+    let folders: ShelfFolders
 
     /// Opens or makes the folder and finds the trees in it.
-    package init(root: String, reserve: UInt64 = 256 << 20) throws(StoreError) {
-        self.root = root
-        self.reserve = reserve
+    ///
+    /// - Parameter report: receives the failures that no method returns.
+    package init(
+        root: String, reserve: UInt64 = 256 << 20,
+        report: @escaping (String, any Error) -> Void = { _, _ in }
+    ) throws(StoreError) {
+        (self.root, self.reserve, folders) = (root, reserve, ShelfFolders(report: report))
         try Self.makeFolder(root)
         try Self.makeFolder("\(root)/.manifests")
-        for channel in names(root) where Name.isValid(channel) {
-            for name in names("\(root)/\(channel)/trees") where !name.hasSuffix(".part") {
+        for channel in folders.names(in: root) where Name.isValid(channel) {
+            for name in folders.names(in: "\(root)/\(channel)/trees") where !name.hasSuffix(".part")
+            {
                 guard let manifest = Hex.decode(name).flatMap({ Digest($0) }) else { continue }
                 load(manifest, channel)
             }
@@ -83,10 +89,6 @@ package final class DiskShelf: ContentShelf {
                 atPath: path, withIntermediateDirectories: true,
                 attributes: [.posixPermissions: 0o755])
         } catch { throw .unusable("cannot create \(path): \(error)") }
-    }
-
-    func names(_ path: String) -> [String] {
-        ((try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []).sorted()
     }
 
     func load(_ manifest: Digest, _ channel: String) {
@@ -234,6 +236,7 @@ package final class DiskShelf: ContentShelf {
 
     /// Makes an empty file of some size, where there is none or an unfinished one.
     static func makeFile(_ path: String, _ size: UInt64) -> Bool {
+        // Without the folder, `open` fails below.
         try? makeFolder(DataDirectory.folder(of: path))
         chmod(path, 0o644)
         let file = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o644)

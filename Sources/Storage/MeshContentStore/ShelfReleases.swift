@@ -192,11 +192,8 @@ extension DiskShelf {
     /// Where it can't be kept, the next start knows less, and tries or trusts once more.
     package func mark(_ channel: String, _ mark: RolloutMarker, number: ReleaseNumber?) {
         let path = "\(root)/\(channel)/\(mark.rawValue)"
-        guard let number else {
-            unlink(path)
-            return
-        }
-        try? DataDirectory.write(Array("\(number)\n".utf8), to: path, mode: 0o644)
+        guard let number else { return folders.remove(path) }
+        folders.write("\(number)\n", to: path)
     }
 
     /// What was noted.
@@ -222,8 +219,10 @@ extension DiskShelf {
 
     /// The stored releases of a channel that were ever active on this server, newest first.
     package func activated(_ channel: String) -> [(number: ReleaseNumber, manifest: Digest)] {
-        names("\(root)/\(channel)/releases").compactMap { ReleaseNumber($0) }.sorted(by: >)
-            .compactMap { number in tree(of: number, in: channel).map { (number, $0) } }
+        folders.names(in: "\(root)/\(channel)/releases").compactMap { ReleaseNumber($0) }.sorted(
+            by: >
+        )
+        .compactMap { number in tree(of: number, in: channel).map { (number, $0) } }
     }
 
     private func tree(of number: ReleaseNumber, in channel: String) -> Digest? {
@@ -242,7 +241,7 @@ extension DiskShelf {
         _ channel: String, keeping manifests: Set<Digest>, numbers: Set<ReleaseNumber>,
         sparesUnfinished: Bool = false
     ) {
-        for name in names("\(root)/\(channel)/releases") {
+        for name in folders.names(in: "\(root)/\(channel)/releases") {
             guard let number = ReleaseNumber(name), !numbers.contains(number) else { continue }
             unlink("\(root)/\(channel)/releases/\(name)")
         }
@@ -251,16 +250,16 @@ extension DiskShelf {
         {
             trees[manifest] = nil
             isLess = true
-            try? FileManager.default.removeItem(atPath: tree.path)
-            try? FileManager.default.removeItem(atPath: "\(root)/.manifests/\(manifest)")
+            folders.remove(tree.path)
+            folders.remove("\(root)/.manifests/\(manifest)")
         }
-        for name in names("\(root)/\(channel)/trees") {
+        for name in folders.names(in: "\(root)/\(channel)/trees") {
             if sparesUnfinished, name.hasSuffix(".part") { continue }
             let manifest = Hex.decode(name.prefix(64)).flatMap { Digest($0) }
             guard manifest.map({ trees[$0] == nil && !manifests.contains($0) }) ?? true else {
                 continue
             }
-            try? FileManager.default.removeItem(atPath: "\(root)/\(channel)/trees/\(name)")
+            folders.remove("\(root)/\(channel)/trees/\(name)")
         }
         guard isLess else { return }
         index = [:]
@@ -274,8 +273,8 @@ extension DiskShelf {
     package func dropUnfinished(_ manifest: Digest) {
         guard let tree = trees[manifest], !tree.isWhole else { return }
         trees[manifest] = nil
-        try? FileManager.default.removeItem(atPath: tree.path)
-        try? FileManager.default.removeItem(atPath: "\(root)/.manifests/\(manifest)")
+        folders.remove(tree.path)
+        folders.remove("\(root)/.manifests/\(manifest)")
     }
 
     /// Removes a channel's unfinished trees, including those of earlier processes.
@@ -283,7 +282,7 @@ extension DiskShelf {
     /// - Returns: their manifests.
     package func dropUnfinished(of channel: String, except kept: Set<Digest>) throws -> [Digest] {
         var dropped: [Digest] = []
-        for name in names("\(root)/\(channel)/trees") where name.hasSuffix(".part") {
+        for name in folders.names(in: "\(root)/\(channel)/trees") where name.hasSuffix(".part") {
             guard let manifest = Hex.decode(name.prefix(64)).flatMap({ Digest($0) }),
                 !kept.contains(manifest)
             else { continue }
@@ -355,7 +354,7 @@ extension DiskShelf {
     /// What is on disk for each channel that has a directory.
     package var storedChannels: [String: StoredChannel] {
         var channels: [String: StoredChannel] = [:]
-        for name in names(root) where Name.isValid(name) {
+        for name in folders.names(in: root) where Name.isValid(name) {
             var stored = StoredChannel()
             stored.active = active(name)
             stored.activeManifest = activeTree(name)

@@ -287,6 +287,13 @@ package struct DataDirectory: Sendable {
 
     /// Writes a file whole or not at all: to another name, synced, then renamed.
     package static func write(_ bytes: [UInt8], to path: String, mode: UInt32) throws {
+        try write(bytes, to: path, mode: mode, syncingFolderWith: fsync)
+    }
+
+    /// - Parameter sync: `fsync`, unless a test makes it fail.
+    static func write(
+        _ bytes: [UInt8], to path: String, mode: UInt32, syncingFolderWith sync: (CInt) -> CInt
+    ) throws {
         let temporary = path + ".new"
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW, mode)
         guard descriptor >= 0 else {
@@ -305,9 +312,14 @@ package struct DataDirectory: Sendable {
         // The name itself is durable once its folder is.
         let parent = DataDirectory.folder(of: path)
         let folder = open(parent, O_RDONLY | O_DIRECTORY)
-        guard folder >= 0 else { return }
-        defer { close(folder) }
-        fsync(folder)
+        // A drop folder may be written but not opened, so nobody can sync it.
+        if folder < 0, errno == EACCES { return }
+        defer { if folder >= 0 { close(folder) } }
+        // EINVAL comes from a file system that does not sync folders.
+        guard folder >= 0, sync(folder) == 0 || errno == EINVAL else {
+            throw DirectoryError.unusable(
+                "\(parent) cannot be synced: \(String(cString: strerror(errno)))")
+        }
     }
 
     /// Refuses a directory that others may read or write, and takes from them what they may do with
@@ -329,7 +341,10 @@ package struct DataDirectory: Sendable {
             throw DirectoryError.unusable(
                 "\(path) has mode \(mode): others may read or change it (run: chmod go-rw \(path))")
         }
-        let files = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+        let files: [String]
+        do { files = try FileManager.default.contentsOfDirectory(atPath: path) } catch {
+            throw DirectoryError.unusable("\(path) cannot be listed: \(error.localizedDescription)")
+        }
         for name in files {
             let descriptor = open(file(name), O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK)
             guard descriptor >= 0 else { continue }

@@ -9,6 +9,7 @@ extension DataDirectory {
     /// The number of the node's store there; nil if the node has never used one.
     package func remoteStore() throws -> Int? {
         guard FileManager.default.fileExists(atPath: remoteStoreFile) else { return nil }
+        // The guard below throws for an unreadable file too.
         let text = try? String(contentsOfFile: remoteStoreFile, encoding: .utf8)
         guard let number = Int(text?.trimmingCharacters(in: .whitespacesAndNewlines) ?? "") else {
             throw DirectoryError.unusable("\(remoteStoreFile) is unreadable or holds no number")

@@ -76,6 +76,7 @@ extension FieldIndex {
             Self.limitStatementCache(db)
             // One state of the tables for all parts of the answer.
             try db.cachedStatement(sql: "BEGIN").execute()
+            // It has only read, and an interrupted query has already ended the transaction.
             defer { try? db.cachedStatement(sql: "COMMIT").execute() }
             var end = DispatchTime.now().uptimeNanoseconds + Self.nanoseconds
             return try withUnsafeMutablePointer(to: &end) { end in

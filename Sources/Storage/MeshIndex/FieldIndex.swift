@@ -181,11 +181,8 @@ package final class FieldIndex: Sendable {
         } catch {
             // The next question begins anew.
             state.withLock { $0.indexes[namespace] = nil }
-            try? database.write { db in
-                try tables.drop(db)
-                try db.execute(
-                    sql: "DELETE FROM namespace WHERE number = ?", arguments: [tables.number])
-            }
+            store.report(Result<Void, _>.failure(StoreError(error)), of: "build a query index")
+            store.attempt("drop an unfinished query index") { try database.write(tables.delete) }
             tellProgress()
         }
     }
@@ -367,6 +364,7 @@ package final class FieldIndex: Sendable {
                 for name in state.indexes.keys { state.versions[name, default: 0] += 1 }
                 return state.database
             }
+            // The files are deleted next.
             try? database?.close()
             guard let path else { return }
             for end in ["", "-wal", "-shm"] { unlink(path + end) }

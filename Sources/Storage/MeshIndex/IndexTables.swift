@@ -120,6 +120,12 @@ struct IndexTables: Sendable {
         }
     }
 
+    /// Drops the tables and their entry in the catalogue.
+    func delete(_ db: Database) throws {
+        try drop(db)
+        try db.execute(sql: "DELETE FROM namespace WHERE number = ?", arguments: [number])
+    }
+
     func statistics(of namespace: String, _ db: Database) throws -> FieldStatistics {
         var statistics = FieldStatistics(of: namespace, definition)
         let fields = allFields

@@ -50,6 +50,7 @@ package struct PostgresSettings: Sendable {
     func connectionOptions() throws(PostgresFailure) -> [String: String] {
         guard let passwordFile else { return options }
         let file = FileHandle(forReadingAtPath: passwordFile)
+        // The guard below throws for an unreadable file too.
         let data = try? file?.read(upToCount: Self.passwordBytesMax + 1)
         let lines = data.flatMap { String(validating: $0, as: UTF8.self) }?
             .trimmingPrefix("\u{feff}").split(whereSeparator: \.isNewline)

@@ -31,6 +31,7 @@ package final class SQLiteNotes: NoteStore {
     init(readOnly path: String) throws {
         var configuration = Configuration()
         configuration.readonly = true
+        // The server must start and serve its records without the notes.
         let file: DatabaseQueue? = try? DatabaseQueue(path: path, configuration: configuration)
         queue = Mutex(try file ?? DatabaseQueue(configuration: configuration))
     }
@@ -48,6 +49,7 @@ package final class SQLiteNotes: NoteStore {
         -> DatabaseQueue
     {
         var rows: [[SQLValue]] = []
+        // The file is corrupt, so the scan is expected to end with an error.
         try? DatabaseQueue(path: path).inDatabase { db in
             try db.each("SELECT * FROM note") { row in
                 rows.append((0..<3).map(row.value))
@@ -184,6 +186,7 @@ package final class SQLiteNotes: NoteStore {
     /// Closes the file.
     package func close() {
         queue.withLock { queue in
+            // Each note was committed when it was stored.
             try? queue?.close()
             queue = nil
         }

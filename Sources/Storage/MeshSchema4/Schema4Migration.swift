@@ -61,6 +61,7 @@ package struct Schema4Migration {
     package func isNeeded() throws -> Bool {
         guard FileManager.default.fileExists(atPath: directory.database) else { return false }
         let file = try FileHandle(forReadingFrom: URL(fileURLWithPath: directory.database))
+        // The file was only read.
         defer { try? file.close() }
         let header = Array(try file.read(upToCount: 21) ?? Data())
         guard header.count == 21, header.starts(with: "SQLite format 3".utf8) else {

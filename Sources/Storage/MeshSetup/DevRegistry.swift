@@ -19,6 +19,7 @@ package struct DevRegistry: Sendable {
     /// The meshes with at least one running node.
     package var running: [DevDirectory] {
         let paths: [String] = entries.map(entry).map {
+            // An entry that is no link is the temporary directory itself.
             (try? FileManager.default.destinationOfSymbolicLink(atPath: $0)) ?? $0
         }
         return Set(paths).sorted().map(DevDirectory.init).filter {
@@ -56,6 +57,7 @@ package struct DevRegistry: Sendable {
 
     private func remove(_ process: pid_t) {
         if unlink(entry(process)) != 0 {
+            // An entry that stays is ignored, because no node runs in it.
             try? FileManager.default.removeItem(atPath: entry(process))
         }
     }
@@ -64,6 +66,7 @@ package struct DevRegistry: Sendable {
 
     private var entries: [pid_t] {
         guard isPrivate else { return [] }
+        // The registry is a convenience: without it, meshctl needs the address.
         let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
         return names.compactMap { pid_t($0) }
     }

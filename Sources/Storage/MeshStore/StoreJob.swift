@@ -11,7 +11,9 @@ enum StoreJob {
     case ingest([ReceivedCommits], @Sendable (Result<[IngestOutcome], StoreError>) -> Void)
     case transfer(RightsWish, @Sendable () -> Void)
     case damaged(Set<Damage>)
-    case judgeAnew(retired: Set<NodeID>, revocations: [Revocation])
+    case judgeAnew(
+        retired: Set<NodeID>, revocations: [Revocation],
+        @Sendable (Result<Void, StoreError>) -> Void)
     case trim
     case reconcileRetries
     case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
@@ -24,7 +26,7 @@ enum StoreJob {
         case .ingest(let messages, _): messages.map { .ingest($0) }
         case .transfer(let wish, _): [.transfer(wish)]
         case .damaged(let damage): [.damaged(damage)]
-        case .judgeAnew(let nodes, let list): [.judgeAnew(retired: nodes, revocations: list)]
+        case .judgeAnew(let nodes, let list, _): [.judgeAnew(retired: nodes, revocations: list)]
         case .trim: [.trim]
         case .reconcileRetries: []
         case .purge(let job, _): [.purge(job)]
@@ -51,10 +53,10 @@ enum StoreJob {
         case .transfer(_, let done):
             _ = answers.popFirst()
             done()
-        case .purge(_, let done):
+        case .purge(_, let done), .judgeAnew(_, _, let done):
             _ = answers.popFirst()
             done(.success(()))
-        case .damaged, .judgeAnew, .trim, .rewriteUnproven: _ = answers.popFirst()
+        case .damaged, .trim, .rewriteUnproven: _ = answers.popFirst()
         case .reconcileRetries: break
         }
     }
@@ -63,9 +65,9 @@ enum StoreJob {
         switch self {
         case .write(_, let done): done(.failure(error))
         case .ingest(_, let done): done(.failure(error))
-        case .purge(_, let done): done(.failure(error))
+        case .purge(_, let done), .judgeAnew(_, _, let done): done(.failure(error))
         case .transfer(_, let done): done()
-        case .damaged, .judgeAnew, .trim, .rewriteUnproven, .reconcileRetries: break
+        case .damaged, .trim, .rewriteUnproven, .reconcileRetries: break
         }
     }
 }

@@ -48,10 +48,25 @@ extension Store {
         attempt(operation) { try result.get() }
     }
 
+    /// Reports the failure of a write that is just as good if its key exists already.
+    func reportUnlessExists(_ result: Result<[Receipt], StoreError>, of operation: String) {
+        if case .failure(.exists) = result { return }
+        report(result, of: operation)
+    }
+
+    /// Reports that a list was cut off at its limit, for callers that must go on with a part.
+    ///
+    /// - Parameter items: names them in the plural.
+    package func reportTruncation(of items: String, at limit: Int) {
+        observers.operationFailed(
+            "read all \(items)", StoreError.limit("only the first \(limit) are read"))
+    }
+
     /// Another holder of the lease has committed. Anything may have changed.
     func hear(_ notice: CommitNews.Notice) {
         caches.invalidateAll()
-        let all: [Revocation] = (try? revocations.all()) ?? []
+        // The next notice reads them all again.
+        let all: [Revocation] = attempt("read the revocations", revocations.all) ?? []
         present.withLock { $0.epoch = notice.epoch }
         let new: [Revocation] = revoked.insert(all)
         if !new.isEmpty { observers.revoked(new) }

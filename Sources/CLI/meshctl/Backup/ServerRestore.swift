@@ -43,7 +43,7 @@ struct ServerRestore {
         }
         try requireRoom()
         let stagingPath = "\(path)/\(Self.stagingName)"
-        try? FileManager.default.removeItem(atPath: stagingPath)
+        FileManager.default.removeTemporary(stagingPath)
         let manifest = try await StagingArea.with(path: stagingPath) { staging in
             input.isDatabase ? try restoreDatabase(in: staging) : try restoreArchive(in: staging)
         }
@@ -87,7 +87,7 @@ struct ServerRestore {
         try SQLiteRestore.endWriterGeneration(staging.database)
         let lock = try directory.lock()
         defer { withExtendedLifetime(lock) {} }
-        SQLiteRestore.removeRemains(of: directory.database)
+        try SQLiteRestore.removeRemains(of: directory.database)
         try SQLiteRestore.markRestored(directory.database)
         try install(["mesh.sqlite"], from: staging)
         Console.line("restored the database of \(ticket.site)/\(ticket.node) to \(path)")

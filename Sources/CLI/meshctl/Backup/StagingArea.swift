@@ -28,7 +28,7 @@ struct StagingArea {
             signal(number, SIG_IGN) == nil ? (number, removing(path, on: number)) : nil
         }
         defer {
-            try? FileManager.default.removeItem(atPath: path)
+            FileManager.default.removeTemporary(path)
             for (number, source) in handlers {
                 signal(number, SIG_DFL)
                 source.cancel()
@@ -40,7 +40,7 @@ struct StagingArea {
     private static func removing(_ path: String, on number: CInt) -> any DispatchSourceSignal {
         let source = DispatchSource.makeSignalSource(signal: number)
         source.setEventHandler {
-            try? FileManager.default.removeItem(atPath: path)
+            FileManager.default.removeTemporary(path)
             _exit(128 + number)
         }
         source.activate()

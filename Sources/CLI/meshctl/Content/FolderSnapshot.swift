@@ -110,8 +110,8 @@ struct FolderSnapshot {
         defer { free(resolved) }
         let prefix = Array("\(String(cString: resolved))/".utf8)
         var target = [UInt8](repeating: 0, count: Int(PATH_MAX))
-        // Processes end and deny access at any time, which only hides them from this check.
         func names(_ path: String) -> [String] {
+            // Processes end and deny access at any time, which only hides them from this check.
             (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
         }
         for process in names("/proc") where Int(process) != nil {

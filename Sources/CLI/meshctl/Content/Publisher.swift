@@ -143,7 +143,7 @@ struct ContentFolder {
 extension KeyFolder {
     /// Every signing key in the folder whose file begins so.
     func signingKeys(_ prefix: String) throws -> [SigningKey] {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+        let names = try FileManager.default.names(in: path)
         return try names.filter { $0.hasPrefix(prefix) && $0.hasSuffix(".key") }.sorted().map {
             guard let seed = Bytes32(try readSecret($0)) else {
                 throw Failure("\(path)/\($0) is not a valid key file")
@@ -176,7 +176,7 @@ extension KeyFolder {
 
     /// The channels whose charters lie in the folder.
     func channels() throws -> [String] {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+        let names = try FileManager.default.names(in: path)
         return names.filter { $0.hasPrefix("charter-") }.map { String($0.dropFirst(8)) }.sorted()
     }
 

@@ -65,7 +65,7 @@ struct Init: ParsableCommand {
         else {
             throw Failure("\(directory.path) already belongs to a server; nothing was changed")
         }
-        guard keys.isEmpty else {
+        guard try keys.isEmpty else {
             throw Failure(
                 "\(keys.path) is not empty: give --keys a new directory, or add this host to that mesh with 'meshctl ticket create' and 'meshctl join'"
             )

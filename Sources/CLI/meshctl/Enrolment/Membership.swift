@@ -52,7 +52,7 @@ struct MeshCommand: ParsableCommand {
 
         func run() throws {
             let folder = KeyFolder(directory)
-            guard folder.isEmpty else {
+            guard try folder.isEmpty else {
                 throw Failure("\(directory) is not empty; give a new directory for the keys")
             }
             let isSealed = noPassphrase ? false : try Passphrase.choose()
@@ -186,7 +186,7 @@ struct KeyFolder {
 
     /// Whether the directory is missing or holds no file.
     var isEmpty: Bool {
-        (try? FileManager.default.contentsOfDirectory(atPath: path))?.isEmpty ?? true
+        get throws { try FileManager.default.names(in: path).isEmpty }
     }
 
     /// Generates and writes the keys of a new mesh.

@@ -37,7 +37,9 @@ struct Migrate: AsyncParsableCommand {
                 try Schema4Migration(directory: directory)
             }
             do { try await convert(migration) } catch {
-                try? await asOwner(of: directory) { try migration.cleanUp() }
+                do { try await asOwner(of: directory) { try migration.cleanUp() } } catch {
+                    Console.complain("cannot remove the unfinished copy: \(error)")
+                }
                 throw error
             }
             try await asOwner(of: directory) { try migration.cleanUp() }

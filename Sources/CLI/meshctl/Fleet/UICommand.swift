@@ -125,7 +125,7 @@ private struct BrowserLauncher {
         }
     }
 
-    func cleanUp() { try? FileManager.default.removeItem(at: folder) }
+    func cleanUp() { FileManager.default.removeTemporary(folder.path) }
 
     /// Starts `$BROWSER` or `xdg-open` without waiting for it.
     static func open(_ url: String) {
@@ -133,6 +133,10 @@ private struct BrowserLauncher {
             "${BROWSER:-xdg-open}" "$1" >/dev/null 2>&1 </dev/null ||
                 echo 'meshctl: cannot start a browser; open the link yourself' >&2
             """
-        _ = try? Process.run(URL(filePath: "/bin/sh"), arguments: ["-c", script, "sh", url])
+        do {
+            _ = try Process.run(URL(filePath: "/bin/sh"), arguments: ["-c", script, "sh", url])
+        } catch {
+            Console.complain("cannot start a browser; open the link yourself")
+        }
     }
 }

@@ -67,7 +67,7 @@ struct KeyCount {
         let path = FileManager.default.temporaryDirectory.appending(
             component: "meshctl-import-\(UUID().uuidString)")
         try Data().write(to: path, options: .withoutOverwriting)
-        defer { try? FileManager.default.removeItem(at: path) }
+        defer { FileManager.default.removeTemporary(path.path) }
         return try FileHandle(forUpdating: path)
     }
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Foundation
 import Glibc
 
 extension Failure {
@@ -89,4 +90,23 @@ func asOwner<T>(of directory: String, _ body: () async throws -> T) async throws
         throw Failure("cannot switch to user \(owner.st_uid), who owns \(directory)")
     }
     return try await body()
+}
+
+extension FileManager {
+    /// The names in a directory; none if it does not exist.
+    func names(in path: String) throws -> [String] {
+        if access(path, F_OK) != 0, errno == ENOENT { return [] }
+        do { return try contentsOfDirectory(atPath: path) } catch {
+            throw Failure("cannot list \(path): \(error.localizedDescription)")
+        }
+    }
+
+    /// Removes temporary files, and tells the user if they stay: they may hold secrets.
+    func removeTemporary(_ path: String) {
+        do { try removeItem(atPath: path) } catch {
+            if fileExists(atPath: path) {
+                Console.complain("cannot remove \(path); delete it yourself")
+            }
+        }
+    }
 }

@@ -102,7 +102,7 @@ extension KeyFolder {
     func key(
         _ role: String, among named: [Bytes32]
     ) throws -> (key: SigningKey, file: String) {
-        let files = names(of: role)
+        let files = try names(of: role)
         for file in files {
             guard let seed = Bytes32(try readSecret(file)) else {
                 throw Failure("\(path)/\(file) is not a valid key file; restore it from a backup")
@@ -118,8 +118,8 @@ extension KeyFolder {
     }
 
     /// The files of a role, that of the newest version first.
-    func names(of role: String) -> [String] {
-        let all = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+    func names(of role: String) throws -> [String] {
+        let all = try FileManager.default.names(in: path)
         func version(_ name: String) -> Int? {
             if name == "\(role).key" { return 1 }
             guard name.hasPrefix("\(role)-"), name.hasSuffix(".key") else { return nil }

@@ -64,7 +64,10 @@ struct TokenCommand: AsyncParsableCommand {
             }
             do { try SecretFile.write(secret, to: out) } catch {
                 // Nobody has it, and its name is to be free.
-                try? await client.revokeToken(name ?? file, site: site.site)
+                do { try await client.revokeToken(name ?? file, site: site.site) } catch {
+                    Console.complain(
+                        "cannot revoke the unused token '\(name ?? file)'; revoke it yourself")
+                }
                 throw error
             }
             // It may be made later, or be known at the token's site alone.

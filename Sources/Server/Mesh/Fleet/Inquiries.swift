@@ -8,8 +8,8 @@ internal import MeshTrust
 
 /// Diagnostic requests to servers of other sites and their responses, carried as records.
 struct Inquiries {
-    /// The most requests that `pending` reads.
-    private static let readMax: Int = 16
+    /// The most requests that `pending` reads. Answered ones count: each sender keeps its key.
+    private static let readMax: Int = 256
 
     private let store: Store
 
@@ -46,6 +46,9 @@ struct Inquiries {
         let (own, scope) = (store.identity.certificate.node, Self.scope(of: store.site))
         let states = try store.list(
             scope, prefix: Inquiry.prefix(to: own), after: nil, limit: Self.readMax)
+        if states.count == Self.readMax {
+            store.reportTruncation(of: "diagnostic requests", at: Self.readMax)
+        }
         return try states.flatMap(\.versions).compactMap { version in
             let asker = version.dot.author.node
             guard let inquiry = try? Inquiry(decoding: version.record.body),

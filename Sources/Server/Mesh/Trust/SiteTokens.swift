@@ -60,6 +60,9 @@ struct SiteTokens {
                 guard page.count == 256, let last = page.last?.key else { break }
                 after = last
             }
+            if entries.count >= Self.recordsMax {
+                store.reportTruncation(of: "API tokens", at: Self.recordsMax)
+            }
             return try AppTokens(entries) { token in
                 let key = KeyName(scope: scope, key: try RecordKey(token.revocationKey))
                 return try !snapshot.versions(of: key).isEmpty

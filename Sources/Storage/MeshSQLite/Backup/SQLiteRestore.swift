@@ -56,10 +56,10 @@ package enum SQLiteRestore {
     }
 
     /// Removes what an earlier database of the same name has left, except its notes.
-    package static func removeRemains(of path: String) {
+    package static func removeRemains(of path: String) throws {
         let files = DatabaseFiles(database: path, disk: LocalDisk())
-        files.discardDraft()
-        files.forgetLog()
+        try files.discardDraft()
+        try files.forgetLog()
     }
 
     private static func open<T>(_ path: String, _ body: (Database) throws -> T) throws -> T {

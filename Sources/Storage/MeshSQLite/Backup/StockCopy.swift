@@ -30,7 +30,7 @@ enum StockCopy {
                 || header.bigEndian(at: cookieOffset) < ownCookieMin,
             (try? check(files.database)) != nil
         else { return }
-        files.forgetLog()
+        try files.forgetLog()
         try SQLiteRestore.markRestored(files.database)
         try writeChecksums(files.database)
     }

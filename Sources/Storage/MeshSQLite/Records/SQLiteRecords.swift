@@ -262,8 +262,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
 
     func checkpoint(timeoutMilliseconds: Int32 = 0) throws {
         try writer.withLock { _ in
-            corruptionGuard.load()?.unmarkLog()
             defer { corruptionGuard.load()?.markLog() }
+            try corruptionGuard.load()?.unmarkLog()
             try guarded {
                 try pool.writeWithoutTransaction {
                     try $0.checkpoint(.truncate, timeoutMilliseconds: timeoutMilliseconds)
@@ -316,9 +316,13 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     package func close() {
         // Whatever runs has ended then.
         queue?.sync {}
+        // The guard records a failure, and `detach` acts on it.
         try? corruptionGuard.load()?.checkPaths()
+        // Every commit is durable in the log, which the next start replays.
         try? checkpoint()
-        corruptionGuard.load()?.unmarkLog()
+        // A marker that stays without its log makes the next start rebuild, which loses nothing.
+        try? corruptionGuard.load()?.unmarkLog()
+        // Closing fails only while a statement is open, and writes nothing that is not in the log.
         try? pool.close()
         corruptionGuard.load()?.detach()
         // The log and its index are gone, and the next start needs their room.

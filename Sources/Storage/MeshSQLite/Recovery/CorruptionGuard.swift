@@ -17,7 +17,8 @@ final class CorruptionGuard: Sendable {
         watch = try PageLayer.watch(files.database)
         watch.reset()
         updatePolicy()
-        unmarkLog()
+        // A read-only disk keeps its marker. A checkpoint tries again before it empties the log.
+        try? unmarkLog()
     }
 
     var corruption: Corruption? {
@@ -49,10 +50,10 @@ final class CorruptionGuard: Sendable {
     }
 
     /// Call before SQLite may empty or remove the log, and `markLog` afterwards.
-    func unmarkLog() {
-        isLogMarked.withLock {
-            files.disk.remove(files.logMarker)
+    func unmarkLog() throws {
+        try isLogMarked.withLock {
             $0 = false
+            try files.disk.remove(files.logMarker)
         }
     }
 

@@ -19,7 +19,7 @@ package protocol DatabaseDisk: Sendable {
     func touch(_ path: String) -> Bool
 
     /// Removes a file durably, if it exists.
-    func remove(_ path: String)
+    func remove(_ path: String) throws
 
     /// Renames a file durably, if it exists.
     func move(_ source: String, to target: String) throws
@@ -37,10 +37,15 @@ package protocol DatabaseDisk: Sendable {
 extension DatabaseDisk {
     func exists(_ path: String) -> Bool { size(of: path) != nil }
 
-    /// The content of a small file; nil if it is absent or unreadable.
+    /// The content of a small file; nil if it is absent. An unreadable file counts as empty, which
+    /// its readers treat as corrupt.
     func contents(of path: String) -> Data? {
-        guard let file = try? open(path) else { return nil }
-        return (try? file.read(file.size, at: 0)).map { Data($0) }
+        do {
+            guard let file = try open(path) else { return nil }
+            return Data(try file.read(file.size, at: 0))
+        } catch {
+            return exists(path) ? Data() : nil
+        }
     }
 }
 
@@ -62,8 +67,11 @@ struct LocalDisk: DatabaseDisk {
         return descriptor >= 0 && close(descriptor) == 0
     }
 
-    func remove(_ path: String) {
-        if unlink(path) == 0 { try? syncFolder(of: path) }
+    func remove(_ path: String) throws {
+        // On a read-only disk, `unlink` reports EROFS even for an absent file.
+        guard exists(path) else { return }
+        guard unlink(path) == 0 || errno == ENOENT else { throw StoreError.system("remove", path) }
+        try syncFolder(of: path)
     }
 
     func move(_ source: String, to target: String) throws {

@@ -43,15 +43,17 @@ struct DatabaseFiles {
         try disk.write(Array(JSONEncoder().encode(corruption)), to: request)
     }
 
-    func discardDraft() {
-        for suffix in ["", "-wal", "-shm", "-journal", "-ballast"] { disk.remove(draft + suffix) }
+    func discardDraft() throws {
+        for suffix in ["", "-wal", "-shm", "-journal", "-ballast"] {
+            try disk.remove(draft + suffix)
+        }
     }
 
     /// Declares the draft complete. From here on, any start installs it.
     func commitDraft() throws {
         if disk.exists(quarantine) || disk.exists(quarantine + "-wal") {
             for suffix in ["", "-wal"] {
-                disk.remove(quarantine + ".1" + suffix)
+                try disk.remove(quarantine + ".1" + suffix)
                 try disk.move(quarantine + suffix, to: quarantine + ".1" + suffix)
             }
         }
@@ -61,22 +63,22 @@ struct DatabaseFiles {
     /// Sets the corrupt files aside and installs a committed draft, if there is one. Idempotent.
     func installCommittedDraft() throws {
         guard disk.exists(complete) else { return }
-        forgetLog()
+        try forgetLog()
         for suffix in ["-wal", ""] { try disk.move(database + suffix, to: quarantine + suffix) }
         try disk.move(complete, to: database)
     }
 
     /// Removes the files that describe the log and the health of a database that is being replaced.
-    func forgetLog() {
+    func forgetLog() throws {
         for path in [database + "-shm", database + "-journal", logMarker, request] {
-            disk.remove(path)
+            try disk.remove(path)
         }
     }
 
     /// Removes the corrupt copies that rebuilds have set aside.
     func removeQuarantine() throws(StoreError) {
         for path in ["", "-wal", ".1", ".1-wal"].map({ quarantine + $0 }) {
-            disk.remove(path)
+            do { try disk.remove(path) } catch { throw StoreError(error) }
             if disk.exists(path) { throw .unusable("cannot remove \(path)") }
         }
     }

@@ -50,7 +50,8 @@ package struct RecoveringStore: NodeStorage {
     ) throws -> RecoveringStore {
         let files = DatabaseFiles(database: path, disk: host.disk)
         if !host.isReadOnly {
-            files.discardDraft()
+            // A draft that stays only takes space, which must not prevent the start.
+            try? files.discardDraft()
             try files.installCommittedDraft()
         }
         try SchemaProbe.check(path, on: host.disk)
@@ -80,7 +81,8 @@ package struct RecoveringStore: NodeStorage {
                 )
             }
             notify(.rebuildStarted(corruption))
-            defer { files.discardDraft() }
+            // The next start discards a draft that stays.
+            defer { try? files.discardDraft() }
             let (report, repairs) = try DatabaseRebuild(
                 target: files.draft, identity: identity, seal: seal, host: host,
                 now: host.wallMilliseconds()

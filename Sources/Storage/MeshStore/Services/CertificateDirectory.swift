@@ -55,13 +55,15 @@ package struct CertificateDirectory: Sendable {
             if try stored(of: certificate.node).contains(certificate) { return }
             throw refusal
         }
-        // Only a hint for the next start, by which it links with the same node as now.
-        try? store.peers.recordTicketUse(certificate)
+        // This is only a hint, by which the next start links with the same user of the ticket.
+        store.attempt("record the use of a ticket") { try store.peers.recordTicketUse(certificate) }
         if try stored(of: certificate.node).contains(certificate) { return }
         try store.records.keep(certificate)
-        // See `repairCopies`, which makes up for one that can't be kept now.
+        // `repairCopies` adds a copy that cannot be stored now.
         let bytes = certificate.encoded
-        try? store.notes.keep(.certificate, Blake2b.hash(bytes).array, value: bytes)
+        store.attempt("store the copy of a certificate") {
+            try store.notes.keep(.certificate, Blake2b.hash(bytes).array, value: bytes)
+        }
         if certificate.node == store.identity.certificate.node { try reloadOwn() }
     }
 
@@ -80,7 +82,11 @@ package struct CertificateDirectory: Sendable {
     /// Stores the deferred certificates, until one fails.
     package func addDeferred() {
         for certificate in cache.deferred.withLock({ $0 }) {
-            guard (try? add(certificate)) != nil else { return }
+            do { try add(certificate) } catch {
+                // A transient error is why it was deferred, and the next call tries again.
+                if StoreError(error).isTransient { return }
+                return store.observers.operationFailed("store a deferred certificate", error)
+            }
             cache.deferred.withLock { $0.removeAll { $0 == certificate } }
         }
     }
@@ -123,7 +129,10 @@ package struct CertificateDirectory: Sendable {
         func named(_ list: [[UInt8]]) -> [Digest: [UInt8]] {
             Dictionary(list.map { (Blake2b.hash($0), $0) }, uniquingKeysWith: { one, _ in one })
         }
-        guard let all = try? self.all(), let kept = try? store.notes.all(.certificate) else {
+        guard let all = store.attempt("read the certificates", { try self.all() }),
+            let kept = store.attempt(
+                "read the copies of certificates", { try store.notes.all(.certificate) })
+        else {
             return
         }
         let (held, copies) = (named(all.map(\.encoded)), named(kept.map(\.value)))
@@ -131,11 +140,13 @@ package struct CertificateDirectory: Sendable {
             guard let one = try? Certificate(decoding: bytes, root: store.identity.root) else {
                 continue
             }
-            try? store.records.keep(one)
+            store.attempt("restore a certificate") { try store.records.keep(one) }
         }
         let missing = held.filter { copies[$0.key] == nil }
         if !missing.isEmpty {
-            try? store.notes.keep(.certificate, missing.map { ($0.key.array, $0.value) })
+            store.attempt("store the copies of certificates") {
+                try store.notes.keep(.certificate, missing.map { ($0.key.array, $0.value) })
+            }
         }
     }
 }

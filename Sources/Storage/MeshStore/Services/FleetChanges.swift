@@ -56,15 +56,21 @@ package struct FleetChanges: Sendable {
     /// - Returns: whether there are new changes.
     func refresh(after touched: TouchedKeys) -> Bool {
         if !touched.scopes.contains(FleetChange.scope) {
-            guard touched.areUnknown,
-                (try? store.records.read { try $0.liveCount(in: FleetChange.scope) })
-                    != store.fleetCache.recordCount.withLock({ $0 })
-            else { return false }
+            guard touched.areUnknown else { return false }
+            let count: Int? = store.attempt("count the fleet changes") {
+                try store.records.read { try $0.liveCount(in: FleetChange.scope) }
+            }
+            if count == store.fleetCache.recordCount.withLock({ $0 }) { return false }
         }
         let known = state.changes
-        guard let stored = try? load() else { return false }
+        guard let stored = store.attempt("read the fleet changes", load) else { return false }
         for (id, change) in known where !stored.contains(id) {
-            if let request = try? request(for: change) { store.write(request) { _ in } }
+            let operation: String = "republish a fleet change"
+            store.attempt(operation) {
+                store.write(try request(for: change)) {
+                    store.reportUnlessExists($0, of: operation)
+                }
+            }
         }
         return state.changes.count > known.count
     }

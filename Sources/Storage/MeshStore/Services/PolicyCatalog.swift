@@ -97,7 +97,7 @@ package struct PolicyCatalog: Sendable {
     /// Every namespace known here with its policies, by name.
     package func all() throws -> [KnownPolicy] {
         let prefix = Array("namespaces/".utf8)
-        return try store.list(NamespacePolicy.scope, prefix: prefix, after: nil, limit: 10_000)
+        return try store.list(NamespacePolicy.scope, prefix: prefix, after: nil, limit: .max)
             .flatMap { state in
                 try NamespacePolicy.namespace(of: state.key).map { try all(of: $0) } ?? []
             }

@@ -63,7 +63,11 @@ package struct Revocations: Sendable {
         _ lists: ArraySlice<WriteRequest>, then done: @escaping @Sendable () -> Void
     ) {
         guard let next = lists.first else { return done() }
-        store.write(next) { _ in self.write(lists.dropFirst(), then: done) }
+        store.write(next) { result in
+            // The revocation itself is stored, so its caller sees no failure.
+            store.reportUnlessExists(result, of: "store the inventory of a revocation")
+            self.write(lists.dropFirst(), then: done)
+        }
     }
 
     /// Rewrites each known revocation that has lost its record, so that it still replicates.
@@ -103,7 +107,7 @@ package struct Revocations: Sendable {
                 (scope, $0.record)
             }
         }
-        store.submit(.judgeAnew(retired: retired, revocations: revocations))
+        apply(revocations, retiring: retired)
         store.settle()
         try republishMissing()
         for (scope, record) in documents {
@@ -117,7 +121,15 @@ package struct Revocations: Sendable {
 
     /// Applies the revocations among the replicated records again, after a rebuild.
     package func reapply() throws {
-        store.submit(.judgeAnew(retired: [], revocations: try replicatedRevocations()))
+        apply(try replicatedRevocations(), retiring: [])
+    }
+
+    /// A failure is only reported, because a server must start on a full or read-only disk.
+    private func apply(_ revocations: [Revocation], retiring retired: Set<NodeID>) {
+        store.submit(
+            .judgeAnew(retired: retired, revocations: revocations) {
+                store.report($0, of: "apply revocations and retired keys")
+            })
     }
 
     /// The valid revocations among the replicated records.

@@ -22,7 +22,8 @@ package struct Scrubber: Sendable {
 
     /// Where the last process stopped to scrub.
     package var savedCursor: ScrubCursor {
-        guard let bytes = (try? store.notes.all(.scrub))?.first?.value else { return .beginning }
+        let notes = store.attempt("read the scrub cursor") { try store.notes.all(.scrub) }
+        guard let bytes = notes?.first?.value else { return .beginning }
         var reader = WireReader(bytes)
         let numbers = (0..<3).compactMap { _ in try? reader.u64() }
         return numbers.count == 3 ? ScrubCursor(numbers: numbers) : .beginning
@@ -32,7 +33,9 @@ package struct Scrubber: Sendable {
     package func save(_ cursor: ScrubCursor) {
         var writer = WireWriter()
         for number in cursor.numbers { writer.u64(number) }
-        try? store.notes.keep(.scrub, [], value: writer.bytes)
+        store.attempt("save the scrub cursor") {
+            try store.notes.keep(.scrub, [], value: writer.bytes)
+        }
     }
 
     /// Walks the next commits: what the store derives from them, the header's signature, the rows,

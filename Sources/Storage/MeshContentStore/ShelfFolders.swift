@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import MeshIdentity
+
+/// The shelf's file operations that have no caller to return an error to. Failures are reported,
+/// and an absent file is no failure.
+struct ShelfFolders {
+    private let report: (_ operation: String, any Error) -> Void
+
+    init(report: @escaping (_ operation: String, any Error) -> Void) { self.report = report }
+
+    /// The sorted entries of a folder; none if it cannot be read.
+    func names(in path: String) -> [String] {
+        var names: [String] = []
+        attempt("list a content folder", at: path) {
+            names = try FileManager.default.contentsOfDirectory(atPath: path)
+        }
+        return names.sorted()
+    }
+
+    /// Removes a file, or a folder with its contents.
+    func remove(_ path: String) {
+        attempt("remove unused content", at: path) {
+            try FileManager.default.removeItem(atPath: path)
+        }
+    }
+
+    /// Replaces a small file atomically.
+    func write(_ text: String, to path: String) {
+        do { try DataDirectory.write(Array(text.utf8), to: path, mode: 0o644) } catch {
+            report("save a rollout marker", error)
+        }
+    }
+
+    private func attempt(_ operation: String, at path: String, _ work: () throws -> Void) {
+        do { try work() } catch {
+            let isAbsent: Bool = access(path, F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR)
+            if !isAbsent { report(operation, error) }
+        }
+    }
+}
