@@ -97,13 +97,13 @@ struct APIHandler: RequestHandler {
         {
             return .respond(Response(status: .noContent, headers: [.allow: refused.allow]))
         }
-        try access.demand(match.route.need)
+        try access.demand(match.route.permission)
         return accept(match, as: access)
     }
 
     private func verdictForMonitor(_ request: Request) throws -> Admission.Verdict {
-        guard RouteTable.ofMonitors.contains(request.path) else {
-            let paths = RouteTable.ofMonitors.sorted().joined(separator: ", ")
+        guard RouteTable.monitoringPaths.contains(request.path) else {
+            let paths = RouteTable.monitoringPaths.sorted().joined(separator: ", ")
             throw Problem.notFound("this port serves only \(paths)")
         }
         try countConnection(of: request)
@@ -113,14 +113,14 @@ struct APIHandler: RequestHandler {
     private func accept(_ match: RouteTable.Match, as access: Access) -> Admission.Verdict {
         .accept(
             Acceptance(
-                limit: match.route.body, memory: Claim(on: limits.bodies, for: access.owner),
-                isUrgent: match.route.need == .anybody
+                limit: match.route.body.limit, memory: Claim(on: limits.bodies, for: access.owner),
+                isUrgent: match.route.permission == .anybody
             ) { [node, resources] request in
                 let call = Call(request: request, names: match.names, access: access)
                 let answer =
                     try PartitionRouter(resources: resources).answer(call, to: match.route)
-                    ?? node.withoutBlocking { try match.route.act(resources, call) }
-                    ?? .blocking { try match.route.act(resources, call) }
+                    ?? node.withoutBlocking { try match.route.handler.run(resources, call) }
+                    ?? .blocking { try match.route.handler.run(resources, call) }
                 let audited = Audit(call, to: match.route, on: node)?.observing(answer) ?? answer
                 return try DiskGate(node: node).guarding(audited, to: match.route)
             })

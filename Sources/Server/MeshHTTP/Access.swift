@@ -6,9 +6,9 @@ internal import MeshReplication
 
 extension Access {
     /// Checks the permission that a route requires. Membership and health need the grant `_mesh`.
-    func demand(_ need: Route.Need) throws {
-        switch need {
-        case .anybody, .access: break
+    func demand(_ permission: Route.Permission) throws {
+        switch permission {
+        case .anybody, .authenticated: break
         case .reads(let namespace):
             guard mayRead(namespace) else {
                 throw Problem.forbidden(
@@ -25,7 +25,7 @@ extension Access {
                     "this route needs the admin socket, or a token that allows _operator:\(needed == .write ? "w" : "r")"
                 )
             }
-        case .operators:
+        case .adminSocket:
             guard isAdmin else {
                 throw Problem.forbidden("this route is served only on the admin socket")
             }

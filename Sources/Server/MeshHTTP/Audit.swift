@@ -9,11 +9,6 @@ internal import NIOHTTP1
 struct Audit: Sendable {
     /// The console sends this header, so that its changes are logged under an app's token too.
     private static let header = FieldName("Mesh-Audit")
-    /// These change no data, although their method is not `GET`.
-    private static let exempt: Set = [
-        "/v1/query/{namespace}", "/v1/sql", "/v1/ask/{server*}", "/v1/session", "/v1/changes",
-        "/v1/changes/backlog",
-    ]
 
     private let activity: ActivityService
     private let call: Call
@@ -22,7 +17,7 @@ struct Audit: Sendable {
     init?(_ call: Call, to route: Route, on node: MeshNode) {
         guard route.method != .GET, !call.access.isAdmin,
             call.access.operatorRight != nil || call.request.headers.has(Self.header),
-            !Self.exempt.contains(route.template)
+            !route.traits.contains(.unaudited)
         else { return nil }
         (activity, self.call) = (node.activity, call)
     }

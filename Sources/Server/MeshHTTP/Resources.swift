@@ -4,9 +4,21 @@ internal import Mesh
 internal import MeshHTTPServer
 internal import MeshTrust
 
-/// The resources of the API, one property each. An entry of `RouteTable` receives this value and
-/// calls its resource: `{ try $0.tokens.list($1) }`.
+/// The resources of the API, one property each. A route's handler receives this value and calls
+/// its resource: `{ try $0.tokens.list($1) }`.
 struct Resources: Sendable {
+    /// The routes of each resource, in the order of matching.
+    static let routes: [[Route]] = [
+        QueryResource.routes, SQLResource.routes, SchemaResource.routes, IndexResource.routes,
+        RecordResource.routes, WriteResource.routes, AcknowledgementResource.routes,
+        ChangeResource.routes, FeedPageResource.routes, NamespaceResource.routes, OpenAPI.routes,
+        MetricsResource.routes, FleetResource.routes, BackupResource.routes, ServerResource.routes,
+        TokenResource.routes, EnrolmentResource.routes, ErasureResource.routes,
+        FleetChangeResource.routes, RootResource.routes, RevocationResource.routes,
+        ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
+        ActivityResource.routes,
+    ]
+
     let node: MeshNode
     let configuration: APIConfiguration
     let reports = ResponseCache()
@@ -52,5 +64,6 @@ struct Resources: Sendable {
     }
     var releases: ReleaseResource { ReleaseResource(content: node.content) }
     var caller: CallerResource { CallerResource(node: node, configuration: configuration) }
+    var activity: ActivityResource { ActivityResource(activity: node.activity) }
     var servers: ServerResource { ServerResource(node: node) }
 }

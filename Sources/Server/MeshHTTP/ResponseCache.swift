@@ -12,8 +12,11 @@ internal import Synchronization
 /// as its cost justifies, so a small site is always current and a large fleet costs the same for
 /// any number of clients. Use it only for responses that do not depend on the caller.
 final class ResponseCache: Sendable {
-    static let parameter = "max_age"
     static let secondsMax = 60
+    static let maxAge: Parameter = .query(
+        "max_age",
+        "Accept a response that was built up to this many seconds ago; see the header `Age`.",
+        schema: .integer(in: 0...secondsMax))
 
     /// Building reports takes at most this fraction of the time, if `max_age` allows.
     private static let dutyCycle = 200
@@ -47,7 +50,7 @@ final class ResponseCache: Sendable {
         to call: Call, of node: MeshNode,
         build: @escaping @Sendable (FleetService) async throws -> Response
     ) async throws -> Response {
-        guard let text = call.request.parameter(Self.parameter) else {
+        guard let text = call.request.parameter(Self.maxAge.name) else {
             return try await build(node.fleet)
         }
         guard let seconds = Int(text), (0...Self.secondsMax).contains(seconds) else {
@@ -85,16 +88,20 @@ final class ResponseCache: Sendable {
 extension Route {
     /// A report that is the same for every caller, and takes `max_age`.
     static func polled(
-        _ template: String, query parameters: [String] = [], for need: Need,
+        _ path: PathTemplate, summary: String, permission: Permission, placement: Placement,
+        parameters: [Parameter] = [], responses: [ResponseDescription],
         build: @escaping @Sendable (Resources, Call) async throws -> Response
     ) -> Route {
-        let query: [String] = parameters + [ResponseCache.parameter]
-        return .later(.GET, template, query: query, for: need, disk: .diagnostics) { api, call in
-            try await api.reports.response(to: call, of: api.node) { fleet in
-                var api = api
-                api.sharedFleet = fleet
-                return try await build(api, call)
-            }
-        }
+        Route(
+            .GET, path, summary: summary, permission: permission, placement: placement,
+            disk: .diagnostics, parameters: parameters + [ResponseCache.maxAge],
+            responses: responses,
+            handler: .task { api, call in
+                try await api.reports.response(to: call, of: api.node) { fleet in
+                    var api: Resources = api
+                    api.sharedFleet = fleet
+                    return try await build(api, call)
+                }
+            })
     }
 }

@@ -2,6 +2,7 @@
 
 internal import Mesh
 internal import MeshHTTPServer
+internal import NIOHTTP1
 
 /// Metrics in the Prometheus text format, version 0.0.4.
 struct MetricsResource: Sendable {
@@ -36,4 +37,15 @@ struct MetricsResource: Sendable {
         }
         return escaped
     }
+}
+
+extension MetricsResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/metrics",
+            summary: "Get metrics in the Prometheus text format.",
+            permission: .readsMesh, placement: .local, disk: .diagnostics, traits: [.monitoring],
+            responses: [.status(200, "The metrics.", content: ["text/plain": .anyText])],
+            handler: .task { api, _ in try await api.metrics.scrape() })
+    ]
 }

@@ -58,7 +58,7 @@ struct Forwarding: Sendable {
 
     /// This server's own response. Call it on the reader threads.
     func local(_ call: Call) async throws -> Response {
-        try await RouteTable.match(call.request).route.act(resources, call).response()
+        try await RouteTable.match(call.request).route.handler.run(resources, call).response()
     }
 
     /// Answers the request of another partition, which has authenticated the client.
@@ -119,10 +119,10 @@ struct Forwarding: Sendable {
             default: .token(try AppToken(decoding: Hex.decode(head.access) ?? []))
             }
         let match = try RouteTable.match(request)
-        guard Placement.of(match.route) != nil else {
-            throw Problem.forbidden("\(match.route.template) is not served to other partitions")
+        guard !match.route.placement.isLocal else {
+            throw Problem.forbidden("\(match.route.path) is not served to other partitions")
         }
-        try access.demand(match.route.need)
+        try access.demand(match.route.permission)
         var call = Call(request: request, names: match.names, access: access)
         call.share = head.share.flatMap { SiteRange($0) }
         return call

@@ -11,10 +11,6 @@ internal import NIOHTTP1
 struct PartitionRouter: Sendable {
     /// Names the partition that is to answer a request for no single site.
     private static let selector = FieldName("Mesh-Partition")
-    /// Their JSON has a member `site`, which takes precedence over the parameter.
-    private static let siteInBody: Set = [
-        "/v1/batch", "/v1/query/{namespace}", "/v1/erasure-previews",
-    ]
 
     let resources: Resources
     private var partitions: PartitionService { resources.node.partitions }
@@ -24,10 +20,10 @@ struct PartitionRouter: Sendable {
     func answer(_ call: Call, to route: Route) -> Answer? {
         let ticket = resources.node.certificate.ticket
         guard ticket.isCentral, ticket.partition != nil || partitions.isDivided,
-            let placement = Placement.of(route)
+            !route.placement.isLocal
         else { return nil }
         // A consumer's cursor has parts even after all partitions were merged into this one.
-        if case .feed(let make) = placement {
+        if case .feed(let make) = route.placement {
             return .later { try await make(try FleetFeed(call, forwarding: forwarding)) }
         }
         guard partitions.isDivided else { return nil }
@@ -36,23 +32,24 @@ struct PartitionRouter: Sendable {
             return .later { try await response(to: call, fromPartition: name) }
         }
         if let site, Name.isValid(site) { return forward(call, toOwnerOf: site) }
-        switch placement {
+        switch route.placement {
         case .site: return site == "*" ? .later { try await partial(call, route) } : nil
         case .siteOrPartial: return .later { try await partial(call, route) }
         case .scope: return forward(call, toOwnerOf: Self.site(inScope: call.name))
-        case .server: return .later { try await toServer(call, route) }
+        case .server, .inquiry, .diagnosis:
+            return .later { try await toServer(call, route.placement) }
         case .revocation: return .later { try await revoke(call) }
         case .erasure:
             return forward(call, toOwnerOf: resources.node.erasures.site(of: call.request.body))
         case .gathered(let merge) where site == nil:
             return .later { try await merge(Gathering(call: call, forwarding: forwarding)) }
-        case .gathered, .feed: return nil
+        case .local, .gathered, .feed: return nil
         }
     }
 
     private static func site(of call: Call, _ route: Route) -> String? {
-        let parameter = route.parameters.contains("site") ? call.site : nil
-        guard siteInBody.contains(route.template) else { return parameter }
+        let parameter = route.queryNames.contains(Parameter.site.name) ? call.site : nil
+        guard route.traits.contains(.siteInBody) else { return parameter }
         return (try? site(inJSON: call.request.body)) ?? parameter
     }
 
@@ -105,7 +102,9 @@ struct PartitionRouter: Sendable {
         }
     }
 
-    private func toServer(_ call: Call, _ route: Route) async throws -> Response {
+    private func toServer(_ call: Call, _ placement: Placement) async throws -> Response {
+        let isDiagnosis: Bool = if case .diagnosis = placement { true } else { false }
+        let isInquiry: Bool = if case .inquiry = placement { true } else { false }
         let subject = try Call.subject(call.last)
         let site: String?
         if subject.contains("@") {
@@ -114,20 +113,18 @@ struct PartitionRouter: Sendable {
             site = String(subject[..<slash])
         } else {
             do { site = try await partitions.directory.locate(subject)?.site } catch let problem
-                as Problem where problem.status == 503 && route.template == "/v1/why/{subject*}"
+                as Problem where problem.status == 503 && isDiagnosis
             {
                 // A namespace or an address can be diagnosed without the other partitions.
                 guard let response = try? await diagnose(subject, call) else { throw problem }
                 return response
             }
-            if site == nil, route.template == "/v1/why/{subject*}" {
+            if site == nil, isDiagnosis {
                 return try await diagnose(subject, call)
             }
         }
-        // Every partition knows the central servers, so one can be revoked while it is down. An
-        // inquiry is a record of its site, though.
         let isCentral = partitions.map.partitions.contains { $0.site == site }
-        let staysHere = isCentral && route.template != "/v1/ask/{server*}"
+        let staysHere = isCentral && !isInquiry
         return try await response(to: call, fromOwnerOf: staysHere ? nil : site)
     }
 
@@ -155,7 +152,7 @@ struct PartitionRouter: Sendable {
     /// This partition's response, marked as such unless all its namespaces are shared.
     private func partial(_ call: Call, _ route: Route) async throws -> Response {
         var response = try await forwarding.local(call)
-        let namespaces = route.template.hasSuffix("{namespace}") ? [call.name] : call.namespaces
+        let namespaces = route.path.variables.last == .namespace ? [call.name] : call.namespaces
         guard try namespaces.isEmpty || namespaces.contains(where: partitions.directory.isPerSite)
         else { return response }
         let range = resources.node.certificate.ticket.servedRange ?? .all

@@ -69,6 +69,53 @@ struct AcknowledgementResource: Sendable {
     }
 }
 
+extension AcknowledgementResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/acknowledgements/\(.scope)/\(logPosition)",
+            summary: "Check the acknowledgement level of an earlier write to this server.",
+            permission: .authenticated, placement: .scope,
+            parameters: [
+                .ack, .wait,
+                .query(
+                    "also", "Further sequence numbers of the request, from its response.",
+                    schema: .string(matching: "\(Syntax.scope):\(Syntax.logPosition)")),
+            ],
+            responses: [
+                .json(
+                    200, "The requested level is reached.", schema: RecordSchemas.acknowledgement),
+                .json(
+                    202, "The requested level is not known to be reached.",
+                    schema: RecordSchemas.acknowledgement),
+            ],
+            handler: .task { try await $0.acknowledgements.get($1) })
+    ]
+
+    private static let logPosition = PathVariable(
+        name: "place", description: "The sequence number of a write, from its response.",
+        schema: .string(matching: Syntax.logPosition))
+}
+
+extension Parameter {
+    static let ack: Parameter = .query(
+        "ack",
+        """
+        The acknowledgement level: on this server's disk, on K servers of its site, or also on a \
+        central server. The write takes effect even if the level is not reached.
+        """,
+        schema: .string(matching: "(local|central|site:([1-9]|1[0-6]))", default: "local"))
+    static let wait: Parameter = .query(
+        "wait",
+        """
+        How long to wait for the acknowledgement level. After that the response is 202 and lists \
+        the servers that have the write.
+        """,
+        schema: [
+            "type": "string", "default": "500ms",
+            "pattern": "^([0-9]{1,4}|[12][0-9]{4}|30000)ms$|^([12]?[0-9]|30)s$",
+        ])
+}
+
 extension MeshWriteOptions {
     /// Reads the parameters `site`, `ack` and `wait`, and the headers `Idempotency-Key` and
     /// `Mesh-Origin`.

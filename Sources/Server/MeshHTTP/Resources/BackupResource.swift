@@ -23,3 +23,17 @@ struct BackupResource: Sendable {
             })
     }
 }
+
+extension BackupResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/backup",
+            summary: "Download a backup of this server, including its keys.",
+            permission: .adminSocket, placement: .local,
+            parameters: [
+                .query("content", "Whether to include published content.", schema: .trueOrFalse)
+            ],
+            responses: [.status(200, "A tar archive.", content: ["application/x-tar": .bytes])],
+            handler: .task { try await $0.backups.get($1) })
+    ]
+}

@@ -5,6 +5,7 @@ internal import MeshAPI
 internal import MeshHTTPServer
 internal import MeshReplication
 internal import MeshTrust
+internal import NIOHTTP1
 
 /// `/v1/whoami`.
 struct CallerResource: Sendable {
@@ -30,4 +31,15 @@ struct CallerResource: Sendable {
         }
         return try .json(view)
     }
+}
+
+extension CallerResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/whoami",
+            summary: "Get the caller's identity and grants.",
+            permission: .authenticated, placement: .local,
+            responses: [.ok(ConsoleSchemas.caller)],
+            handler: .inline { .now(try $0.caller.get($1)) })
+    ]
 }

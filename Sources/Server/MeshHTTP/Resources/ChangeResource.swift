@@ -67,6 +67,39 @@ struct ChangeResource: Sendable {
     }
 }
 
+extension ChangeResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/changes",
+            summary: "Stream past and future changes.",
+            permission: .authenticated, placement: .siteOrPartial,
+            parameters: [
+                .namespaces, .site, .prefix,
+                .query(
+                    "since",
+                    "Resume after this cursor, which comes from a change, a checkpoint or a list. `now` skips existing changes.",
+                    schema: .string(matching: "(now|\(Syntax.cursor))")),
+                .query(
+                    "follow", "Whether to keep the stream open for new changes.",
+                    schema: .trueOrFalse),
+                .query("values", "Whether to include values.", schema: .trueOrFalse),
+                .header(
+                    "Last-Event-ID", "The same as `since`. Browsers send it when they reconnect.",
+                    schema: .string(matching: "(|\(Syntax.cursor))")),
+            ],
+            responses: [
+                .status(
+                    200, "Changes, with periodic checkpoints to resume from.",
+                    content: [
+                        "text/event-stream": .anything,
+                        "application/x-ndjson": .lines(
+                            of: RecordSchemas.record, "One `Record` or checkpoint per line."),
+                    ])
+            ],
+            handler: .task { try $0.changes.get($1) })
+    ]
+}
+
 extension Allowance {
     /// Counts one open feed or live query against a client's share.
     func claimFeed(for access: Access) throws -> Claim {

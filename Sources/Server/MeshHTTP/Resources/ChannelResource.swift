@@ -5,6 +5,7 @@ internal import MeshAPI
 internal import MeshContent
 internal import MeshCore
 internal import MeshHTTPServer
+internal import MeshReplication
 internal import MeshTrust
 internal import NIOHTTP1
 
@@ -68,6 +69,29 @@ struct ChannelResource {
         }
         return view
     }
+}
+
+extension ChannelResource {
+    static let routes: [Route] = [
+        .polled(
+            "/v1/content",
+            summary: "List content channels.",
+            permission: .readsContent, placement: .gathered { try await $0.content() },
+            responses: [.ok()],
+            build: { api, _ in try await api.channels.list() }),
+        Route(
+            .POST, "/v1/content/rollback/\(.channel)",
+            summary: "Roll back to the previous release.",
+            permission: .operatorGrant(.write), placement: .local,
+            responses: [.json(201, "The release is published.")],
+            handler: .task { try await $0.channels.rollBack($1) }),
+        Route(
+            .POST, "/v1/content/verify/\(.channel)",
+            summary: "Verify every chunk of a channel.",
+            permission: .operatorGrant(.write), placement: .local,
+            responses: [.ok()],
+            handler: .task { try await $0.channels.verify($1) }),
+    ]
 }
 
 extension Problem {

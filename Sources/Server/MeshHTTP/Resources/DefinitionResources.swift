@@ -29,6 +29,32 @@ struct SchemaResource: Sendable {
     }
 }
 
+extension SchemaResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/schemas/\(.namespace)",
+            summary: "Get the JSON Schema of a namespace.",
+            permission: .authenticated, placement: .local,
+            responses: [
+                .status(200, "JSON Schema.", content: ["application/schema+json": .anyObject])
+            ],
+            handler: .task { try $0.schemas.get($1) }),
+        Route(
+            .PUT, "/v1/schemas/\(.namespace)",
+            summary: "Set the JSON Schema of a namespace.",
+            permission: .adminSocket, placement: .local,
+            body: .json(.anyObject),
+            responses: [.done],
+            handler: .task { try await $0.schemas.put($1) }),
+        Route(
+            .DELETE, "/v1/schemas/\(.namespace)",
+            summary: "Remove the JSON Schema of a namespace.",
+            permission: .adminSocket, placement: .local,
+            responses: [.done],
+            handler: .task { try await $0.schemas.delete($1) }),
+    ]
+}
+
 /// `/v1/indexes`.
 struct IndexResource: Sendable {
     let indexes: Indexes
@@ -50,4 +76,34 @@ struct IndexResource: Sendable {
         try await indexes.remove(of: call.name)
         return Response(status: .noContent)
     }
+}
+
+extension IndexResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/indexes",
+            summary: "List index definitions.",
+            permission: .authenticated, placement: .local,
+            responses: [.ok()],
+            handler: .task { try $0.indexes.list($1) }),
+        Route(
+            .GET, "/v1/indexes/\(.namespace)",
+            summary: "Get an index, with warnings about stored values.",
+            permission: .authenticated, placement: .local,
+            responses: [.ok()],
+            handler: .task { try $0.indexes.get($1) }),
+        Route(
+            .PUT, "/v1/indexes/\(.namespace)",
+            summary: "Create or replace the index of a namespace.",
+            permission: .adminSocket, placement: .local,
+            body: .json(QuerySchemas.index),
+            responses: [.json(200, "The index is defined.")],
+            handler: .task { try await $0.indexes.put($1) }),
+        Route(
+            .DELETE, "/v1/indexes/\(.namespace)",
+            summary: "Remove the index of a namespace.",
+            permission: .adminSocket, placement: .local,
+            responses: [.done],
+            handler: .task { try await $0.indexes.delete($1) }),
+    ]
 }

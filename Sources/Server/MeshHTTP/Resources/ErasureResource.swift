@@ -3,6 +3,7 @@
 internal import Mesh
 internal import MeshAPI
 internal import MeshHTTPServer
+internal import MeshReplication
 internal import NIOHTTP1
 
 /// Erasures and their previews. Keys travel only in bodies, which nothing logs.
@@ -25,4 +26,46 @@ struct ErasureResource: Sendable {
     func get(_ call: Call) async throws -> Response {
         try .json(try await service.status(of: call.name))
     }
+}
+
+extension ErasureResource {
+    static let routes: [Route] = [
+        Route(
+            .POST, "/v1/erasure-previews",
+            summary: "Find what an erasure would remove.",
+            permission: .adminSocket,
+            placement: .gathered { try await ErasureGathering(gathering: $0).preview() },
+            disk: .reads, traits: [.siteInBody],
+            body: .json(ErasureSchemas.selection, limit: .batch),
+            responses: [.json(200, "The matches.", schema: ErasureSchemas.preview)],
+            handler: .task { try await $0.erasures.preview($1) }),
+        Route(
+            .POST, "/v1/erasures",
+            summary: "Submit a signed erasure.",
+            permission: .adminSocket, placement: .erasure,
+            body: .binary(),
+            responses: [
+                .json(200, "The erasure was already known.", schema: ErasureSchemas.erasure),
+                .json(201, "The erasure was accepted.", schema: ErasureSchemas.erasure),
+            ],
+            handler: .task { try await $0.erasures.post($1) }),
+        Route(
+            .GET, "/v1/erasures",
+            summary: "List erasures.",
+            permission: .operatorGrant(.read),
+            placement: .gathered { try await ErasureGathering(gathering: $0).list() },
+            responses: [.json(200, "The erasures.", schema: ErasureSchemas.erasures)],
+            handler: .task { api, _ in try await api.erasures.list() }),
+        Route(
+            .GET, "/v1/erasures/\(erasureID)",
+            summary: "Show which servers have carried out an erasure.",
+            permission: .operatorGrant(.read),
+            placement: .gathered { try await ErasureGathering(gathering: $0).status() },
+            responses: [.json(200, "The erasure.", schema: ErasureSchemas.erasure)],
+            handler: .task { try await $0.erasures.get($1) }),
+    ]
+
+    private static let erasureID = PathVariable(
+        name: "erasure", description: "The erasure's ID.", schema: .string(matching: "[0-9a-f]{32}")
+    )
 }

@@ -36,6 +36,34 @@ struct FeedPageResource: Sendable {
     }
 }
 
+extension FeedPageResource {
+    static let routes: [Route] = [
+        Route(
+            .POST, "/v1/changes",
+            summary: "Stream changes in pages, with progress that any server can resume from.",
+            permission: .authenticated, placement: .feed { try $0.pages() }, disk: .reads,
+            traits: [.unaudited],
+            body: .json(FeedSchemas.request, limit: .progress),
+            responses: [
+                .status(
+                    200, "The pages.",
+                    content: [
+                        "application/x-ndjson": .lines(
+                            of: FeedSchemas.page, "One `FeedPage` per line.")
+                    ])
+            ],
+            handler: .task { try $0.feedPages.post($1) }),
+        Route(
+            .POST, "/v1/changes/backlog",
+            summary: "Measure what a consumer has not read yet.",
+            permission: .authenticated, placement: .feed { try await $0.backlog() }, disk: .reads,
+            traits: [.unaudited],
+            body: .json(FeedSchemas.request, limit: .progress),
+            responses: [.json(200, "The backlog.", schema: FeedSchemas.backlog)],
+            handler: .task { try $0.feedPages.backlog($1) }),
+    ]
+}
+
 /// Sends one client its pages.
 private struct PageSender {
     /// Just under the interval at which an idle feed is woken.

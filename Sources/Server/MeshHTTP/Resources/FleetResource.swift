@@ -3,6 +3,7 @@
 internal import Mesh
 internal import MeshAPI
 internal import MeshHTTPServer
+internal import MeshReplication
 internal import MeshTrust
 internal import NIOCore
 internal import NIOHTTP1
@@ -63,4 +64,93 @@ struct FleetResource: Sendable {
         }
         return try .json(LeaveView(heir: heir))
     }
+}
+
+extension FleetResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/digest",
+            summary: "Get the digest of every scope.",
+            permission: .authenticated, placement: .local,
+            responses: [.ok(FleetSchemas.digests)],
+            handler: .inline { api, call in .read { try api.fleet.digests(call) } }),
+        Route(
+            .GET, "/v1/digest/\(.scope)",
+            summary: "Get the digest of one scope.",
+            permission: .authenticated, placement: .scope,
+            responses: [.ok(FleetSchemas.digests)],
+            handler: .inline { api, call in .read { try api.fleet.digests(call) } }),
+        .polled(
+            "/v1/peers",
+            summary: "List the servers of the mesh.",
+            permission: .readsMesh, placement: .gathered { try await $0.peers() },
+            parameters: [.site],
+            responses: [.ok(FleetSchemas.peers)],
+            build: { try await $0.fleet.peers($1) }),
+        Route(
+            .POST, "/v1/ask/\(rest: .server)",
+            summary: "Get the diagnostics of another server.",
+            permission: .operatorGrant(.read), placement: .inquiry, disk: .diagnostics,
+            traits: [.unaudited],
+            parameters: [
+                .query(
+                    "question", "The kind of report to request.",
+                    schema: [
+                        "type": "string", "default": "status",
+                        "enum": .strings(Inquiry.Topic.allCases.map(\.name)),
+                    ]),
+                .query(
+                    "subject", "The subject of `why`.", schema: ["type": "string", "maxLength": 60]),
+            ],
+            responses: [.ok(FleetSchemas.inquiryResult)],
+            handler: .task { try await $0.fleet.ask($1) }),
+        .polled(
+            "/v1/sites",
+            summary: "List the sites, the least healthy first.",
+            permission: .readsMesh, placement: .gathered { try await $0.sites() },
+            responses: [.ok(FleetSchemas.sites)],
+            build: { api, _ in try await api.fleet.sites() }),
+        .polled(
+            "/v1/partitions",
+            summary: "List the centre's partitions.",
+            permission: .readsMesh, placement: .local,
+            responses: [.ok(PartitionSchemas.partitions)],
+            build: { api, _ in try .json(try await api.node.partitions.directory.list()) }),
+        .polled(
+            "/v1/status",
+            summary: "Get the state and health of this server.",
+            permission: .readsMesh, placement: .local,
+            responses: [.ok(FleetSchemas.status)],
+            build: { api, _ in try await api.fleet.status() }),
+        Route(
+            .GET, "/v1/discovery",
+            summary: "Get the state of peer discovery.",
+            permission: .operatorGrant(.read), placement: .local, disk: .diagnostics,
+            responses: [.ok(FleetSchemas.discovery)],
+            handler: .task { api, _ in try await api.fleet.discovery() }),
+        Route(
+            .GET, "/v1/why/\(rest: subject)",
+            summary: "Explain why a server, scope or address is not in sync.",
+            permission: .operatorGrant(.read), placement: .diagnosis, disk: .diagnostics,
+            responses: [.ok(FleetSchemas.why)],
+            handler: .task { try await $0.fleet.why($1) }),
+        Route(
+            .POST, "/v1/leave",
+            summary: "Leave the mesh once another server has all of this server's data.",
+            permission: .adminSocket, placement: .local,
+            parameters: [
+                .query(
+                    "force", "Whether to leave even if data could be lost.", schema: .trueOrFalse)
+            ],
+            responses: [.json(200, "The server has left.", schema: FleetSchemas.left)],
+            handler: .task { try await $0.fleet.leave($1) }),
+        Route(
+            .POST, "/v1/sync",
+            summary: "Start an anti-entropy round with every peer now.",
+            permission: .operatorGrant(.write), placement: .local,
+            responses: [.status(202, "The rounds have started.")],
+            handler: .inline { api, _ in .now(api.fleet.sync()) }),
+    ]
+
+    private static let subject = PathVariable(name: "subject")
 }

@@ -31,3 +31,30 @@ struct NamespaceResource: Sendable {
             })
     }
 }
+
+extension NamespaceResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/namespaces",
+            summary: "List namespaces.",
+            permission: .authenticated, placement: .local, disk: .diagnostics,
+            responses: [.ok(FleetSchemas.namespaces)],
+            handler: .inline { api, call in .read { try api.namespaces.list(call) } }),
+        Route(
+            .PUT, "/v1/namespaces/\(.namespace)",
+            summary: "Submit the signed policy of a namespace.",
+            permission: .writesMesh, placement: .local,
+            body: .binary(),
+            responses: [.documentKnown, .documentAccepted()],
+            handler: .task { try await $0.namespaces.define($1) }),
+        Route(
+            .GET, "/v1/export/\(.namespace)",
+            summary: "Export a namespace with its signatures and proofs.",
+            permission: .adminSocket, placement: .siteOrPartial,
+            responses: [
+                .status(
+                    200, "One JSON object per line.", content: ["application/x-ndjson": .anyText])
+            ],
+            handler: .inline { api, call in .read { try api.namespaces.export(call) } }),
+    ]
+}

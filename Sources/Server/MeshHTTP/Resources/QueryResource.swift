@@ -120,3 +120,46 @@ struct QueryResource: Sendable {
         return buffer
     }
 }
+
+extension QueryResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/records/\(.namespace)",
+            summary: "List records in key order, or find them with filters such as price=lt.4000.",
+            permission: .authenticated, placement: .site, traits: [.takesFilters],
+            parameters: [
+                .site, .prefix,
+                .query(
+                    "after", "Start after this key.", schema: ["type": "string", "minLength": 1]),
+                .limit,
+                .query("order", "Fields to sort by, such as `price.desc,name`.", schema: .anyText),
+                .query("select", "Fields to return, comma-separated.", schema: .anyText),
+                .query("text", "Words to find with full-text search.", schema: .anyText),
+                .query("facets", "Fields to count distinct values of.", schema: .anyText),
+                .query("total", "Whether to count all matches.", schema: .trueOrFalse),
+                .query(
+                    "page", "The `page` of the previous response.",
+                    schema: .string(matching: "p[0-9]{1,5}")),
+            ],
+            responses: [
+                .status(
+                    200, "One page of records, or all of them as NDJSON.",
+                    content: [
+                        "application/json": ["anyOf": [RecordSchemas.records, QuerySchemas.found]],
+                        "application/x-ndjson": .lines(
+                            of: RecordSchemas.record, "One `Record` per line."),
+                    ])
+            ],
+            handler: .inline { api, call in
+                try api.queries.find(call) { try api.records.list(call) }
+            }),
+        Route(
+            .POST, "/v1/query/\(.namespace)",
+            summary: "Find records with a selector.",
+            permission: .authenticated, placement: .site, disk: .reads,
+            traits: [.siteInBody, .unaudited],
+            body: .json(QuerySchemas.query),
+            responses: [.json(200, "The records.", schema: QuerySchemas.found), .notModified],
+            handler: .task { try $0.queries.post($1) }),
+    ]
+}

@@ -120,6 +120,47 @@ struct RecordResource: Sendable {
     }
 }
 
+extension RecordResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/records/\(.namespace)/\(rest: .key)",
+            summary: "Get the value of a key.",
+            permission: .authenticated, placement: .site,
+            parameters: [
+                .site,
+                .query(
+                    "siblings", "Whether to include all concurrent versions.",
+                    schema: ["type": "string", "enum": ["shown", "all"]]),
+                .query(
+                    "after", "With `siblings=all`, the `next` of the previous response.",
+                    schema: .string(matching: "[0-9a-f]{1,64}\\.[0-9]{1,5}")),
+                .header(
+                    "If-None-Match", "Entity tags. If one matches, the response is 304.",
+                    schema: .string(matching: Syntax.entityTags)),
+            ],
+            responses: [
+                .status(
+                    200, "The value, with the media type that it was written with.",
+                    content: ["application/octet-stream": .bytes, "*/*": .anything]),
+                .notModified,
+            ],
+            handler: .inline { try $0.records.get($1) }),
+        Route(
+            .GET, "/v1/conflicts",
+            summary: "List keys with conflicting concurrent writes.",
+            permission: .authenticated, placement: .siteOrPartial,
+            parameters: [
+                .namespaces, .site,
+                .query(
+                    "after", "The `next` of the previous response.",
+                    schema: .string(matching: "\(Syntax.scope):([a-z0-9]{1,64})?")),
+                .limit,
+            ],
+            responses: [.ok(RecordSchemas.conflicts)],
+            handler: .task { try $0.records.conflicts($1) }),
+    ]
+}
+
 extension RecordView {
     init(_ record: MeshRecord) {
         self.init(

@@ -5,6 +5,7 @@ internal import MeshAPI
 internal import MeshContent
 internal import MeshCore
 internal import MeshHTTPServer
+internal import MeshReplication
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -121,4 +122,81 @@ struct ReleaseResource {
             status: .ok, headers: [.contentType: "application/octet-stream"],
             body: .bytes(ByteBuffer(bytes: bytes)))
     }
+}
+
+extension ReleaseResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/content/manifests/\(manifestHash)",
+            summary: "Get a manifest.",
+            permission: .readsContent, placement: .local,
+            responses: [.binary],
+            handler: .task { try await $0.releases.manifest($1) }),
+        Route(
+            .GET, "/v1/content/latest/\(.channel)",
+            summary: "Get the latest release of a channel.",
+            permission: .readsContent, placement: .local,
+            responses: [.binary],
+            handler: .task { try await $0.releases.latest($1) }),
+        Route(
+            .GET, "/v1/content/releases/\(.channel)/\(releaseNumber)",
+            summary: "Get a release.",
+            permission: .readsContent, placement: .local,
+            responses: [.binary],
+            handler: .task { try await $0.releases.release($1) }),
+        Route(
+            .GET, "/v1/content/chunks/\(manifestHash)",
+            summary: "Download chunks.",
+            permission: .readsContent, placement: .local,
+            parameters: [chunkRanges],
+            responses: [.binary],
+            handler: .task { try await $0.releases.chunks($1) }),
+        Route(
+            .POST, "/v1/content/begin",
+            summary: "Start publishing a release.",
+            permission: .writesContent, placement: .local,
+            body: .binary(limit: .publication),
+            responses: [.json(200, "The chunks that the server lacks.")],
+            handler: .task { try await $0.releases.begin($1) }),
+        Route(
+            .POST, "/v1/content/chunks/\(manifestHash)",
+            summary: "Upload chunks.",
+            permission: .writesContent, placement: .local,
+            parameters: [chunkRanges],
+            body: .binary(limit: .publication),
+            responses: [.done],
+            handler: .task { try await $0.releases.upload($1) }),
+        Route(
+            .POST, "/v1/content/commit",
+            summary: "Publish an uploaded release.",
+            permission: .writesContent, placement: .local,
+            body: .binary(limit: .publication),
+            responses: [.json(201, "The release is published.")],
+            handler: .task { try await $0.releases.commit($1) }),
+        Route(
+            .POST, "/v1/content/prune/\(.channel)",
+            summary: "Remove a channel's old releases from disk.",
+            permission: .operatorGrant(.write), placement: .local,
+            parameters: [
+                .query(
+                    "dry_run", "Whether only to report what would be done.", schema: .trueOrFalse)
+            ],
+            responses: [.ok()],
+            handler: .task { try await $0.releases.prune($1) }),
+    ]
+
+    private static let manifestHash = PathVariable(
+        name: "manifest", description: "The hash that identifies the manifest.",
+        schema: .string(matching: "[0-9a-f]{64}"))
+    private static let releaseNumber = PathVariable(
+        name: "release", description: "`EPOCH.VERSION`.",
+        schema: .string(matching: "[0-9]{1,9}\\.[0-9]{1,9}"))
+    private static let chunkRanges: Parameter = .query(
+        "places", "Ranges of chunk indexes, as `FROM-TO`, separated by dots.",
+        schema: .string(matching: "([0-9]{1,6}-[0-9]{1,6}(\\.[0-9]{1,6}-[0-9]{1,6})*)?"))
+}
+
+extension Route.Permission {
+    static let readsContent: Self = .reads(ContentSpecification.namespace)
+    static let writesContent: Self = .writes(ContentSpecification.namespace)
 }

@@ -96,6 +96,47 @@ struct SQLResource: Sendable {
     }
 }
 
+extension SQLResource {
+    static let routes: [Route] = [
+        Route(
+            .POST, "/v1/sql",
+            summary: "The rows that a SELECT gives over the fields of all indexes.",
+            permission: .authenticated, placement: .siteOrPartial, disk: .reads,
+            traits: [.unaudited],
+            body: .json(QuerySchemas.statement),
+            responses: [rows],
+            handler: .task { try await $0.sql.post($1) }),
+        Route(
+            .GET, "/v1/statements",
+            summary: "List the saved statements that the caller may run.",
+            permission: .authenticated, placement: .local,
+            responses: [.ok()],
+            handler: .task { try $0.sql.list($1) }),
+        Route(
+            .GET, "/v1/statements/\(.name)",
+            summary: "Run a saved statement with parameters from the query string.",
+            permission: .authenticated, placement: .siteOrPartial, traits: [.takesFilters],
+            responses: [rows],
+            handler: .task { try await $0.sql.run($1) }),
+        Route(
+            .PUT, "/v1/statements/\(.name)",
+            summary: "Create or replace a saved statement.",
+            permission: .adminSocket, placement: .local,
+            body: .json(QuerySchemas.namedStatement),
+            responses: [.done],
+            handler: .task { try await $0.sql.put($1) }),
+        Route(
+            .DELETE, "/v1/statements/\(.name)",
+            summary: "Remove a saved statement.",
+            permission: .adminSocket, placement: .local,
+            responses: [.done],
+            handler: .task { try await $0.sql.delete($1) }),
+    ]
+
+    private static let rows: ResponseDescription = .status(
+        200, "The rows.", content: ["application/json": .anyObject, "text/csv": .anyText])
+}
+
 /// The body of `POST /v1/sql`.
 struct SQLRequest {
     /// The longest timeout that a request may ask for.

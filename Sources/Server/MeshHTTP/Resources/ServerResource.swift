@@ -54,3 +54,40 @@ struct ServerResource: Sendable {
         return response
     }
 }
+
+extension ServerResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/livez",
+            summary: "Check whether the server is alive.",
+            permission: .anybody, placement: .local, traits: [.monitoring],
+            responses: probeResponses(failure: "The server should be restarted."),
+            handler: .task { api, _ in await api.servers.liveness() }),
+        Route(
+            .GET, "/readyz",
+            summary: "Check whether the server is ready for clients.",
+            permission: .anybody, placement: .local, traits: [.monitoring],
+            responses: probeResponses(failure: "Clients should use another server."),
+            handler: .task { api, _ in await api.servers.readiness() }),
+        Route(
+            .GET, "/v1/servers",
+            summary: "List the servers of the site and their API addresses.",
+            permission: .anybody, placement: .local,
+            responses: [.ok(AppSchemas.servers)],
+            handler: .task { api, _ in try await api.servers.list() }),
+        Route(
+            .GET, "/client.js",
+            summary:
+                "Get the browser client: a JavaScript module with failover, live lists and an offline write queue.",
+            permission: .anybody, placement: .local,
+            responses: [.status(200, "The module.", content: ["text/javascript": .anyText])],
+            handler: .inline { .now(try $0.servers.browserClient($1)) }),
+    ]
+
+    private static func probeResponses(failure: String) -> [ResponseDescription] {
+        [
+            .status(200, "The check passed.", content: ["text/plain": .anyText]),
+            .status(503, "\(failure) The body says why.", content: ["text/plain": .anyText]),
+        ]
+    }
+}

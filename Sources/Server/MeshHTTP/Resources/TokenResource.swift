@@ -44,3 +44,46 @@ struct TokenResource: Sendable {
         return Response(status: .noContent, headers: [.setCookie: cookie])
     }
 }
+
+extension TokenResource {
+    static let routes: [Route] = [
+        Route(
+            .POST, "/v1/session",
+            summary: "Store the token in a session cookie.",
+            permission: .authenticated, placement: .local, traits: [.unaudited],
+            responses: [.done],
+            handler: .inline { .now($0.tokens.beginSession($1)) }),
+        Route(
+            .DELETE, "/v1/session",
+            summary: "Clear the session cookie.",
+            permission: .authenticated, placement: .local, traits: [.unaudited],
+            responses: [.done],
+            handler: .inline { api, _ in .now(api.tokens.endSession()) }),
+        Route(
+            .GET, "/v1/tokens",
+            summary: "List the tokens of a site, without their secrets.",
+            permission: .adminSocket, placement: .site,
+            parameters: [.site],
+            responses: [.ok()],
+            handler: .task { try $0.tokens.list($1) }),
+        Route(
+            .POST, "/v1/tokens",
+            summary: "Create a token.",
+            permission: .adminSocket, placement: .site,
+            parameters: [.site],
+            body: .json(AppSchemas.token),
+            responses: [
+                .json(
+                    201, "The token with its secret, which is returned only once.",
+                    schema: AppSchemas.token)
+            ],
+            handler: .task { try await $0.tokens.post($1) }),
+        Route(
+            .DELETE, "/v1/tokens/\(.name)",
+            summary: "Revoke a token on all servers of its site.",
+            permission: .adminSocket, placement: .site,
+            parameters: [.site],
+            responses: [.done],
+            handler: .task { try await $0.tokens.delete($1) }),
+    ]
+}

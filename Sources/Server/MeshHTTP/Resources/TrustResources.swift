@@ -31,6 +31,49 @@ struct EnrolmentResource: Sendable {
     }
 }
 
+extension EnrolmentResource {
+    static let routes: [Route] = [
+        Route(
+            .POST, "/v1/unlock/\(rest: .server)",
+            summary: "Release the escrowed key of a locked server.",
+            permission: .adminSocket, placement: .server, disk: .reads,
+            parameters: [
+                .query(
+                    "from", "The host that may receive the key.",
+                    schema: ["type": "string", "minLength": 1])
+            ],
+            responses: [.json(202, "The server receives the key at its next request.")],
+            handler: .task { try await $0.enrolments.unlock(try await $0.fleet.server($1), $1) }),
+        Route(
+            .GET, "/v1/certificates",
+            summary: "List all known certificates.",
+            permission: .writes(Revocation.namespace),
+            placement: .gathered { try await $0.certificates() },
+            responses: [.ok()],
+            handler: .task { api, _ in try api.enrolments.allCertificates() }),
+        Route(
+            .GET, "/v1/certificates/\(rest: .server)",
+            summary: "Get the certificates of a server.",
+            permission: .writes(Revocation.namespace), placement: .server,
+            responses: [.ok()],
+            handler: .task { try $0.enrolments.certificates(try await $0.fleet.server($1)) }),
+        Route(
+            .GET, "/v1/enrolments",
+            summary: "List servers that are waiting for approval.",
+            permission: .writesMesh, placement: .gathered { try await $0.enrolments() },
+            disk: .diagnostics,
+            responses: [.ok()],
+            handler: .task { api, _ in try await api.enrolments.list() }),
+        Route(
+            .POST, "/v1/enrolments",
+            summary: "Submit a signed approval.",
+            permission: .writesMesh, placement: .gathered { try await $0.approval() },
+            body: .binary(),
+            responses: [.documentKnown, .documentAccepted()],
+            handler: .task { try $0.enrolments.post($1) }),
+    ]
+}
+
 /// `/v1/revocations`.
 struct RevocationResource: Sendable {
     let revocations: RevocationRegistry
@@ -54,6 +97,38 @@ struct RevocationResource: Sendable {
     }
 }
 
+extension RevocationResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/revocations",
+            summary: "List revocations.",
+            permission: .reads(Revocation.namespace), placement: .local,
+            responses: [.ok()],
+            handler: .task { api, _ in try api.revocations.list() }),
+        Route(
+            .GET, "/v1/revocations/\(rest: .server)",
+            summary: "Preview which writes a revocation of a server would keep.",
+            permission: .writes(Revocation.namespace), placement: .server,
+            parameters: [
+                .query(
+                    "since", "Milliseconds since 1970.", schema: .string(matching: "[0-9]{1,15}"))
+            ],
+            responses: [.ok()],
+            handler: .task { api, call in
+                try api.revocations.plan(
+                    try await api.fleet.server(call), call,
+                    peers: try await api.node.fleet.peers().peers)
+            }),
+        Route(
+            .POST, "/v1/revocations",
+            summary: "Submit a signed revocation.",
+            permission: .writes(Revocation.namespace), placement: .revocation,
+            body: .binary(),
+            responses: [.documentKnown, .documentAccepted()],
+            handler: .task { try await $0.revocations.post($1) }),
+    ]
+}
+
 /// `/v1/root` and `/v1/secret`.
 struct RootResource: Sendable {
     let root: TrustRoot
@@ -70,4 +145,29 @@ struct RootResource: Sendable {
         let view = try root.adopt(secret: try call.request.body(upTo: SecretDocument.byteCount))
         return try .json(view, status: view.isNew ? .accepted : .ok)
     }
+}
+
+extension RootResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/root",
+            summary: "Get the root document.",
+            permission: .readsMesh, placement: .local,
+            responses: [.ok()],
+            handler: .task { api, _ in try api.root.get() }),
+        Route(
+            .PUT, "/v1/root",
+            summary: "Submit the next version of the root document.",
+            permission: .writesMesh, placement: .local,
+            body: .binary(),
+            responses: [.documentKnown, .documentAccepted(202)],
+            handler: .task { try $0.root.put($1) }),
+        Route(
+            .PUT, "/v1/secret",
+            summary: "Submit a new mesh secret.",
+            permission: .adminSocket, placement: .local,
+            body: .binary(),
+            responses: [.documentKnown, .documentAccepted(202)],
+            handler: .task { try $0.root.putSecret($1) }),
+    ]
 }

@@ -144,3 +144,97 @@ struct WriteResource: Sendable {
             headers: headers)
     }
 }
+
+extension WriteResource {
+    static let routes: [Route] = [
+        Route(
+            .PUT, "/v1/records/\(.namespace)/\(rest: .key)",
+            summary:
+                "Write the value of a key, with any media type. It is durable on this server when the response arrives.",
+            permission: .authenticated, placement: .site,
+            parameters: keyParameters + [idempotencyKey, origin],
+            body: RequestBody(content: valueTypes, limit: .record),
+            responses: [
+                written(200, "An existing value was replaced."),
+                written(201, "The key was created."), pending,
+            ],
+            handler: .inline { try $0.writes.put($1) }),
+        Route(
+            .DELETE, "/v1/records/\(.namespace)/\(rest: .key)",
+            summary: "Delete a key.",
+            permission: .authenticated, placement: .site,
+            parameters: keyParameters + [idempotencyKey, origin],
+            responses: [written(200, "The key has no value now."), pending],
+            handler: .inline { try $0.writes.delete($1) }),
+        Route(
+            .PATCH, "/v1/records/\(.namespace)/\(rest: .key)",
+            summary: "Update some fields of an object in a `fields` namespace.",
+            permission: .authenticated, placement: .site,
+            parameters: keyParameters + [idempotencyKey, origin],
+            body: RequestBody(
+                content: ["application/merge-patch+json": RecordSchemas.fields], limit: .record),
+            responses: [written(200, "The patch was applied."), pending],
+            handler: .inline { try $0.writes.patch($1) }),
+        Route(
+            .POST, "/v1/records/\(.namespace)/\(rest: .key)/increment",
+            summary: "Add to a counter in a `counter` namespace.",
+            permission: .authenticated, placement: .site,
+            parameters: keyParameters + [idempotencyKey.required],
+            body: .json(RecordSchemas.increment),
+            responses: [
+                written(
+                    200,
+                    "The increment was applied. `values` has the counter's value on this server."),
+                pending,
+            ],
+            handler: .inline { try $0.writes.increment($1) }),
+        Route(
+            .POST, "/v1/batch",
+            summary: "Apply several writes of one site atomically, in one or more namespaces.",
+            permission: .authenticated, placement: .site, traits: [.siteInBody],
+            parameters: [
+                .site, .ack, .wait, idempotencyKey, origin,
+                .header(
+                    "Prefer", "Omit the per-write results from the response.",
+                    schema: .string(matching: "return=minimal")),
+            ],
+            body: .json(RecordSchemas.batch, limit: .batch),
+            responses: [
+                written(200, "All writes are durable on this server."),
+                .status(204, "The same, for `Prefer: return=minimal`."), pending,
+            ],
+            handler: .inline { try $0.writes.batch($1) }),
+    ]
+
+    private static let keyParameters: [Parameter] = [
+        .site, .ack, .wait,
+        .header(
+            "If-Match",
+            "Write only if the key's current entity tag is one of these. `*` matches any value.",
+            schema: .string(matching: Syntax.entityTags)),
+        .header(
+            "If-None-Match",
+            "`*`: write only if the key has no value. Entity tags: write only if none of them is current.",
+            schema: .string(matching: Syntax.entityTags)),
+    ]
+    private static let idempotencyKey: Parameter = .header(
+        "Idempotency-Key",
+        "A unique ID for the request. A retry with the same ID is applied only once.",
+        schema: ["type": "string", "minLength": 1, "maxLength": 128])
+    private static let origin: Parameter = .header(
+        "Mesh-Origin", "Marks the write in the change feed.", schema: .string(matching: Syntax.name)
+    )
+
+    /// Any media type is accepted. Generated clients can handle these.
+    private static let valueTypes: [String: Schema] = [
+        "application/json": ["type": ["object", "array", "string", "number", "boolean", "null"]],
+        "text/plain": .anyText, "application/octet-stream": .bytes,
+    ]
+
+    private static let pending: ResponseDescription = written(
+        202, "The write took effect, but the acknowledgement level was not reached in time.")
+
+    private static func written(_ status: Int, _ description: String) -> ResponseDescription {
+        .json(status, description, schema: RecordSchemas.written)
+    }
+}

@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The schemas of tokens and of a site's list of servers.
+enum AppSchemas {
+    static let token: Schema = .named(
+        "Token",
+        .object(
+            [
+                "name": .text("The name of the token."),
+                "allow": .texts("Permissions, such as `menu:r`, `orders:a` or `desk:w:till-4/`."),
+                "expires_ms": .count("The expiry time, in milliseconds since 1970."),
+                "made_at": .text("The server that created the token."),
+                "secret": .text("The bearer token. It is returned only once."),
+            ], required: ["name", "allow"]))
+
+    static let servers: Schema = {
+        let server: Schema = .object(
+            [
+                "server": .text("The name of the token."),
+                "state": ["type": "string", "enum": ["alive", "suspect", "away"]],
+                "urls": .texts("The URLs of the server's API."),
+                "here": .flag("Whether this is the responding server."),
+            ], required: ["server", "state", "urls", "here"])
+        return .named(
+            "Servers",
+            .object(
+                [
+                    "v": .count("The version of the API."), "site": .text("The site."),
+                    "servers": .list(
+                        server, "The responding server, followed by the reachable ones."),
+                ], required: ["v", "site", "servers"]))
+    }()
+}

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The schemas of the paged change feed.
+enum FeedSchemas {
+    static let request: Schema = .named(
+        "FeedRequest",
+        .object(
+            [
+                "namespaces": .texts("Empty for all that the client may read."),
+                "sites": .texts("Empty for all sites on the server."),
+                "prefix": .text("Only keys with this prefix."),
+                "follow": ["type": "boolean", "default": true],
+                "start": ["type": "string", "enum": ["snapshot", "now"]],
+                "reset": .flag("Send all current records again."),
+                "progress": ["anyOf": [progress(entries: ["string"]), ["type": "null"]]],
+            ], required: [], isClosed: true))
+
+    static let page: Schema = .named(
+        "FeedPage",
+        .object(
+            [
+                "events": .list(event, "In the order of application."),
+                "progress": progress(entries: ["string", "null"]),
+                "caught_up": ["type": "boolean"],
+                "missing": PartitionSchemas.missing,
+            ], required: ["events", "progress", "caught_up"]))
+
+    static let backlog: Schema = .named(
+        "FeedBacklog",
+        .object(
+            [
+                "v": .count("The version of the API."),
+                "events": .count("An upper bound of the unread events."),
+                "oldest_ms": .count("How long ago the oldest of them reached this server."),
+            ], required: ["v", "events"]))
+
+    private static let event: Schema = .named(
+        "FeedEvent",
+        .object(
+            [
+                "type": [
+                    "type": "string",
+                    "enum": ["change", "reset", "complete", "retraction", "expiry", "erasure"],
+                ],
+                "id": .text("The same whenever this consumer receives this event."),
+                "scope": .text("The scope."), "namespace": .text("The namespace of the scope."),
+                "site": .text("The site of the scope."), "key": .text("The key."),
+                "merge": .text("The merge kind."), "deleted": ["type": "boolean"],
+                "content_type": .text("The media type of the value."),
+                "text": .text("The value, if it is valid UTF-8."),
+                "base64": .text("The value in Base64, if it is not valid UTF-8."),
+                "etag": .text("The entity tag of the key."),
+                "siblings": .count("The number of other concurrent versions of the key."),
+                "author": .text("The server that wrote it, or that was revoked."),
+                "life": .text("That server's writer generation, in decimal digits."),
+                "sequence": .count("The sequence number, or the last valid one."),
+                "written_ms": .count("The time of the write, in milliseconds since 1970."),
+                "origin": .text("The `Mesh-Origin` of the write."),
+            ], required: ["type", "id", "scope", "namespace"]))
+
+    private static func progress(entries types: JSONNode) -> Schema {
+        let entries: Schema = ["type": "object", "additionalProperties": ["type": types]]
+        return .object(
+            [
+                "cursor": ["type": ["string", "null"], "description": "That of the last page."],
+                "scopes": [
+                    "type": "object", "additionalProperties": entries,
+                    "description": "Opaque entries by scope. In a page, null removes an entry.",
+                ],
+            ], required: [], isClosed: true)
+    }
+}

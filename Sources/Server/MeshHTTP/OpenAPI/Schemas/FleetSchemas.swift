@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+
+/// The schemas of the responses that operators and monitoring tools read.
+enum FleetSchemas {
+    static let status: Schema = {
+        let scope: Schema = .object(
+            required: ["scope": .text("The scope."), "records": .count("Live records.")],
+            optional: ["unsent": .count("Its records that the centre has not confirmed, if any.")])
+        return .named(
+            "Status",
+            .versioned(
+                required: [
+                    "mesh": .text("The mesh's name."), "mesh_id": .text("The mesh's identity."),
+                    "node": .text("The server's name."), "id": .text("Its identity."),
+                    "site": .text("Its site."), "role": role,
+                    "version": .text("The version of meshd."),
+                    "incarnation": .text("Identifies this process."),
+                    "uptime_seconds": .real("Seconds since the start."),
+                    "linked": .count("Linked peers."),
+                    "scopes": .list(scope, "The stored scopes."),
+                    "disk_bytes": .count("Size of the database."),
+                    "disk_free_bytes": .count("Free space on its disk."),
+                    "holes": .count("Corrupt records that wait to be fetched again."),
+                    "interfaces": .texts("Interfaces that send beacons."),
+                    "addresses": .list(address, "Dialled addresses."), "trouble": lines,
+                ],
+                optional: unsent.merging([
+                    "centre": .text("On a partition: the site of its applications."),
+                    "gateway": .text("The server that links this site to others."),
+                    "clock_offset_seconds": .real(
+                        "How far the peers' clocks are ahead, at the median."),
+                    "centre_reachable": .flag("Whether it is central or reaches a central server."),
+                    "issues": issues, "health": health,
+                ]) { $1 }))
+    }()
+
+    static let peers: Schema = .named(
+        "Peers",
+        .versioned(
+            required: [
+                "node": .text("The responding server."),
+                "peers": .list(peer, "All servers, by site and name."), "trouble": lines,
+            ], optional: ["issues": issues, "missing": PartitionSchemas.missing]))
+
+    private static let peer: Schema = {
+        let state: Schema = [
+            "type": "string", "enum": .strings(PeerState.allCases.map(\.rawValue)),
+        ]
+        return .named(
+            "Peer",
+            .object(
+                required: [
+                    "node": .text("The server's name."), "id": .text("Its identity."),
+                    "site": .text("Its site."), "role": role, "groups": .texts("Its groups."),
+                    "state": state,
+                    "path": .text("`lan ADDRESS`, `wan ADDRESS`, `via NODE` or `-`."),
+                ],
+                optional: unsent.merging([
+                    "state_seconds": .real("Seconds in that state."),
+                    "rtt_seconds": .real("The round-trip time."),
+                    "behind": .count("User records that it lacks and this server has."),
+                    "behind_seconds": .real("The age of that figure."),
+                    "report_seconds": .real("The age of its last health report."),
+                    "trouble": .texts("The issue codes in that report."),
+                    "disk_free_bytes": .count("Free space on its disk."),
+                    "content": .text("`ok`, `failed`, or current channels of all, such as `2/3`."),
+                    "last_sync_seconds": .real("Seconds since both were found in sync."),
+                    "clock_offset_seconds": .real("How far its clock is ahead of this host's."),
+                    "version": .text("Its version of meshd."), "health": health,
+                ]) { $1 }))
+    }()
+
+    static let sites: Schema = .named(
+        "Sites",
+        .versioned(
+            required: [
+                "node": .text("The responding server."), "sites": .list(site, "Worst first."),
+            ],
+            optional: ["missing": PartitionSchemas.missing]))
+
+    private static let site: Schema = {
+        let trouble: Schema = .object(
+            required: [
+                "node": .text("The server."), "code": .text("The issue code."),
+                "detail": .text("What is wrong, in English."),
+            ], optional: ["issue": issue])
+        return .named(
+            "Site",
+            .object(
+                required: [
+                    "site": .text("The site's name."),
+                    "state": .text("`dark`, `partly`, `troubled`, `behind`, `unknown` or `well`."),
+                    "servers": .count("Its servers."), "alive": .count("Its reachable servers."),
+                    "versions": .texts("The versions of meshd there."),
+                    "trouble": .list(trouble, "The issues of its servers."),
+                ],
+                optional: unsent.merging([
+                    "state_seconds": .real("Seconds since it became `dark` or `partly`."),
+                    "behind": .count("The most user records that one of its servers lacks."),
+                    "behind_seconds": .real("The age of that figure."),
+                ]) { $1 }))
+    }()
+
+    static let why: Schema = .named(
+        "Why",
+        .versioned(
+            required: [
+                "subject": .text("What was diagnosed."),
+                "code": .text("The cause. Only `in_step` and `relayed` are healthy."),
+                "detail": .text("The cause in English."),
+                "addresses": .list(address, "The addresses that were tried."),
+            ], optional: ["next": .text("What to do."), "issue": issue]))
+
+    static let discovery: Schema = {
+        let interface: Schema = .object(
+            required: [
+                "name": .text("The interface."), "address": .text("The beacons' source address."),
+                "sent": .count("Beacons sent."), "lost": .count("Beacons that could not be sent."),
+                "own": .count("Own beacons that looped back."),
+                "heard": .count("Beacons of other servers."),
+            ],
+            optional: [
+                "error": .text("Why the last beacon could not be sent."),
+                "heard_seconds": .real("Seconds since the last beacon of another server."),
+            ])
+        let stranger: Schema = .object(required: [
+            "host": .text("Its address."), "code": .text("Why it was rejected, as a code."),
+            "reason": .text("The same in English."), "count": .count("How often."),
+        ])
+        return .named(
+            "Discovery",
+            .versioned(
+                required: [
+                    "node": .text("The server."), "is_enabled": .flag("Whether multicast is on."),
+                    "interfaces": .list(interface, "Interfaces that send beacons."),
+                    "addresses": .list(address, "Dialled addresses."),
+                    "strangers": .list(stranger, "Rejected hosts."), "causes": lines,
+                ], optional: ["issues": issues]))
+    }()
+
+    static let inquiryResult: Schema = ["anyOf": [status, why, discovery, logLines]]
+
+    private static let logLines: Schema = .named(
+        "LogLines",
+        .versioned(required: ["node": .text("The server."), "lines": .texts("Oldest first.")]))
+
+    static let left: Schema = .named(
+        "Left",
+        .versioned(required: [:], optional: ["heir": .text("The peer that holds all its records.")])
+    )
+
+    static let digests: Schema = {
+        let log: Schema = .object(required: [
+            "node": .text("The author."), "life": .text("Its writer generation."),
+            "incarnation": .text("Deprecated; the same as `life`."),
+            "frontier": .count("Every sequence number up to this one is known."),
+        ])
+        let digest: Schema = .object(required: [
+            "scope": .text("The scope."), "root": .text("The Merkle root; equal when in sync."),
+            "records": .count("Live records, including tombstones."),
+            "logs": .list(log, "One for each author."),
+        ])
+        return .named(
+            "Digests",
+            .versioned(required: ["digests": .list(digest, "One for each scope.")]))
+    }()
+
+    static let namespaces: Schema = .named(
+        "Namespaces",
+        .versioned(required: ["namespaces": .list(namespace, "All visible policies.")]))
+
+    private static let namespace: Schema = .named(
+        "Namespace",
+        .object(
+            required: [
+                "name": .text("The namespace."),
+                "audience": .text("`all`, `site` or `group:NAME`."),
+                "writers": .text("Who may write."), "merge": .text("The merge kind."),
+            ],
+            optional: [
+                "ack": .text("The default acknowledgement level."), "id": .text("The policy's ID."),
+                "current": .flag("Whether new writes use this policy."),
+                "retain": .text("How long log entries and tombstones are kept, such as `400d`."),
+                "dropped": .flag("Whether the namespace was dropped."),
+                "obstacle": .text("At a central server: what holds up the removal of records."),
+                "document": .text("The signed policy, hexadecimal."),
+            ]))
+
+    private static let issue: Schema = {
+        let values: Schema = ["type": ["string", "integer"]]
+        let parameters: Schema = ["type": "object", "additionalProperties": values]
+        return .named(
+            "Issue",
+            .object(
+                required: [
+                    "code": .text(
+                        "The kind of issue; see Health.md. Later releases may add codes."),
+                    "subject": .text("A server (SITE/NAME), scope, address or interface."),
+                    "parameters": parameters, "message": .text("What is wrong, in English."),
+                ], optional: ["advice": .text("What to do.")]))
+    }()
+
+    private static let health: Schema = {
+        let state: Schema = .text("`ok`, `unknown` or `issues`.")
+        let checks: Schema = ["type": "object", "additionalProperties": state]
+        return .named(
+            "Health",
+            .object(required: ["state": state, "checks": checks, "issues": issues]))
+    }()
+
+    private static let address: Schema = .named(
+        "Address",
+        .object(
+            required: [
+                "address": .text("HOST:PORT."),
+                "rung": .text("Its source: `seed`, `beacon`, `remembered` or `told`."),
+                "dials": .count("Connection attempts."),
+                "failures": .count("Consecutive failures."),
+            ],
+            optional: [
+                "node": .text("The server last met there."),
+                "code": .text("Why the last attempt failed, as a code."),
+                "error": .text("The same in English."),
+            ]))
+
+    private static let unsent: [String: Schema] = [
+        "unsent": .count("The site's records that the centre has not confirmed, if known."),
+        "unsent_seconds": .real("Seconds that the oldest of them has waited."),
+    ]
+
+    static let role: Schema = ["type": "string", "enum": ["central", "edge"]]
+    private static let issues: Schema = .list(issue, "What is wrong; empty if healthy.")
+    private static let lines: Schema = .texts("The issues as lines of English.")
+}

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The schemas of `/v1/partitions` and of partial responses.
+enum PartitionSchemas {
+    /// The member `missing` of a response that can be partial.
+    static let missing: Schema = {
+        let range: Schema = .object(
+            required: [
+                "range": .text("The hash slots."), "reason": .text("What went wrong, in English."),
+            ],
+            optional: ["partition": .text("Their owner, if they have one.")])
+        return .list(range, "The ranges of sites that this response leaves out.")
+    }()
+
+    static let partitions: Schema = {
+        let load: Schema = .object(required: [
+            "sites": .count("The sites that it knows in its range."),
+            "links": .count("Its links to them."), "records": .count("Live application records."),
+        ])
+        let partition: Schema = .object(
+            required: [
+                "partition": .text("Its site."), "range": .text("Its hash slots."),
+                "state": .text("`serving`, `filling` or `unreachable`."),
+                "servers": .texts("Its servers."), "addresses": .texts("Where they are reached."),
+            ], optional: ["load": load])
+        let outdated: Schema = .object(
+            required: ["server": .text("SITE/NAME.")],
+            optional: ["version": .text("Its version of meshd.")])
+        return .named(
+            "Partitions",
+            .versioned(required: [
+                "centre": .text("The central site that all partitions share."),
+                "partitions": .list(partition, "By range."),
+                "uncovered": .texts("The ranges without a partition."),
+                "outdated": .list(outdated, "The servers that prevent the first split."),
+            ]))
+    }()
+}

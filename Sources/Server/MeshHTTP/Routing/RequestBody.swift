@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshHTTPServer
+internal import MeshReplication
+internal import MeshTrust
+
+/// The body that a route takes.
+struct RequestBody: Sendable {
+    /// The schema of each media type. It only describes the body; the handler validates it.
+    let content: [String: Schema]
+    var limit: BodyLimit = .document
+
+    static let ignored = RequestBody(content: [:])
+
+    static func json(_ schema: Schema, limit: BodyLimit = .document) -> RequestBody {
+        RequestBody(content: ["application/json": schema], limit: limit)
+    }
+
+    static func binary(limit: BodyLimit = .document) -> RequestBody {
+        RequestBody(content: ["application/octet-stream": .anything], limit: limit)
+    }
+}
+
+extension BodyLimit {
+    /// A document that is signed elsewhere, or what an operator sends.
+    static let document = Self(
+        bytes: max(
+            65_536, RootDocument.carriedBytesMax, Revocation.byteCountMax,
+            Certificate.byteCountMax, PolicyDocument.byteCountMax))
+    /// The value of a record.
+    static let record = Self(bytes: Record.bodyBytesMax)
+    /// Text may stand escaped, and base64 is longer than its bytes.
+    static let batch = Self(bytes: 4 * CommitHeader.recordBytesMax)
+    /// A part of what is published. More than a client's share of memory could never be read.
+    static let publication = Self(
+        bytes: min(ReleaseResource.bodyBytesMax, APILimits.bodyBytes / 2))
+}

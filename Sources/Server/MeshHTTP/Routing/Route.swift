@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import MeshReplication
+internal import MeshTrust
+internal import NIOHTTP1
+
+/// One operation of the API: its path, access rule, partition placement, description and handler.
+///
+/// Each resource declares its routes. A request is matched before its body arrives, so an unknown
+/// path, method or parameter is refused at once, and in the same way for every route.
+final class Route: Sendable {
+    /// Who may call a route.
+    enum Permission: Equatable {
+        /// Any client on the network, without a token.
+        case anybody
+        /// Any authenticated client. The handler checks the namespaces that the request names.
+        case authenticated
+        /// A client that may read this system namespace.
+        case reads(String)
+        /// A client that may write this system namespace.
+        case writes(String)
+        /// The admin socket, or a token with this right to `_operator`.
+        case operatorGrant(AppGrant.Right)
+        case adminSocket
+
+        static let readsMesh: Permission = .reads(NamespacePolicy.meshNamespace)
+        static let writesMesh: Permission = .writes(NamespacePolicy.meshNamespace)
+    }
+
+    /// What a route needs of the disk, which decides its response while the disk has failed.
+    enum DiskUse {
+        case writes, reads
+        /// It tells operators what is wrong, so it must respond even then.
+        case diagnostics
+    }
+
+    enum Trait {
+        /// Any other query parameter is passed to the handler as a filter, and may be repeated.
+        case takesFilters
+        /// The JSON body may have a member `site`, which takes precedence over the parameter.
+        case siteInBody
+        /// It changes no data although its method is not `GET`, so the audit log omits it.
+        case unaudited
+        /// The port `metrics.listen` serves it too, without a token.
+        case monitoring
+    }
+
+    struct Handler: Sendable {
+        let run: @Sendable (Resources, Call) throws -> Answer
+
+        /// Starts on an event loop, where services respond from memory alone. If they cannot, it
+        /// runs again on a reader thread, so it must have no side effect before its first read.
+        static func inline(_ run: @escaping @Sendable (Resources, Call) throws -> Answer) -> Handler
+        {
+            Handler(run: run)
+        }
+
+        /// Runs once, in a task that may wait.
+        static func task(
+            _ respond: @escaping @Sendable (Resources, Call) async throws -> Response
+        ) -> Handler {
+            Handler { api, call in .later { try await respond(api, call) } }
+        }
+    }
+
+    let method: HTTPMethod
+    let path: PathTemplate
+    let summary: String
+    let permission: Permission
+    let placement: Placement
+    let parameters: [Parameter]
+    let queryNames: [String]
+    let body: RequestBody
+    /// Every route can also respond with a problem.
+    let responses: [ResponseDescription]
+    let diskUse: DiskUse
+    let traits: [Trait]
+    let handler: Handler
+
+    /// - Parameter disk: By default, `GET` reads and every other method writes.
+    init(
+        _ method: HTTPMethod, _ path: PathTemplate, summary: String,
+        permission: Permission, placement: Placement, disk: DiskUse? = nil, traits: [Trait] = [],
+        parameters: [Parameter] = [], body: RequestBody = .ignored,
+        responses: [ResponseDescription], handler: Handler
+    ) {
+        self.method = method
+        self.path = path
+        self.summary = summary
+        self.permission = permission
+        self.placement = placement
+        diskUse = disk ?? (method == .GET ? .reads : .writes)
+        self.traits = traits
+        self.parameters = parameters
+        queryNames = parameters.filter { $0.location == .query }.map(\.name)
+        self.body = body
+        self.responses = responses
+        self.handler = handler
+    }
+
+    /// Refuses query parameters that this route does not take.
+    func check(_ request: Request) throws {
+        var seen: Set<String> = []
+        for (name, value) in try request.parameters() {
+            guard queryNames.contains(name) else {
+                if traits.contains(.takesFilters) { continue }
+                let known =
+                    queryNames.isEmpty ? "none" : queryNames.sorted().joined(separator: ", ")
+                throw Problem(
+                    .unknownParameter,
+                    "'\(name)' is not a parameter of \(method.rawValue) \(path), which takes: \(known)"
+                )
+            }
+            guard seen.insert(name).inserted else {
+                throw Problem(
+                    .repeatedParameter,
+                    "the parameter '\(name)' is repeated, with the value '\(value)'; give it once")
+            }
+        }
+    }
+}

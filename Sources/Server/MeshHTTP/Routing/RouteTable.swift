@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import NIOHTTP1
+
+/// Finds the route of a request. `APIHandler` serves the files under `/content/` and `/ui` itself.
+enum RouteTable {
+    struct Match: Sendable {
+        let route: Route
+        /// The values of the path's variables.
+        let names: [String]
+    }
+
+    /// No request matches two routes; a test checks that.
+    static let all: [Route] = Resources.routes.flatMap { $0 }
+
+    private static let byPrefix: [String: [Route]] = Dictionary(grouping: all) {
+        prefix(of: PathTemplate.split($0.path.description))
+    }
+
+    /// The first segment, not counting `v1`.
+    private static func prefix(of path: [String]) -> String {
+        path.first == "v1" && path.count > 1 ? path[1] : path.first ?? ""
+    }
+
+    /// - Throws: a problem, or `MethodRefused`.
+    static func match(_ request: Request) throws -> Match {
+        let path: [String] = PathTemplate.split(request.path)
+        var allowed: [HTTPMethod] = []
+        for route in byPrefix[prefix(of: path)] ?? [] {
+            guard let names = try route.path.values(in: path) else { continue }
+            let isHead: Bool = route.method == .GET && request.method == .HEAD
+            if isHead || route.method == request.method {
+                try route.check(request)
+                return Match(route: route, names: names)
+            }
+            allowed += route.method == .GET ? [.GET, .HEAD] : [route.method]
+        }
+        guard allowed.isEmpty else {
+            throw MethodRefused(
+                path: request.path, method: request.method, allowed: allowed + [.OPTIONS])
+        }
+        throw Problem.notFound(
+            "there is nothing at \(request.path); /v1/openapi.json lists the routes")
+    }
+
+    private static let publicPaths: Set<String> = paths { $0.permission == .anybody }
+    static let monitoringPaths: Set<String> = paths { $0.traits.contains(.monitoring) }
+
+    private static func paths(where isIncluded: (Route) -> Bool) -> Set<String> {
+        Set(all.filter(isIncluded).map(\.path.description))
+    }
+
+    /// Whether a request needs no token, wherever it comes from.
+    static func isForAnybody(_ request: Request) -> Bool {
+        [.GET, .HEAD].contains(request.method) && publicPaths.contains(request.path)
+    }
+}
+
+/// The path exists, but not for this method (RFC 9110, §15.5.6).
+struct MethodRefused: Error {
+    let path: String
+    let method: HTTPMethod
+    let allowed: [HTTPMethod]
+
+    /// The header `Allow`.
+    var allow: String { Set(allowed.map(\.rawValue)).sorted().joined(separator: ", ") }
+
+    var problem: Problem {
+        Problem(
+            .methodRefused, "\(path) allows \(allow), not \(method.rawValue)")
+    }
+}
