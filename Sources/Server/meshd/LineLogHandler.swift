@@ -9,8 +9,8 @@ import Synchronization
 
 /// From which level on lines are written: one for all, and others for some parts.
 struct LogLevels: Sendable {
-    let general: Logger.Level
-    let ofParts: [LogCode.Part: Logger.Level]
+    var general: Logger.Level
+    var ofParts: [LogCode.Part: Logger.Level]
 
     /// The least of all: what is below it is not even put together.
     var least: Logger.Level { ofParts.values.reduce(general, min) }

@@ -16,35 +16,26 @@ enum StoreChoice {
         case postgres(PostgresSettings)
     #endif
 
-    init(_ reader: SettingsReader) throws(SettingsError) {
-        let number = try reader.int(forKey: "store.number", default: 1, in: 1...1_000_000)
-        let lease = try reader.int(forKey: "store.lease", default: 5, in: 2...300, unit: "seconds")
-        let passwordFile = reader.string(forKey: "store.password.file")
-        guard let url = reader.string(forKey: "store.url") else {
-            let given: KeyValuePairs<String, Bool> = [
-                "store.number": reader.int(forKey: "store.number") != nil,
-                "store.lease": reader.int(forKey: "store.lease") != nil,
-                "store.password.file": passwordFile != nil,
-            ]
-            if let key = given.first(where: \.value)?.key {
-                throw SettingsError(description: "\(key) requires store.url")
-            }
-            self = .sqlite
-            return
-        }
+    /// The values of the settings. Without a URL, the store is SQLite.
+    struct Options {
+        var url: String?
+        var passwordFile: String?
+        var number: Int = 1
+        var leaseSeconds: Int = 5
+    }
+
+    init(_ options: Options) throws(SettingsError) {
         do {
-            self = try Self.remote(
-                url: url, passwordFile: passwordFile, store: number, lease: lease)
+            self = try options.url.map { try Self.remote(url: $0, options) } ?? .sqlite
         } catch { throw SettingsError(description: "\(error)") }
     }
 
-    private static func remote(
-        url: String, passwordFile: String?, store: Int, lease: Int
-    ) throws -> StoreChoice {
+    private static func remote(url: String, _ options: Options) throws -> StoreChoice {
         #if Postgres
             return .postgres(
                 try PostgresSettings(
-                    url: url, passwordFile: passwordFile, store: store, leaseSeconds: lease))
+                    url: url, passwordFile: options.passwordFile, store: options.number,
+                    leaseSeconds: options.leaseSeconds))
         #else
             throw SettingsError(
                 description:

@@ -9,12 +9,6 @@ import MeshSetup
 
 /// `meshd --dev`: a throwaway mesh on loopback.
 struct DevMesh {
-    /// Settings whose value several nodes cannot share.
-    private static let perNode: Set<String> = [
-        "content.directory", "content.listen", "metrics.listen", "http.urls", "mesh.seeds",
-        "site.address",
-    ]
-
     let source: SettingsSource
     let settings: Settings
 
@@ -29,7 +23,10 @@ struct DevMesh {
             data: isTemporary ? nil : settings.mesh.dataDirectory)
         defer { registry.unregister() }
         let count: Int = try await DevProvisioning(directory: directory).prepare(nodes: wanted)
-        if count > 1, let key = settings.explicit.intersection(Self.perNode).min() {
+        let perNode: [String: GivenSetting] = settings.given.byKey.filter {
+            $1.setting.traits.contains(.perNode)
+        }
+        if count > 1, let key = perNode.keys.min() {
             throw SettingsError(description: "\(key) cannot be set for more than one node")
         }
         let nodes: [DevNode] = try DevNode.plan(

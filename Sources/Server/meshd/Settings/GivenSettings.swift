@@ -10,12 +10,15 @@ struct GivenSettings {
     init(file: String?, variables: [String: String], flags: [String: String]) throws {
         try add(
             flags.sorted { $0.key < $1.key }.map { key, text in
-                try GivenSetting(key, text: text, origin: "--" + key.replacing(".", with: "-"))
+                let origin: String = "--" + Setting.flag(of: key)
+                let setting: Setting = try GivenSetting.setting(named: key, origin: origin)
+                return try GivenSetting(setting, text: text, origin: origin)
             })
         try add(
             variables.sorted { $0.key < $1.key }.map { name, text in
                 let key = name.dropFirst("MESH_".count).lowercased().replacing("_", with: ".")
-                return try GivenSetting(key, text: text, origin: "$\(name)")
+                let setting: Setting = try GivenSetting.setting(named: key, origin: "$\(name)")
+                return try GivenSetting(setting, text: text, origin: "$\(name)")
             })
         if let file { try add(SettingsFile(path: file).read()) }
     }
@@ -32,8 +35,6 @@ struct GivenSettings {
         }
         byKey.merge(source) { higher, _ in higher }
     }
-
-    var reader: SettingsReader { SettingsReader(values: byKey.mapValues(\.content)) }
 
     /// Prefixes an error with the origin of the first given setting that it names.
     func locating(_ error: SettingsError) -> SettingsError {

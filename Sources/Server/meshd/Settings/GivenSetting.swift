@@ -4,58 +4,54 @@ import Foundation
 
 /// A setting as a flag, a variable or a file gives it, converted to the setting's type.
 struct GivenSetting {
-    enum Content {
-        case string(String)
-        case int(Int)
-        case bool(Bool)
-        case stringArray([String])
-    }
-
     private static let flagWords: [String: Bool] = [
         "true": true, "yes": true, "on": true, "false": false, "no": false, "off": false,
     ]
     private static let typographicQuotes = "“”„‘’‚«»"
 
-    let key: String
-    let content: Content
+    let setting: Setting
+    let value: Setting.Value
     /// Such as `mesh.yaml:3`, `$MESH_LOG_LEVEL` or `--log-level`.
     let origin: String
 
-    static func kind(of key: String, origin: String) throws(SettingsError) -> Settings.Kind {
-        guard let kind = Settings.keys[key] else {
+    var key: String { setting.key }
+
+    static func setting(named key: String, origin: String) throws(SettingsError) -> Setting {
+        guard let setting = Setting.byKey[key] else {
             throw SettingsError(
                 description: "\(origin): unknown setting '\(key)' (see meshd --help)")
         }
-        return kind
+        return setting
     }
 
     /// Converts text. The setting decides the type, so quotes in a file make no difference.
-    init(_ key: String, text: String, origin: String) throws(SettingsError) {
-        let kind = try Self.kind(of: key, origin: origin)
+    init(_ setting: Setting, text: String, origin: String) throws(SettingsError) {
+        let key: String = setting.key
         let word = text.trimmingCharacters(in: .whitespacesAndNewlines)
-        let content: Content?
-        switch kind {
+        let value: Setting.Value?
+        switch setting.kind {
         case .text:
             guard !word.prefix(1).contains(where: Self.typographicQuotes.contains) else {
                 throw SettingsError(
                     description: "\(origin): \(key) is in typographic quotes; use \" or none")
             }
-            content = .string(text)
-        case .number: content = Int(word.replacing(/\.0+$/, with: "")).map { .int($0) }
-        case .flag: content = Self.flagWords[word.lowercased()].map { .bool($0) }
+            value = .text(text)
+        case .number: value = Int(word.replacing(/\.0+$/, with: "")).map { .number($0) }
+        case .boolean: value = Self.flagWords[word.lowercased()].map { .boolean($0) }
         case .list:
-            try self.init(key, items: word.split(separator: ",").map(String.init), origin: origin)
+            try self.init(
+                setting, items: word.split(separator: ",").map(String.init), origin: origin)
             return
         }
-        guard let content else {
+        guard let value else {
             throw SettingsError(
-                description: "\(origin): \(key) must be \(kind.name), not '\(text)'")
+                description: "\(origin): \(key) must be \(setting.kind.rawValue), not '\(text)'")
         }
-        self.init(key: key, content: content, origin: origin)
+        self.init(setting, value: value, origin: origin)
     }
 
     /// Items are names and addresses. One with list syntax left in it would never match anything.
-    init(_ key: String, items: [String], origin: String) throws(SettingsError) {
+    init(_ setting: Setting, items: [String], origin: String) throws(SettingsError) {
         let items = items.map { $0.trimmingCharacters(in: .whitespacesAndNewlines) }
         for item in items {
             let hasSyntax = item.contains {
@@ -67,26 +63,28 @@ struct GivenSetting {
             guard !hasSyntax, !hasBrackets || isIPv6 else {
                 throw SettingsError(
                     description:
-                        "\(origin): \(key): '\(item)' is not a single item; separate items with commas"
+                        "\(origin): \(setting.key): '\(item)' is not a single item; separate items with commas"
                 )
             }
         }
-        self.init(key: key, content: .stringArray(items), origin: origin)
+        self.init(setting, value: .list(items), origin: origin)
     }
 
-    private init(key: String, content: Content, origin: String) {
-        self.key = key
-        self.content = content
+    private init(_ setting: Setting, value: Setting.Value, origin: String) {
+        self.setting = setting
+        self.value = value
         self.origin = origin
     }
 
     /// The value as a flag would give it, without the credentials of a URL.
     var text: String {
-        switch content {
-        case .string(let text): key == "mesh.proxy" ? text.replacing(/\/\/.*@/, with: "//…@") : text
-        case .int(let number): "\(number)"
-        case .bool(let flag): "\(flag)"
-        case .stringArray(let items): items.joined(separator: ",")
+        switch value {
+        case .text(let text):
+            setting.traits.contains(.hasCredentials)
+                ? text.replacing(/\/\/.*@/, with: "//…@") : text
+        case .number(let number): "\(number)"
+        case .boolean(let flag): "\(flag)"
+        case .list(let items): items.joined(separator: ",")
         }
     }
 }

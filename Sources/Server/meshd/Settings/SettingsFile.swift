@@ -102,8 +102,8 @@ struct SettingsFile {
         for (name, value) in mapping {
             guard let word = name.scalar?.string else { throw error(at: name, "expected a name") }
             let key = section.map { "\($0).\(word)" } ?? word
-            if Settings.keys[key] == nil,
-                Settings.keys.keys.contains(where: { $0.hasPrefix(key + ".") })
+            if Setting.byKey[key] == nil,
+                Setting.byKey.keys.contains(where: { $0.hasPrefix(key + ".") })
             {
                 if !Self.isNull(value) { try collect(value, under: key, into: &settings) }
             } else if let setting = try setting(key, value, origin: origin(of: name)) {
@@ -116,11 +116,12 @@ struct SettingsFile {
     private func setting(
         _ key: String, _ node: Node, origin: String
     ) throws(SettingsError) -> GivenSetting? {
-        let kind = try GivenSetting.kind(of: key, origin: origin)
+        let setting: Setting = try GivenSetting.setting(named: key, origin: origin)
+        let kind: Setting.Kind = setting.kind
         func text(_ node: Node) throws(SettingsError) -> String {
             guard let scalar = node.scalar, !Self.isNull(node) else {
                 let found = Self.isNull(node) ? "empty" : node.mapping == nil ? "a list" : "a map"
-                let expected = kind == .list ? "a list of texts" : kind.name
+                let expected = kind == .list ? "a list of texts" : kind.rawValue
                 throw SettingsError(
                     description: "\(origin): \(key) must be \(expected), not \(found)")
             }
@@ -141,9 +142,9 @@ struct SettingsFile {
         }
         if kind == .list, Self.isNull(node) { return nil }
         if kind == .list, let items = node.sequence {
-            return try GivenSetting(key, items: items.map(text), origin: origin)
+            return try GivenSetting(setting, items: items.map(text), origin: origin)
         }
-        return try GivenSetting(key, text: text(node), origin: origin)
+        return try GivenSetting(setting, text: text(node), origin: origin)
     }
 
     private static func isNull(_ node: Node) -> Bool {

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Mesh
+import MeshHTTP
+
+/// The data directory, and the ticket that first fills it.
+enum DataGroup: SettingGroup {
+    private static let socketName: String = "/admin.sock"
+    /// The admin socket's path must fit `sockaddr_un`.
+    private static let pathBytesMax: Int = 107 - socketName.utf8.count
+
+    static let settings: [Setting] = [
+        .text(
+            "join.ticket",
+            help: "A ticket file to join with on the first start. Ignored after that."
+        ) { $0.joinTicket = $1 },
+        .text("data", default: "/var/lib/mesh", help: "The data directory.") { settings, path in
+            guard (1...pathBytesMax).contains(path.utf8.count) else {
+                throw SettingsError(
+                    description:
+                        "data: the path must have 1 to \(pathBytesMax) bytes, because the admin socket is created in it"
+                )
+            }
+            settings.mesh = MeshConfiguration(dataDirectory: path)
+            settings.api = APIConfiguration(adminSocket: path + socketName)
+        },
+    ]
+}

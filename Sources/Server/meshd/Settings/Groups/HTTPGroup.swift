@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshHTTP
+
+/// The HTTP API. `APIConfiguration.refusal` checks its addresses, origins, URLs and rate.
+enum HTTPGroup: SettingGroup {
+    private static let defaults: APIConfiguration = APIConfiguration(adminSocket: "")
+
+    static let settings: [Setting] = [
+        .text(
+            "http.listen", default: defaults.listen,
+            help: "The HOST:PORT of the HTTP API, or 'none'."
+        ) { $0.api.listen = $1 == "none" ? nil : $1 },
+        .text(
+            "metrics.listen", default: "none", traits: [.perNode],
+            help: "A HOST:PORT that serves metrics over plain HTTP without a token."
+        ) { $0.api.metricsListen = $1 == "none" ? nil : $1 },
+        .list(
+            "http.hosts",
+            help: "Additional host names that clients may use for this server, comma-separated."
+        ) { settings, names in
+            settings.api.hosts = names.map { $0.lowercased() }
+            for host in settings.api.hosts where host.contains(/^[^\[:]*:[^:]*$|[\/*]/) {
+                throw SettingsError(
+                    description:
+                        "http.hosts: '\(host)' must be a name without scheme, port or wildcard")
+            }
+        },
+        .list(
+            "http.origins",
+            help: "The allowed CORS origins, comma-separated, such as http://menu.example:8080."
+        ) { $0.api.origins = $1 },
+        .number(
+            "http.rate",
+            help: """
+                The requests per second that each client may send, or 0 for unlimited. Default: \
+                10000 from other hosts, and unlimited from loopback.
+                """
+        ) { $0.api.requestsPerSecond = $1 },
+        .list(
+            "http.urls", traits: [.perNode],
+            help:
+                "The URLs to advertise to clients, comma-separated, if they differ from the listen address."
+        ) { $0.api.urls = $1 },
+        .boolean(
+            "http.announce", default: defaults.isAnnounced,
+            help: "Advertise the API on the LAN with DNS-SD (true or false)."
+        ) { $0.api.isAnnounced = $1 },
+        .text(
+            "http.loopback", default: "open",
+            help: "Whether clients on this host need a token: 'open' (no) or 'token' (yes)."
+        ) { settings, text in
+            let mode: String = text.lowercased()
+            guard ["open", "token"].contains(mode) else {
+                throw SettingsError(
+                    description: "http.loopback must be open or token, not '\(mode)'")
+            }
+            settings.api.loopbackNeedsToken = mode == "token"
+        },
+        .text("http.tls.certificate", help: "The TLS certificate for the HTTP API (PEM file).") {
+            $0.api.tls = (certificate: $1, key: "")
+        },
+        .text("http.tls.key", help: "The TLS private key for the HTTP API (PEM file).") {
+            $0.api.tls?.key = $1
+        },
+        .boolean(
+            "http.plaintext", traits: [.bareFlag],
+            help: "Allow HTTP without TLS on addresses other than loopback."
+        ) { $0.api.allowPlaintext = $1 },
+        .boolean(
+            "http.legacy", traits: [.bareFlag],
+            help: "Use the response formats of 0.1.0 (schema 4)."
+        ) { $0.api.isLegacy = $1 },
+    ]
+
+    static func finish(_ settings: inout Settings) throws {
+        let given: Set<String> = settings.explicit
+        guard given.contains("http.tls.certificate") == given.contains("http.tls.key") else {
+            throw SettingsError(
+                description: "http.tls.certificate and http.tls.key must be set together")
+        }
+    }
+}

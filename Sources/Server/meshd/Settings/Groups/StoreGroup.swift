@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Mesh
+
+/// Where the records are stored.
+enum StoreGroup: SettingGroup {
+    private static let defaults: StoreChoice.Options = StoreChoice.Options()
+
+    static let settings: [Setting] = [
+        .boolean(
+            "store.volatile", traits: [.bareFlag],
+            help: "Allow a data directory on a volatile file system, such as tmpfs."
+        ) { $0.mesh.allowVolatile = $1 },
+        .text(
+            "store.url",
+            help: "Store records in PostgreSQL: postgresql://USER@HOST/DATABASE. Default: SQLite."
+        ) { $0.database.url = $1 },
+        .text("store.password.file", help: "A file with the password for store.url.") {
+            $0.database.passwordFile = $1
+        },
+        .number(
+            "store.number", default: defaults.number, in: 1...1_000_000,
+            help: "This server's number among those that share a PostgreSQL database."
+        ) { $0.database.number = $1 },
+        .number(
+            "store.lease", default: defaults.leaseSeconds, in: 2...300, unit: "seconds",
+            help: "Seconds after which a standby takes over a PostgreSQL store ({range})."
+        ) { $0.database.leaseSeconds = $1 },
+    ]
+
+    static func finish(_ settings: inout Settings) throws {
+        let dependents: [String] = ["store.number", "store.lease", "store.password.file"]
+        if settings.database.url == nil,
+            let key = dependents.first(where: settings.explicit.contains)
+        {
+            throw SettingsError(description: "\(key) requires store.url")
+        }
+        settings.store = try StoreChoice(settings.database)
+    }
+}

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The declaration of one setting. Its flag, its environment variable and its place in the
+/// configuration file follow from the key: `mesh.listen`, `--mesh-listen`, `MESH_MESH_LISTEN`.
+struct Setting: Sendable {
+    enum Kind: String {
+        case text
+        case number = "a whole number"
+        case boolean = "true or false"
+        case list = "a list"
+    }
+
+    enum Value {
+        case text(String)
+        case number(Int)
+        case boolean(Bool)
+        case list([String])
+    }
+
+    enum Trait: Equatable {
+        /// A second flag, without its dashes.
+        case alias(String)
+        /// The flag of this Boolean takes no value, and means true.
+        case bareFlag
+        /// The value is a URL whose user name and password are never printed.
+        case hasCredentials
+        /// The nodes of a development mesh cannot share one value.
+        case perNode
+    }
+
+    /// Validates a value and stores it.
+    typealias Apply<Input> = @Sendable (inout Settings, Input) throws -> Void
+
+    let key: String
+    let kind: Kind
+    let help: String
+    let traits: [Trait]
+    /// Takes the given value, which has this setting's kind, or nil for the default.
+    let apply: Apply<Value?>
+
+    /// Appends the default to the help. Without a default, `apply` runs only for a given value.
+    private init<Input: Sendable>(
+        _ key: String, kind: Kind, default fallback: Input?, traits: [Trait], help: String,
+        unwrap: @escaping @Sendable (Value) -> Input?, apply: @escaping Apply<Input>
+    ) {
+        self.key = key
+        self.kind = kind
+        self.help = help + (fallback.map { " Default: \($0)." } ?? "")
+        self.traits = traits
+        self.apply = { settings, given in
+            if let input = given.flatMap(unwrap) ?? fallback { try apply(&settings, input) }
+        }
+    }
+
+    static func text(
+        _ key: String, default fallback: String? = nil, traits: [Trait] = [], help: String,
+        apply: @escaping Apply<String>
+    ) -> Setting {
+        Setting(
+            key, kind: .text, default: fallback, traits: traits, help: help,
+            unwrap: { if case .text(let text) = $0 { text } else { nil } }, apply: apply)
+    }
+
+    /// - Parameter help: `{range}` in it stands for the range, such as "1 to 255".
+    static func number(
+        _ key: String, default fallback: Int? = nil, in range: ClosedRange<Int> = .min ... .max,
+        unit: String? = nil, traits: [Trait] = [], help: String, apply: @escaping Apply<Int>
+    ) -> Setting {
+        let bounds: String = "\(range.lowerBound) to \(range.upperBound)"
+        let expected: String = unit.map { "\(bounds) \($0)" } ?? bounds
+        return Setting(
+            key, kind: .number, default: fallback, traits: traits,
+            help: help.replacing("{range}", with: bounds),
+            unwrap: { if case .number(let number) = $0 { number } else { nil } },
+            apply: { settings, number in
+                guard range.contains(number) else {
+                    throw SettingsError(description: "\(key) must be \(expected), not \(number)")
+                }
+                try apply(&settings, number)
+            })
+    }
+
+    static func boolean(
+        _ key: String, default fallback: Bool? = nil, traits: [Trait] = [], help: String,
+        apply: @escaping Apply<Bool>
+    ) -> Setting {
+        Setting(
+            key, kind: .boolean, default: fallback, traits: traits, help: help,
+            unwrap: { if case .boolean(let isOn) = $0 { isOn } else { nil } }, apply: apply)
+    }
+
+    static func list(
+        _ key: String, traits: [Trait] = [], help: String, apply: @escaping Apply<[String]>
+    ) -> Setting {
+        Setting(
+            key, kind: .list, default: nil, traits: traits, help: help,
+            unwrap: { if case .list(let items) = $0 { items } else { nil } }, apply: apply)
+    }
+
+    /// The flag, without its dashes.
+    var flag: String { Self.flag(of: key) }
+
+    static func flag(of key: String) -> String { key.replacing(".", with: "-") }
+
+    /// In the order in which they are applied. `data` is first, because other paths depend on it.
+    static let groups: [any SettingGroup.Type] = [
+        DataGroup.self, StoreGroup.self, NetworkGroup.self, ContentGroup.self, HTTPGroup.self,
+        LogGroup.self,
+    ]
+
+    static let byKey: [String: Setting] = Dictionary(
+        uniqueKeysWithValues: groups.flatMap { $0.settings }.map { ($0.key, $0) })
+}
+
+/// Related settings, in the order in which the help lists them and they are applied.
+protocol SettingGroup: Sendable {
+    static var settings: [Setting] { get }
+
+    /// Checks the rules that involve several of the group's settings, once all are applied.
+    static func finish(_ settings: inout Settings) throws
+}
+
+extension SettingGroup {
+    static func finish(_ settings: inout Settings) {}
+}
