@@ -14,12 +14,17 @@ enum FirstJoin {
     /// symbolic links, so none of these is refused.
     static func ticket(at path: String) throws -> TicketFile {
         try Sodium.start()
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw SetupError("join.ticket: \(path)", errno: errno) }
-        let file = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
-        guard let bytes = try? file.read(upToCount: ticketBytesMax + 1),
-            bytes.count <= ticketBytesMax
-        else { throw SetupError("join.ticket: \(path) is empty, too large or not a file") }
+        guard let file = fopen(path, "re") else {
+            throw SetupError("join.ticket: \(path)", errno: errno)
+        }
+        defer { fclose(file) }
+        var buffer = [UInt8](repeating: 0, count: ticketBytesMax + 1)
+        let count = Int(fread(&buffer, 1, ticketBytesMax + 1, file))
+        guard ferror(file) == 0 else { throw SetupError("join.ticket: \(path)", errno: errno) }
+        guard (1...ticketBytesMax).contains(count) else {
+            throw SetupError("join.ticket: \(path) is empty, too large or not a file")
+        }
+        let bytes: ArraySlice<UInt8> = buffer[..<count]
         do { return try TicketFile(text: String(decoding: bytes, as: UTF8.self)) } catch {
             throw SetupError("join.ticket: \(path): \(error)")
         }

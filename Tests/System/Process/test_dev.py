@@ -65,6 +65,12 @@ class DevMesh(unittest.TestCase):
         self.assertIn("no complete development mesh", result.stderr)
         self.assertEqual(sorted(real.data.iterdir()), before)
 
+    def test_reports_a_directory_that_it_cannot_list(self):
+        (self.sandbox.path / "loop").symlink_to("loop")
+        result = self.sandbox.run("meshd", "--dev", "--data=loop", "--http-listen=127.0.0.1:0", check=False)
+        self.assertEqual(result.returncode, 1)
+        self.assertIn("cannot list", result.stderr)
+
     def test_never_takes_commands_meant_for_another_server(self):
         real = Mesh(self.sandbox).join("real")
         real.start()

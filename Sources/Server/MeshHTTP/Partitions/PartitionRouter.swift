@@ -137,10 +137,11 @@ struct PartitionRouter: Sendable {
         return try await Gathering(call: call, forwarding: forwarding).diagnosis()
     }
 
-    /// The partition that planned a revocation has the lists of commits that it names. If that one
-    /// is unavailable, the revocation still has to take effect.
+    /// The partition that planned a revocation has the lists of commits that it names.
     private func revoke(_ call: Call) async throws -> Response {
         if let id = resources.node.trust.revocations.subject(of: call.request.body),
+            // A revocation must take effect even if that partition cannot be found or reached. This
+            // server then applies it, and reports any failure of its own.
             let server = try? await partitions.directory.locate(id), !server.isCentral,
             let response = try? await response(to: call, fromOwnerOf: server.site)
         {

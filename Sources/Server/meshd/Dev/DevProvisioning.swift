@@ -27,9 +27,7 @@ struct DevProvisioning {
     /// - Parameter wanted: nil for the size of the existing mesh, or 1.
     /// - Returns: the number of nodes.
     func prepare(nodes wanted: Int?) async throws -> Int {
-        let names: [String] =
-            (try? FileManager.default.contentsOfDirectory(atPath: directory.path)) ?? []
-        if names.allSatisfy({ $0 == "lost+found" }) { try await create(nodes: wanted ?? 1) }
+        if try isUnused() { try await create(nodes: wanted ?? 1) }
         guard directory.exists else {
             throw SetupError(
                 "\(directory.path) is not empty and holds no complete development mesh; give --data a new directory"
@@ -46,6 +44,18 @@ struct DevProvisioning {
             )
         }
         return nodes
+    }
+
+    /// A directory that cannot be listed may hold keys, which `create` would overwrite.
+    private func isUnused() throws -> Bool {
+        do {
+            return try FileManager.default.contentsOfDirectory(atPath: directory.path)
+                .allSatisfy { $0 == "lost+found" }
+        } catch CocoaError.fileReadNoSuchFile {
+            return true
+        } catch {
+            throw SetupError("cannot list \(directory.path): \(error.localizedDescription)")
+        }
     }
 
     private func create(nodes: Int) async throws {
