@@ -109,7 +109,7 @@ final class Clients {
     ) {
         guard let dot = receipts.compactMap(\.dot).max(), dot.author.node == node.id else { return }
         let name = LogName(scope: prepared.request.scope, author: dot.author)
-        let end = node.readStore(reportingTo: log) { try $0.end(of: name) }
+        let end = node.readStore(reportingTo: log) { try $0.logs.end(of: name) }
         guard let end, end.through >= dot.sequence else { return }
         let ids: [Oracle.WriteID] = zip(prepared.parts, receipts).filter { $0.1.dot != nil }
             .flatMap { $0.0.map(\.id) }

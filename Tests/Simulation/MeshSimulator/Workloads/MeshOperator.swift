@@ -38,7 +38,7 @@ final class MeshOperator {
 
     /// Defines a namespace at a central server, unless that server has a policy for it.
     func define(_ namespace: String, as policy: NamespacePolicy, at node: SimulatedNode) {
-        let existing = node.readStore(reportingTo: log) { try $0.policy(of: namespace) }
+        let existing = node.readStore(reportingTo: log) { try $0.policies.current(of: namespace) }
         guard node.isUp, existing == nil else { return }
         let definition: WriteRequest
         do { definition = try request(defining: namespace, as: policy, at: node) } catch {
