@@ -156,7 +156,7 @@ let consoleAssets: [String] = [
 let server = Layer(folder: "Sources/Server")
 targets += [
     server.library("MeshTransport", list(trust, ["MeshLink"], nio("Core", "Posix"))),
-    server.library("MeshRuntime", list(store, protocols, ["MeshEngine"])),
+    server.library("MeshRuntime", list(store, protocols, ["MeshEngine", "MeshContent"])),
     server.library(
         "Mesh",
         list(

@@ -105,7 +105,7 @@ public struct APIServer: Sendable {
         self.node = node
         var configuration = configuration
         // Whoever has found the server by DNS-SD may call it by the name that he was given.
-        if configuration.isAnnounced { configuration.hosts.append(ServiceOffer.host(of: node)) }
+        if configuration.isAnnounced { configuration.hosts.append(ServiceOffer.host(of: node.certificate)) }
         self.configuration = configuration
         self.logger = logger
         timeouts = ClientTimeoutLog(logger: logger)
@@ -215,7 +215,7 @@ public struct APIServer: Sendable {
     ) async throws {
         let resources = Resources(
             node: node, configuration: configuration, feeds: limits.feeds, meter: meter,
-            sites: KnownSites(node),
+            sites: node.knownSites,
             isLegacy: configuration.isLegacy)
         let handler = APIHandler(
             node: node,

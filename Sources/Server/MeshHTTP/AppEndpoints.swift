@@ -15,7 +15,7 @@ struct AppEndpoints: Sendable {
 
     /// Tells the site, and apps on the segment, until the task is cancelled.
     func tell() async {
-        let offer = ServiceOffer(node)
+        let offer = node.makeServiceOffer()
         while !Task.isCancelled {
             // On a full disk it is tried again; until then apps know the other servers.
             try? await node.siteDirectory.publish(urls)

@@ -43,6 +43,11 @@ extension Store {
         }
     }
 
+    /// Awaits work that has no caller to return an error to, and reports its failure.
+    package func attempt(_ operation: String, _ work: () async throws -> Void) async {
+        do { try await work() } catch { observers.operationFailed(operation, error) }
+    }
+
     /// Reports the failure of a job whose result nobody waits for.
     package func report<Value>(_ result: Result<Value, StoreError>, of operation: String) {
         attempt(operation) { try result.get() }

@@ -212,7 +212,7 @@ final class Crowd: Sendable {
             case .ingest(let link, let ticket):
                 let feed = feed
                 store.ingest([ticket.received]) { result in
-                    let outcome = (try? result.get().first) ?? StoreWork.unavailable
+                    let outcome = (try? result.get().first) ?? .unavailable
                     feed.yield(.input(index, .ingested(link, ticket, outcome)))
                 }
             case .compare(let link, var session, let turn):
@@ -226,7 +226,7 @@ final class Crowd: Sendable {
                 let result = outcome.map(ComparisonResult.outcome) ?? .failed
                 feed.yield(.input(index, .compared(link, session, result)))
             default:
-                if let work = StoreWork(effect), let answer = work.perform(on: store) {
+                if let request = StoreRequest(effect), let answer = StoreRequestHandler(store: store).respond(to: request) {
                     feed.yield(.input(index, answer))
                 }
             }

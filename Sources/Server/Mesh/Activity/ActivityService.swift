@@ -10,20 +10,19 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-extension MeshNode {
-    /// The last hour's measurements, and recent events.
-    package var activity: ActivityService { ActivityService(node: self) }
-}
-
 /// Records and reports what a server did recently.
 package struct ActivityService: Sendable {
-    let node: MeshNode
+    let log: ActivityLog
+    let store: Store
+    let engine: EngineHandle
+    let directory: String
+    let logger: Logger
 
-    package func history() -> HistoryView { HistoryView(samples: node.activityLog.samples) }
+    package func history() -> HistoryView { HistoryView(samples: log.samples) }
 
     /// Operators see every event. Others see those about state that they may already read.
     package func events(as access: Access) -> EventsView {
-        let events = node.activityLog.events
+        let events = log.events
         if access.operatorRight != nil { return EventsView(events: events) }
         let readable: [LogCode.Part] =
             access.mayRead(ContentSpecification.namespace) ? [.links, .content] : [.links]
@@ -35,7 +34,7 @@ package struct ActivityService: Sendable {
 
     /// Logs a request that changed something, with the name of its token.
     package func audit(_ request: String, by access: Access, from address: String?) {
-        node.logger.log(
+        logger.log(
             .operatorAction, "\(request)",
             metadata: ["by": "\(access.owner)", "from": "\(address ?? "-")"])
     }
@@ -43,15 +42,15 @@ package struct ActivityService: Sendable {
     /// Adds the current values to the history.
     func sample() async {
         let (snapshot, counts, disk) = (
-            await node.snapshot(), node.store.statistics.counts, node.disk
+            await engine.snapshot(), store.statistics.counts, ServerReport.Disk(at: directory)
         )
         var sample = HistoryView.Sample(
             timeMs: ActivityLog.nowMilliseconds, written: counts.written, received: counts.ingested)
-        if snapshot.unsent != nil || node.certificate.ticket.isCentral {
+        if snapshot.unsent != nil || store.fleet.certificate.ticket.isCentral {
             let pending = Array((snapshot.unsent ?? [:]).values) + snapshot.missing.values
             sample.lagSeconds = (PendingRecords(sum: pending).seconds ?? 0).rounded()
         }
         (sample.diskFreeBytes, sample.diskTotalBytes) = (disk?.free, disk?.total)
-        node.activityLog.add(sample)
+        log.add(sample)
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Foundation
+internal import Logging
 internal import MeshAPI
 internal import MeshBackup
 internal import MeshCore
@@ -18,30 +19,33 @@ package struct BackupService: Sendable {
     /// A service manager may supply these as credentials instead.
     private static let secretFiles = ["node.key", "link.key", "mesh.secret"]
 
-    let node: MeshNode
+    let storage: any NodeStorage
+    let configuration: MeshConfiguration
+    let logger: Logger
+    private var store: Store { storage.store }
 
     /// Takes a snapshot with every write acknowledged so far. Blocks on the disk.
     package func begin(includingContent: Bool) async throws -> PendingBackup {
-        guard let source = node.storage.backups else {
+        guard let source = storage.backups else {
             throw MeshError(
                 .notImplemented,
                 "this server's storage backend cannot make backups; back up its database with the database's own tools, and the data directory for the keys"
             )
         }
         let database = try await snapshot(of: source)
-        let (root, ticket) = (node.store.identity.root, node.certificate.ticket)
+        let (root, ticket) = (store.identity.root, store.fleet.certificate.ticket)
         let manifest = BackupManifest(
             mesh: root.name, meshId: "\(root.meshID)", server: "\(ticket.site)/\(ticket.node)",
             version: meshVersion, createdMs: UInt64(max(0, Date().timeIntervalSince1970 * 1000)),
-            directory: URL(filePath: node.dataDirectory).path, content: includingContent,
-            sealed: node.store.seal != nil)
+            directory: URL(filePath: configuration.dataDirectory).path, content: includingContent,
+            sealed: store.seal != nil)
         let json = Array(try MeshJSON.encode(manifest)) + [0x0a]
         // The identity is read after the snapshot, so its root document covers every record.
         return PendingBackup(
-            node: node, time: Int(manifest.createdMs / 1000),
+            store: store, logger: logger, time: Int(manifest.createdMs / 1000),
             files: try [SnapshotFile(name: BackupManifest.path, bytes: json)] + identity()
                 + database,
-            contentDirectory: includingContent ? node.configuration.content.directory : nil)
+            contentDirectory: includingContent ? configuration.content.directory : nil)
     }
 
     private func snapshot(of source: any BackupSource) async throws -> [SnapshotFile] {
@@ -54,11 +58,11 @@ package struct BackupService: Sendable {
     }
 
     private func identity() throws -> [SnapshotFile] {
-        let (manager, directory) = (FileManager.default, node.dataDirectory)
+        let (manager, directory) = (FileManager.default, configuration.dataDirectory)
         let names = try manager.contentsOfDirectory(atPath: directory).filter {
             Self.identityFiles.contains($0) || $0.hasPrefix("honours-") && !$0.hasSuffix(".new")
         }
-        let folders = [node.configuration.credentials, directory].compactMap(\.self)
+        let folders = [configuration.credentials, directory].compactMap(\.self)
         return try (Self.secretFiles + names.sorted()).map { name in
             let places = Self.secretFiles.contains(name) ? folders : [directory]
             guard let data = places.compactMap({ manager.contents(atPath: "\($0)/\(name)") }).first

@@ -6,7 +6,8 @@ internal import MeshStore
 
 /// A snapshot that has yet to be sent.
 package struct PendingBackup: Sendable {
-    let node: MeshNode
+    let store: Store
+    let logger: Logger
     /// Seconds since 1970.
     let time: Int
     let files: [SnapshotFile]
@@ -15,7 +16,7 @@ package struct PendingBackup: Sendable {
 
     /// Passes the archive to `write`, piece by piece. Call it once. Blocks on the disk.
     package func send(to write: @escaping ([UInt8]) async throws -> Void) async throws {
-        let archive = PacedArchive(time: time, store: node.store, write: write)
+        let archive = PacedArchive(time: time, store: store, write: write)
         do {
             for file in files {
                 let entry = ArchiveEntry(file.name, .file(size: file.size))
@@ -27,10 +28,10 @@ package struct PendingBackup: Sendable {
             }
             try await archive.finish()
         } catch {
-            node.logger.log(.backupFailed, "A backup failed", metadata: ["error": "\(error)"])
+            logger.log(.backupFailed, "A backup failed", metadata: ["error": "\(error)"])
             throw error
         }
-        node.logger.log(.backupSent, "Sent a backup", metadata: ["bytes": "\(archive.sentCount)"])
+        logger.log(.backupSent, "Sent a backup", metadata: ["bytes": "\(archive.sentCount)"])
     }
 }
 

@@ -7,7 +7,8 @@ package import MeshTrust
 
 /// The change feed of a node: local writes and replicated ones, in the order of their arrival.
 public struct ChangeService: Sendable {
-    let node: MeshNode
+    let store: Store
+    let hub: ChangeHub
 
     /// Returns the changes after a cursor, and then new ones as they arrive.
     ///
@@ -23,15 +24,15 @@ public struct ChangeService: Sendable {
     ) async throws(MeshError) -> MeshChanges {
         let filter = try ChangeFilter(
             namespaces: namespaces, site: site, prefix: prefix, access: .local)
-        return try await node.onReaders {
+        return try await store.readers.perform {
             let start = try reader(filter, since: cursor)
-            return MeshChanges(node: node, reader: start, wakes: follows ? try subscribe() : nil)
+            return MeshChanges(readers: store.readers, reader: start, wakes: follows ? try subscribe() : nil)
         }
     }
 
     /// Reads the database.
     package func reader(_ filter: ChangeFilter, since text: String?) throws -> ChangeReader {
-        let (store, filter) = (node.store, try excludingFormerGroups(filter))
+        let filter = try excludingFormerGroups(filter)
         guard let text, text != "now" else {
             let position = text == nil ? FeedPosition.beginning : store.lastPosition
             return ChangeReader(store, filter, from: FollowerStart(at: position))
@@ -52,7 +53,7 @@ public struct ChangeService: Sendable {
     ) throws -> FeedPager {
         let request = try FeedRequestReader(request)
         let filter = try filter(of: request, access: access, share: share)
-        return try FeedPager(node.store, request, filter: filter)
+        return try FeedPager(store, request, filter: filter)
     }
 
     /// Throws what `pager` would for a bad request. Reads the database.
@@ -66,7 +67,7 @@ public struct ChangeService: Sendable {
     ) throws -> FeedBacklog {
         let request = try FeedRequestReader(request)
         let filter = try filter(of: request, access: access, share: share).paged
-        let (count, age) = try request.subscription.backlog(at: node.store, filter)
+        let (count, age) = try request.subscription.backlog(at: store, filter)
         return FeedBacklog(events: count, oldestMs: age.map { UInt64($0 / .milliseconds(1)) })
     }
 
@@ -76,20 +77,20 @@ public struct ChangeService: Sendable {
     ) throws -> ChangeFilter {
         var filter = try ChangeFilter(request, access: access)
         filter.share = share
-        for name in filter.namespaces { _ = try ScopeResolver(node: node).policy(of: name) }
+        for name in filter.namespaces { _ = try ScopeResolver(store: store).policy(of: name) }
         return try excludingFormerGroups(filter)
     }
 
     private func excludingFormerGroups(_ filter: ChangeFilter) throws -> ChangeFilter {
-        for name in filter.namespaces { try ScopeResolver(node: node).refuseWithdrawn(name) }
+        for name in filter.namespaces { try ScopeResolver(store: store).refuseWithdrawn(name) }
         var filter = filter
-        filter.isWithdrawn = { [fleet = node.store.fleet] in fleet.isWithdrawn($0) }
+        filter.isWithdrawn = { [fleet = store.fleet] in fleet.isWithdrawn($0) }
         return filter
     }
 
     /// Yields after changes and at each heartbeat, until the node stops.
     package func subscribe() throws(MeshError) -> AsyncStream<Void> {
-        guard let wakes = node.changeHub.wakes() else {
+        guard let wakes = hub.wakes() else {
             throw MeshError(
                 .tooManyFeeds,
                 "the node is stopping, or all \(ChangeHub.waitersMax) feeds are in use; try again")
@@ -99,6 +100,6 @@ public struct ChangeService: Sendable {
 
     /// The cursor of the latest change, valid on this node only.
     package var currentCursor: String {
-        FeedCursor.text(of: node.store.lastPosition, in: node.store.epoch)
+        FeedCursor.text(of: store.lastPosition, in: store.epoch)
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshStore
+
 /// An element of the change feed.
 public enum MeshChange: Sendable {
     /// A key has this value now, or was deleted.
@@ -13,13 +15,13 @@ public enum MeshChange: Sendable {
 ///
 /// Changes are read as they are consumed, so a slow consumer needs no memory and misses nothing.
 public struct MeshChanges: AsyncSequence, Sendable {
-    let node: MeshNode
+    let readers: Readers
     let reader: ChangeReader
     let wakes: AsyncStream<Void>?
 
     /// Reads the feed.
     public struct AsyncIterator: AsyncIteratorProtocol {
-        fileprivate let node: MeshNode
+        fileprivate let readers: Readers
         fileprivate var reader: ChangeReader
         fileprivate var wakes: AsyncStream<Void>.Iterator?
         fileprivate var buffered: ArraySlice<MeshRecord> = []
@@ -36,7 +38,7 @@ public struct MeshChanges: AsyncSequence, Sendable {
                     return .record(record)
                 }
                 if isCaughtUp, await wakes?.next(isolation: actor) == nil { return nil }
-                let (advanced, step) = try await node.onReaders { [reader] in
+                let (advanced, step) = try await readers.perform { [reader] in
                     var copy = reader
                     let step = try copy.next()
                     return (copy, step)
@@ -57,6 +59,6 @@ public struct MeshChanges: AsyncSequence, Sendable {
 
     /// Starts reading. Call this once.
     public func makeAsyncIterator() -> AsyncIterator {
-        AsyncIterator(node: node, reader: reader, wakes: wakes?.makeAsyncIterator())
+        AsyncIterator(readers: readers, reader: reader, wakes: wakes?.makeAsyncIterator())
     }
 }

@@ -296,7 +296,10 @@ final class ContentLane: Sendable {
             worker.wallClock.reading = self.clockReading.withLock { $0 }
             if worker.rollout.needsFleet(at: worker.time) {
                 // After a failed read the fleet is empty, and no stage opens on this tick.
-                let certificates: [Certificate] = (try? self.store.certificates.latest()) ?? []
+                let certificates: [Certificate] =
+                    self.store.attempt("load the known servers") {
+                        try self.store.certificates.latest()
+                    } ?? []
                 fleet = certificates.filter { !gone.contains($0.node) }
                     .map(self.store.fleet.state.current).map { RolloutMember($0) }
                 worker.submit(.owns(owned))

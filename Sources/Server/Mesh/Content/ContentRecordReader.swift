@@ -70,8 +70,10 @@ struct ContentRecordReader {
         var records: [RolloutRecord] = []
         position = max(position, range.lowerBound)
         while !isClosed(), position < range.upperBound {
-            guard let (changes, next) = try? store.changes(after: position, limit: Self.pageSize)
-            else {
+            let page = store.attempt("read the changes of content") { [position] in
+                try store.changes(after: position, limit: Self.pageSize)
+            }
+            guard let (changes, next) = page else {
                 hasGap = true
                 break
             }

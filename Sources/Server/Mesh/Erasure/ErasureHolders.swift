@@ -8,6 +8,7 @@ internal import MeshHealth
 internal import MeshMembership
 internal import MeshReplication
 internal import MeshRules
+internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
@@ -70,12 +71,13 @@ struct ErasureHolders {
     /// The first wire version that replicates erasures.
     private static let wireVersion: UInt8 = 3
 
-    private let node: MeshNode
+    private let store: Store
+    private let partitions: PartitionService
     private let servers: [Server]
 
-    init(_ node: MeshNode) async throws {
-        self.node = node
-        let survey = try await FleetSurvey(node)
+    init(_ surveyor: FleetSurveyor, partitions: PartitionService) async throws {
+        (store, self.partitions) = (surveyor.store, partitions)
+        let survey = try await FleetSurvey(surveyor)
         servers = survey.servers.map { server in
             let report = survey.snapshot.reports.all[server.facts.id]?.report
             // A report without a version comes from an older program.
@@ -93,10 +95,10 @@ struct ErasureHolders {
     /// Of a scope that all partitions hold, each counts the servers whose receipts it stores.
     private func holders(of scope: Scope) -> [Server] {
         let all = servers.filter { $0.certificate.allows(.read, scope) }
-        guard node.partitions.isDivided, node.erasures.soleSite(of: scope) == nil else {
+        guard partitions.isDivided, scope.soleSite(appSite: store.appSite) == nil else {
             return all
         }
-        let (map, home) = (node.partitions.map, node.partitions.home)
+        let (map, home) = (partitions.map, partitions.home)
         let owners = Set(map.shares.compactMap(\.owner))
         return all.filter { server in
             let site = server.certificate.ticket.site
@@ -107,51 +109,21 @@ struct ErasureHolders {
     /// - Parameter erasures: All erasures of one scope.
     func progress(of erasures: [Erasure]) throws -> Progress {
         guard let scope = erasures.first?.scope else { return Progress(entries: []) }
-        let ids = ErasureSet(erasures, of: scope, mesh: node.store.identity.root.meshID).ids
+        let ids = ErasureSet(erasures, of: scope, mesh: store.identity.root.meshID).ids
         // Most servers have the same receipt.
         var confirmed: [ErasureReceipt?: Set<String>] = [nil: []]
         let entries = try holders(of: scope).map { server in
-            let receipts = ErasureReceipts(of: server.certificate, in: node.store)
+            let receipts = ErasureReceipts(of: server.certificate, in: store)
             let receipt = try receipts.receipt(for: scope)
             if confirmed[receipt] == nil { confirmed[receipt] = receipt?.confirmed(among: ids) }
             let waiting: State =
                 if !server.isMember { .former } else if server.isTooOld { .tooOld } else {
-                    node.certificate.allows(.read, receipts.home) ? .pending : .unknown
+                    store.fleet.certificate.allows(.read, receipts.home) ? .pending : .unknown
                 }
             return Progress.Entry(
                 server: server, confirmed: confirmed[receipt] ?? [],
                 stateIfConfirmed: State(receipt?.outcome ?? .scrubbed), stateOtherwise: waiting)
         }
         return Progress(entries: entries)
-    }
-}
-
-/// The receipts of one server.
-struct ErasureReceipts {
-    private let author: NodeID
-    private let store: Store
-    let home: Scope
-
-    init(of server: Certificate, in store: Store) {
-        (author, self.store) = (server.node, store)
-        home = Scope(
-            namespace: ContentSpecification.statusNamespace, audience: .site(server.ticket.site))
-    }
-
-    /// Only what a server says of itself counts.
-    func receipt(for scope: Scope) throws -> ErasureReceipt? {
-        let versions = try store.get(ErasureReceipt.key(of: author, for: scope), in: home)?.versions
-        return versions?.filter { $0.dot.author.node == author }
-            .max { $0.record.stamp < $1.record.stamp }
-            .flatMap { try? ErasureReceipt(decoding: $0.record.body) }
-    }
-
-    /// Writes this server's own receipt, unless it is unchanged.
-    func publish(_ receipt: ErasureReceipt, for scope: Scope) async throws {
-        guard try self.receipt(for: scope) != receipt else { return }
-        let write = Write(
-            .put, try ErasureReceipt.key(of: author, for: scope),
-            contentType: ErasureReceipt.contentType, body: receipt.encoded)
-        _ = try await store.write(WriteRequest(scope: home, writes: [write]))
     }
 }

@@ -21,8 +21,8 @@ struct ErasureSearch {
     private let forced: Scope?
 
     /// Error messages never quote a key, since they may be logged.
-    init(_ selection: ErasureSelection, on node: MeshNode) throws {
-        store = node.store
+    init(_ selection: ErasureSelection, in store: Store) throws {
+        self.store = store
         prefix = selection.prefix.map { Array($0.utf8) }
         keys = try Set((selection.keys ?? []).map { try RecordKey($0) }).sorted()
         guard (prefix == nil) != keys.isEmpty else {
@@ -34,7 +34,7 @@ struct ErasureSearch {
         guard (1...RecordKey.byteCountMax).contains(prefix?.count ?? 1) else {
             throw Problem(.badKey, "a prefix must have 1 to \(RecordKey.byteCountMax) bytes")
         }
-        let (name, resolver) = (selection.namespace, ScopeResolver(node: node))
+        let (name, resolver) = (selection.namespace, ScopeResolver(store: store))
         let isPerSite = try resolver.applicationPolicy(of: name).audience == .site
         let own = try resolver.scope(of: name, site: selection.site)
         // An earlier policy may have left records under another audience.

@@ -7,26 +7,22 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-extension MeshNode {
-    /// Previews, accepts and tracks erasures.
-    package var erasures: ErasureService { ErasureService(node: self) }
-}
-
 /// The operator's side of erasure. The methods read the database, so call them on the store's
 /// reader threads.
 package struct ErasureService: Sendable {
     private static let listedMax = 1000
 
-    let node: MeshNode
-    private var store: Store { node.store }
+    let store: Store
+    let surveyor: FleetSurveyor
+    let partitions: PartitionService
 
     /// Finds the scopes and versions that a selection would erase.
     package func preview(_ selection: ErasureSelection) async throws -> ErasurePreview {
-        guard node.certificate.ticket.isCentral else {
+        guard store.fleet.certificate.ticket.isCentral else {
             throw Problem(.notGranted, "only a central server accepts erasures; connect to one")
         }
-        var preview = try ErasureSearch(selection, on: node).run()
-        let holders = try await ErasureHolders(node)
+        var preview = try ErasureSearch(selection, in: store).run()
+        let holders = try await ErasureHolders(surveyor, partitions: partitions)
         for index in preview.scopes.indices {
             let current = Scope(preview.scopes[index].scope).map(holders.current) ?? []
             preview.scopes[index].holders = current.count
@@ -51,7 +47,7 @@ package struct ErasureService: Sendable {
             throw Problem(
                 .erasureRefused, "the erasure's time is ahead of this server's; check both clocks")
         }
-        _ = try ScopeResolver(node: node).applicationPolicy(of: erasure.scope.namespace)
+        _ = try ScopeResolver(store: store).applicationPolicy(of: erasure.scope.namespace)
         let home = Erasure.scope(for: erasure.scope)
         let isNew = try store.get(erasure.key, in: home) == nil
         if isNew {
@@ -63,12 +59,7 @@ package struct ErasureService: Sendable {
     }
 
     /// The site of a scope that only one partition holds; nil if all hold it.
-    package func soleSite(of scope: Scope) -> String? {
-        guard case .site(let site) = scope.audience, site != node.certificate.ticket.appSite else {
-            return nil
-        }
-        return site
-    }
+    package func soleSite(of scope: Scope) -> String? { scope.soleSite(appSite: store.appSite) }
 
     /// The site whose partition has to store an erasure, which is not verified here.
     package func site(of document: [UInt8]) -> String? {
@@ -77,7 +68,7 @@ package struct ErasureService: Sendable {
 
     /// The erasures that this server holds.
     package func list() async throws -> ErasuresView {
-        let holders = try await ErasureHolders(node)
+        let holders = try await ErasureHolders(surveyor, partitions: partitions)
         var views: [ErasureView] = []
         for erasures in Dictionary(grouping: try all(), by: \.scope).values {
             let progress = try holders.progress(of: erasures)
@@ -101,7 +92,7 @@ package struct ErasureService: Sendable {
         guard let erasure = all.first(where: { $0.id == id }) else {
             throw Problem(.notFound, "no erasure has this ID (run: meshctl erasures)")
         }
-        return try await ErasureHolders(node).progress(of: all.filter { $0.scope == erasure.scope })
+        return try await ErasureHolders(surveyor, partitions: partitions).progress(of: all.filter { $0.scope == erasure.scope })
             .view(of: erasure, listsServers: true)
     }
 
@@ -112,5 +103,13 @@ package struct ErasureService: Sendable {
             }
         }
         .filter { $0.stands(under: store.identity.root) }
+    }
+}
+
+extension Scope {
+    /// The site of a scope that only one partition holds; nil if all hold it.
+    func soleSite(appSite: String) -> String? {
+        guard case .site(let site) = audience, site != appSite else { return nil }
+        return site
     }
 }

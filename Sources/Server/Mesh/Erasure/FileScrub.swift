@@ -12,22 +12,25 @@ struct FileScrub {
     /// The pause after a long read has blocked a step.
     private static let blockedPause = Duration.seconds(2)
 
-    let node: MeshNode
+    let storage: any NodeStorage
+    let directory: DataDirectory
+    let index: FieldIndex
+    let activityLog: ActivityLog
 
     /// What a completed scrub achieves on this server.
     var outcome: ErasureReceipt.Outcome {
-        if access(node.configuration.directory.migrationBackup, F_OK) == 0 { return .backupRemains }
-        return node.storage.residueRemoval == nil ? .rowsDeleted : .scrubbed
+        if access(directory.migrationBackup, F_OK) == 0 { return .backupRemains }
+        return storage.residueRemoval == nil ? .rowsDeleted : .scrubbed
     }
 
     func run(for erased: [(scope: Scope, erasures: ErasureSet)]) async throws {
         for (scope, erasures) in erased {
-            node.activityLog.redactKeys(in: scope.namespace) { erasures.firstStamp(of: $0) != nil }
+            activityLog.redactKeys(in: scope.namespace) { erasures.firstStamp(of: $0) != nil }
         }
         for namespace in Set(erased.map(\.scope.namespace)).sorted() {
-            try await IndexRebuild(of: namespace, in: node.queryEngine.index).run()
+            try await IndexRebuild(of: namespace, in: index).run()
         }
-        guard let removal = node.storage.residueRemoval else { return }
+        guard let removal = storage.residueRemoval else { return }
         var step = ResidueStep.start
         while step != .finished {
             let began = ContinuousClock.now

@@ -16,20 +16,27 @@ final class FleetRecorder: Sendable {
     private let results = AsyncStream.makeStream(
         of: (FleetReceipt, SeedSelection).self, bufferingPolicy: .bufferingNewest(1))
 
+    private let fleet: FleetChanges
+    private let directory: DataDirectory
+    private let logger: Logger
+
+    init(fleet: FleetChanges, directory: DataDirectory, logger: Logger) {
+        (self.fleet, self.directory, self.logger) = (fleet, directory, logger)
+    }
+
     func add(_ receipt: FleetReceipt, _ seeds: SeedSelection) {
         results.continuation.yield((receipt, seeds))
     }
 
     /// Runs until it is cancelled. Blocks on the disk.
-    func run(on node: MeshNode) async {
-        let fleet = node.store.fleet
+    func run() async {
         for await (receipt, seeds) in results.stream where !receipt.isEmpty {
             while !Task.isCancelled {
                 do {
-                    try SeedFiles(node.configuration.directory)
+                    try SeedFiles(directory)
                         .save(proven: seeds.proven, candidates: seeds.candidates)
                     guard try await fleet.record(receipt) else { break }
-                    node.logger.log(
+                    logger.log(
                         .fleetChanged, "Applied a change of groups or seeds",
                         metadata: [
                             "groups": "\(fleet.certificate.groups.joined(separator: ","))",
@@ -38,23 +45,12 @@ final class FleetRecorder: Sendable {
                         ])
                     break
                 } catch {
-                    node.logger.log(
+                    logger.log(
                         .fleetNotSaved, "Cannot save a change of groups or seeds; retrying",
                         metadata: ["error": "\(error)"])
                     try? await Task.sleep(for: Self.retryDelay)
                 }
             }
         }
-    }
-}
-
-extension MeshNode {
-    /// Parses seeds from the settings or the data directory, and logs those that are invalid.
-    func addresses(ofSeeds seeds: [String]) -> [Address] {
-        for text in seeds where Address(text) == nil {
-            logger.log(
-                .seedWrong, "Ignoring a seed that is not HOST:PORT", metadata: ["seed": "\(text)"])
-        }
-        return seeds.compactMap { Address($0) }
     }
 }

@@ -13,24 +13,33 @@ package import MeshTrust
 ///
 /// The package-level methods read the database. Call them on the store's reader threads.
 public struct FleetService: Sendable {
-    let node: MeshNode
-    var sharedSurvey: SharedSurvey?
+    let surveyor: HealthSurveyor
+    let readiness: ReadinessCheck
+    let inquiryState = InquiryState()
+    private var sharedSurvey: SharedSurvey?
+    private var store: Store { surveyor.fleet.store }
+
+    init(surveyor: HealthSurveyor, readiness: ReadinessCheck) {
+        (self.surveyor, self.readiness) = (surveyor, readiness)
+    }
 
     /// A service whose `statusView`, `peers` and `sites` all report the moment of the first call.
     package func sharingOneSurvey() -> FleetService {
-        FleetService(node: node, sharedSurvey: SharedSurvey(of: node))
+        var service: FleetService = self
+        service.sharedSurvey = SharedSurvey(surveyor)
+        return service
     }
 
     /// The source of the facts that the engine does not have.
-    package var monitor: HealthMonitor { HealthMonitor(node: node) }
+    package var monitor: HealthMonitor { surveyor.monitor }
 
     private func survey() async throws -> HealthSurvey {
-        if let sharedSurvey { try await sharedSurvey.value } else { try await HealthSurvey(node) }
+        if let sharedSurvey { try await sharedSurvey.value } else { try await HealthSurvey(surveyor) }
     }
 
     /// The node's replication state and health issues. The node must be running.
     public func status() async throws(MeshError) -> MeshStatus {
-        try await node.onReaders { MeshStatus(try await statusView()) }
+        try await store.readers.perform { MeshStatus(try await statusView()) }
     }
 
     /// The response of `/v1/status`.
@@ -38,15 +47,15 @@ public struct FleetService: Sendable {
         let scopes = try await monitor.scopes()
         let health = try await survey()
         let (survey, assessment) = (health.fleet, health.assessment)
-        let (facts, snapshot, store) = (assessment.facts, survey.snapshot, node.store)
-        let (root, ticket) = (store.identity.root, node.certificate.ticket)
+        let (facts, snapshot) = (assessment.facts, survey.snapshot)
+        let (root, ticket) = (store.identity.root, store.fleet.certificate.ticket)
         let issues = assessment.siteIssues.views
         var view = StatusView(
             mesh: root.name, meshId: root.meshID.description, node: ticket.node,
             id: facts.own.id.description, site: ticket.site,
             role: ticket.isCentral ? "central" : "edge", version: meshVersion,
             incarnation: String(store.incarnation.value, radix: 16),
-            uptimeSeconds: node.uptime.seconds, linked: snapshot.peers.count,
+            uptimeSeconds: surveyor.clock.uptime.seconds, linked: snapshot.peers.count,
             gateway: survey.name(of: snapshot.gateway),
             clockOffsetSeconds: survey.medianClockOffset?.seconds,
             scopes: scopes.filter { !store.fleet.isWithdrawn($0.scope) }.map { scope, records in
@@ -55,7 +64,7 @@ public struct FleetService: Sendable {
                 return view
             },
             diskBytes: health.stored.databaseBytes,
-            diskFreeBytes: Int(clamping: node.disk?.free ?? 0),
+            diskFreeBytes: Int(clamping: ServerReport.Disk(at: surveyor.directory)?.free ?? 0),
             holes: facts.corruptRecords,
             interfaces: snapshot.discovery.interfaces.map { "\($0.name) \($0.address)" },
             addresses: addresses(survey), trouble: issues.map(\.line))
@@ -75,13 +84,13 @@ public struct FleetService: Sendable {
             site.map { server.facts.standing.site == $0 } ?? assessment.facts.observes(server.facts)
         }
         let results = servers.map { assessment.health(of: $0.facts) }
-        let own = node.certificate.node
+        let own = store.fleet.certificate.node
         let peers = zip(servers, results).map {
             PeerView($0, $1, in: survey.fleet.snapshot, isOwn: $0.facts.id == own)
         }
         let issues = assessment.issues(including: results).views
         var view = PeersView(
-            node: node.certificate.ticket.node, peers: peers, trouble: issues.map(\.line))
+            node: store.fleet.certificate.ticket.node, peers: peers, trouble: issues.map(\.line))
         view.issues = issues
         return view
     }
@@ -89,25 +98,25 @@ public struct FleetService: Sendable {
     /// The observed sites, the worst first.
     package func sites() async throws -> SitesView {
         SitesView(
-            node: node.certificate.ticket.node,
+            node: store.fleet.certificate.ticket.node,
             sites: try await survey().assessment.sites.map { SiteView($0) })
     }
 
     /// The channels, with the assessment of each server's content.
     package func content() async throws -> AssessedContent {
         guard let sharedSurvey else {
-            return try AssessedContent(try await HealthSurvey(node, awaitsContent: true))
+            return try AssessedContent(try await HealthSurvey(surveyor, awaitsContent: true))
         }
         return try AssessedContent(try await sharedSurvey.value)
     }
 
     /// What discovery has sent, heard and dialled.
     package func discovery() async throws -> DiscoveryView {
-        let survey = try await FleetSurvey(node)
-        let (log, ticket) = (survey.snapshot.discovery, node.certificate.ticket)
+        let survey = try await FleetSurvey(surveyor.fleet)
+        let (log, ticket) = (survey.snapshot.discovery, store.fleet.certificate.ticket)
         let issues = survey.discovery.issues(of: "\(ticket.site)/\(ticket.node)").views
         var view = DiscoveryView(
-            node: ticket.node, isEnabled: node.isDiscovering,
+            node: ticket.node, isEnabled: surveyor.fleet.isDiscovering,
             interfaces: log.interfaces.map { one in
                 .init(
                     name: one.name, address: one.address, sent: one.sent, lost: one.lost,
@@ -125,12 +134,12 @@ public struct FleetService: Sendable {
 
     /// Diagnoses a server, a scope, a namespace or a dialled address.
     package func why(_ subject: String) async throws -> WhyView {
-        try await WhyService(node: node, survey: try await HealthSurvey(node)).why(subject)
+        try await WhyService(store: store, engine: surveyor.fleet.engine, survey: try await HealthSurvey(surveyor)).why(subject)
     }
 
     /// Looks up a server by `NAME`, `SITE/NAME` or at least 8 digits of its identity.
     package func certificate(of name: String) async throws -> Certificate {
-        let survey = try await FleetSurvey(node)
+        let survey = try await FleetSurvey(surveyor.fleet)
         let matches = Self.servers(named: name, survey)
         guard let server = matches.first else {
             throw Problem(.notFound, "no server '\(name)' is known here")
@@ -145,10 +154,10 @@ public struct FleetService: Sendable {
         if let wanted, !isReadable(wanted.namespace) {
             throw Problem(.forbidden, "the token does not allow \(wanted.namespace):r")
         }
-        let digests = try node.store.consult { index in
+        let digests = try store.consult { index in
             try index.scopes().filter {
                 (wanted == nil || $0 == wanted) && isReadable($0.namespace)
-                    && !node.store.fleet.isWithdrawn($0)
+                    && !store.fleet.isWithdrawn($0)
             }
             .map { scope in
                 let trie = try index.trie(of: scope)
@@ -162,7 +171,7 @@ public struct FleetService: Sendable {
             digests: try digests.map { scope, root, logs in
                 DigestView(
                     scope: scope.description, root: root.description,
-                    records: try node.store.liveCount(in: scope),
+                    records: try store.liveCount(in: scope),
                     logs: logs.map {
                         LogView(
                             node: $0.author.node.description, life: $0.author.life.description,

@@ -20,21 +20,22 @@ struct FleetSurvey {
     /// A replaced server's links come and go, so one that was heard this recently still runs.
     private static let recently = Duration.seconds(60)
 
-    private let node: MeshNode
+    private let surveyor: FleetSurveyor
+    private var store: Store { surveyor.store }
     let snapshot: NodeSnapshot
     /// All servers, this one included, by site and name.
     private(set) var servers: [Server] = []
     private let names: [NodeID: String]
 
     /// Reads the database, so it must not run on an event loop.
-    init(_ node: MeshNode) async throws {
-        await self.init(node, certificates: try node.store.certificates.latest())
+    init(_ surveyor: FleetSurveyor) async throws {
+        await self.init(surveyor, certificates: try surveyor.store.certificates.latest())
     }
 
-    init(_ node: MeshNode, certificates stored: [Certificate]) async {
-        self.node = node
-        snapshot = await node.snapshot()
-        let certificates = stored.map(node.store.fleet.state.current)
+    init(_ surveyor: FleetSurveyor, certificates stored: [Certificate]) async {
+        self.surveyor = surveyor
+        snapshot = await surveyor.engine.snapshot()
+        let certificates = stored.map(surveyor.store.fleet.state.current)
         names = Dictionary(certificates.map { ($0.node, $0.ticket.node) }) { first, _ in first }
         // The elements are large, so neither the links nor the servers are moved more than once.
         let links = Dictionary(zip(snapshot.peers.lazy.map(\.certificate.node), 0...)) { first, _ in
@@ -42,11 +43,12 @@ struct FleetSurvey {
         }
         servers.reserveCapacity(certificates.count)
         // A partition also knows the authors of shared records, but not how they are.
-        let range = node.certificate.ticket.servedRange ?? .all
+        let range = store.fleet.certificate.ticket.servedRange ?? .all
         for certificate in certificates
         where certificate.ticket.isCentral || range.contains(site: certificate.ticket.site) {
             let link = links[certificate.node].map { snapshot.peers[$0] }
-            let facts = certificate.node == node.certificate.node ? own : peer(certificate, link)
+            let facts =
+                certificate.node == store.fleet.certificate.node ? own : peer(certificate, link)
             servers.append(Server(certificate: certificate, facts: facts, link: link))
         }
     }
@@ -58,7 +60,7 @@ struct FleetSurvey {
     var unsent: PendingRecords? { snapshot.unsent.map { PendingRecords(sum: $0.values) } }
 
     var isCentreReachable: Bool {
-        node.certificate.ticket.isCentral || snapshot.centre == .reachable
+        store.fleet.certificate.ticket.isCentral || snapshot.centre == .reachable
     }
 
     /// How far the peers' clocks are ahead of this host's, at the median.
@@ -80,7 +82,7 @@ struct FleetSurvey {
     var discovery: DiscoveryFacts {
         let log = snapshot.discovery
         var facts = DiscoveryFacts()
-        (facts.isEnabled, facts.addresses) = (node.isDiscovering, addresses)
+        (facts.isEnabled, facts.addresses) = (surveyor.isDiscovering, addresses)
         facts.missingInterfaces = log.missingInterfaces
         facts.rejected = log.strangers.map { ($0.host, $0.code, $0.reason, $0.count) }
         guard let began = log.began else { return facts }
@@ -96,13 +98,13 @@ struct FleetSurvey {
     }
 
     var own: ServerFacts {
-        let ticket = node.certificate.ticket
+        let ticket = store.fleet.certificate.ticket
         var facts = ServerFacts(
-            id: node.certificate.node,
+            id: store.fleet.certificate.node,
             standing: ServerStanding(
                 own: ticket.node, site: ticket.site, snapshot.reports, unsent: unsent))
         facts.isCentral = ticket.isCentral
-        facts.port = UInt16(exactly: node.configuration.listenPort).flatMap { $0 > 0 ? $0 : nil }
+        facts.port = UInt16(exactly: surveyor.listenPort).flatMap { $0 > 0 ? $0 : nil }
         return facts
     }
 
@@ -112,7 +114,7 @@ struct FleetSurvey {
         let standing = ServerStanding(
             name: ticket.node, site: ticket.site, member, exchange, peer: link,
             reports: snapshot.reports, node: id,
-            isRevoked: node.store.revocations.isRevoked(certificate),
+            isRevoked: store.revocations.isRevoked(certificate),
             overdue: snapshot.overdue, now: now)
         var facts = ServerFacts(id: id, standing: standing)
         facts.isCentral = ticket.isCentral

@@ -9,8 +9,7 @@ internal import MeshMembership
 internal import MeshStore
 internal import Synchronization
 
-/// The state that a node keeps for `HealthMonitor`.
-final class HealthMonitorState: Sendable {
+private final class HealthMonitorState: Sendable {
     fileprivate let stored = LastKnown(StoredFacts())
     fileprivate let scopes = LastKnown<[(scope: Scope, records: Int)]>([])
     fileprivate let content = LastKnown(HealthMonitor.Content())
@@ -31,8 +30,15 @@ package struct HealthMonitor: Sendable {
     /// Hashing a large release keeps the content queue busy for longer than a check may take.
     private static let contentTimeout = Duration.seconds(3)
 
-    let node: MeshNode
-    private var state: HealthMonitorState { node.healthState }
+    private let store: Store
+    private let contentService: ContentService
+    private let engine: EngineHandle
+    private let clock: NodeClock
+    private let state = HealthMonitorState()
+
+    init(store: Store, content: ContentService, engine: EngineHandle, clock: NodeClock) {
+        (self.store, contentService, self.engine, self.clock) = (store, content, engine, clock)
+    }
 
     /// Keeps the facts recent until the task is cancelled. Requests report a read that fails.
     func run() async {
@@ -72,7 +78,7 @@ package struct HealthMonitor: Sendable {
     package func note(certificateExpiry time: UInt64) {
         guard time != certificateExpiry else { return }
         state.certificateExpiry.withLock { $0 = time }
-        node.post(.certificateExpiry(time))
+        engine.post(.certificateExpiry(time))
     }
 
     /// Whether clients reject the API's certificate.
@@ -92,12 +98,12 @@ package struct HealthMonitor: Sendable {
 
     private var readContent: LastKnown<Content>.Read {
         { last in
-            let overview = try await node.content.overview()
+            let overview = try await contentService.overview()
             let channels = overview.channels.map {
                 ContentWatch.Channel($0, own: overview.own.member.node)
             }
             var watch = last.watch
-            watch.observe(channels, localTime: overview.localTime, now: node.now)
+            watch.observe(channels, localTime: overview.localTime, now: clock.now)
             return Content(overview: overview, watch: watch)
         }
     }
@@ -105,8 +111,7 @@ package struct HealthMonitor: Sendable {
     private func read<Value: Sendable>(
         _ body: @escaping @Sendable (Store) throws -> Value
     ) async throws -> Value {
-        let store = node.store
-        return try await withCheckedThrowingContinuation { continuation in
+        try await withCheckedThrowingContinuation { continuation in
             state.queue.async { continuation.resume(with: Result { try body(store) }) }
         }
     }
@@ -121,7 +126,7 @@ package struct HealthMonitor: Sendable {
     }
 
     private func reports(_ trouble: ServerReport.Trouble) async -> Bool {
-        await node.snapshot().reports.own?.report.content.troubles.contains(trouble) == true
+        await engine.snapshot().reports.own?.report.content.troubles.contains(trouble) == true
     }
 }
 

@@ -22,16 +22,16 @@ struct HealthSurvey: Sendable {
     let assessment: Assessment
 
     /// - Parameter awaitsContent: whether the content must be current, however busy its queue is.
-    init(_ node: MeshNode, awaitsContent: Bool = false) async throws {
-        let monitor = node.fleet.monitor
+    init(_ surveyor: HealthSurveyor, awaitsContent: Bool = false) async throws {
+        let monitor = surveyor.monitor
         let current = try await monitor.content(isPatient: awaitsContent)
         stored = try await monitor.stored()
-        fleet = await FleetSurvey(node, certificates: stored.certificates)
+        fleet = await FleetSurvey(surveyor.fleet, certificates: stored.certificates)
         content = current.overview
-        var facts = Self.facts(of: node, fleet, stored: stored)
+        var facts = Self.facts(of: surveyor, fleet, stored: stored)
         facts.content.watch = current.watch
         if content?.channels.isEmpty == false {
-            let own = node.certificate
+            let own = surveyor.fleet.store.fleet.certificate
             for server in fleet.servers where Self.seesContent(own, of: server.certificate) {
                 facts.content.members[server.facts.id] = RolloutMember(server.certificate)
             }
@@ -48,9 +48,10 @@ struct HealthSurvey: Sendable {
     }
 
     private static func facts(
-        of node: MeshNode, _ fleet: FleetSurvey, stored: StoredFacts
+        of surveyor: HealthSurveyor, _ fleet: FleetSurvey, stored: StoredFacts
     ) -> HealthFacts {
-        let (store, certificate, snapshot) = (node.store, node.certificate, fleet.snapshot)
+        let (store, snapshot) = (surveyor.fleet.store, fleet.snapshot)
+        let certificate: Certificate = store.fleet.certificate
         let wall = ActivityLog.nowMilliseconds
         var facts = HealthFacts(own: fleet.own)
         (facts.now, facts.wallSeconds) = (snapshot.at, wall / 1000)
@@ -66,10 +67,10 @@ struct HealthSurvey: Sendable {
         }
         (facts.centre, facts.addresses) = (snapshot.centre, fleet.addresses)
         (facts.unsent, facts.missing) = (snapshot.unsent, snapshot.missing)
-        facts.directory = node.dataDirectory
+        facts.directory = surveyor.directory
         facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
-        facts.corruptRecords = isRepairOver(node, snapshot) ? 0 : stored.corruptRecords
-        facts.rebuilds = node.storageWarnings
+        facts.corruptRecords = isRepairOver(surveyor, snapshot) ? 0 : stored.corruptRecords
+        facts.rebuilds = surveyor.journal.warnings
         facts.clockError = snapshot.clockError.map { .zero - $0 }
         if !certificate.isApproved { facts.unapprovedFingerprint = "\(certificate.fingerprint)" }
         facts.unapproved = snapshot.waiting.map { (name($0.certificate), $0.remote) }
@@ -88,8 +89,8 @@ struct HealthSurvey: Sendable {
     }
 
     /// Once every linked peer is in sync after the damage, none of them has the records.
-    private static func isRepairOver(_ node: MeshNode, _ snapshot: NodeSnapshot) -> Bool {
-        let sinceDamage = node.store.statistics.sinceDamage ?? node.uptime
+    private static func isRepairOver(_ surveyor: HealthSurveyor, _ snapshot: NodeSnapshot) -> Bool {
+        let sinceDamage = surveyor.fleet.store.statistics.sinceDamage ?? surveyor.clock.uptime
         return !snapshot.peers.isEmpty
             && snapshot.peers.allSatisfy { peer in
                 peer.exchange.inStep.map { snapshot.at.since($0) < sinceDamage } ?? false

@@ -63,26 +63,28 @@ package struct Metric: Sendable {
 extension FleetService {
     /// The metrics of this node and of the sites that it knows.
     package func metrics() async throws -> [Metric] {
-        let health = try await HealthSurvey(node)
-        return await NodeMetrics(node: node, health: health).all()
+        let health = try await HealthSurvey(surveyor)
+        return await NodeMetrics(surveyor: surveyor, readiness: readiness, health: health).all()
     }
 }
 
 /// Labels come from closed sets and from site names, never from keys or from what clients send.
 private struct NodeMetrics {
-    let node: MeshNode
+    let surveyor: HealthSurveyor
+    let readiness: ReadinessCheck
     let health: HealthSurvey
 
+    private var store: Store { surveyor.fleet.store }
     private var survey: FleetSurvey { health.fleet }
 
     func all() async -> [Metric] {
-        let isReady = await node.obstacle() == nil
+        let isReady = await readiness.obstacle() == nil
         let events = NodeSnapshot.zeros.merging(survey.snapshot.counters) { $1 }
         let process: [Metric] = [
             Metric(
                 "build_info", .gauge, help: "The version of meshd.",
                 samples: [.init(1, ("version", meshVersion))]),
-            .gauge("uptime_seconds", "Seconds since the start.", value: node.uptime.seconds),
+            .gauge("uptime_seconds", "Seconds since the start.", value: surveyor.clock.uptime.seconds),
             .gauge("ready", "1 if /readyz returns 200.", value: isReady ? 1 : 0),
             Metric(
                 "events_total", .counter, help: "Dropped, refused and late messages and requests.",
@@ -114,7 +116,7 @@ private struct NodeMetrics {
                 samples: states),
             .gauge(
                 "certificate_expiry_timestamp_seconds", "When the TLS certificate expires.",
-                value: node.fleet.monitor.certificateExpiry),
+                value: surveyor.monitor.certificateExpiry),
         ]
     }
 
@@ -142,7 +144,7 @@ private struct NodeMetrics {
     }
 
     private func storage() -> [Metric] {
-        let (store, disk) = (node.store, node.disk)
+        let disk = ServerReport.Disk(at: surveyor.directory)
         return [
             .gauge("store_bytes", "Size of the database.", value: health.stored.databaseBytes),
             .gauge("disk_free_bytes", "Free space on the data disk.", value: disk?.free),
@@ -204,7 +206,7 @@ private struct NodeMetrics {
     }
 
     private func rules() -> [Metric] {
-        let counts = node.store.statistics.counts
+        let counts = store.statistics.counts
         let all: [(name: String, help: String, count: Int)] = [
             ("store_records_written_total", "Records written by clients here.", counts.written),
             ("store_records_ingested_total", "Records received from peers.", counts.ingested),

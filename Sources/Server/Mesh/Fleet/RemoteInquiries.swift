@@ -17,7 +17,9 @@ final class InquiryState: Sendable {
 
 extension FleetService {
     /// Diagnostics of other servers.
-    package var inquiries: RemoteInquiries { RemoteInquiries(node: node) }
+    package var inquiries: RemoteInquiries {
+        RemoteInquiries(store: surveyor.fleet.store, fleet: self)
+    }
 }
 
 /// `meshctl ask`: sends a diagnostic request to another server as a record, and answers those that
@@ -31,11 +33,12 @@ package struct RemoteInquiries: Sendable {
     /// Leaves room for the header of the record that carries a reply.
     private static let replyBytesMax = Record.bodyBytesMax - 64
 
-    let node: MeshNode
+    let store: Store
+    let fleet: FleetService
 
     /// Sets the source of the log lines for the topic `logs`.
     package func serveLogs(from tail: @escaping @Sendable () -> [String]) {
-        node.inquiryState.logTail.withLock { $0 = tail }
+        fleet.inquiryState.logTail.withLock { $0 = tail }
     }
 
     /// Requests `status`, `why`, `discovery` or `logs` from a server and waits for the reply.
@@ -46,14 +49,14 @@ package struct RemoteInquiries: Sendable {
             let topics = Inquiry.Topic.allCases.map(\.name).joined(separator: ", ")
             throw Problem(.badSubject, "unknown question '\(name)'; use one of: \(topics)")
         }
-        let own = node.certificate
+        let own = store.fleet.certificate
         let subject = subject ?? "\(own.ticket.site)/\(own.ticket.node)"
         guard subject.utf8.count <= 255 else {
             throw Problem(.badSubject, "the subject is longer than 255 bytes")
         }
-        let target = try await node.fleet.certificate(of: server)
+        let target = try await fleet.certificate(of: server)
         if target.node == own.node { return await reply(to: topic, subject) }
-        guard Inquiries(store: node.store).maySend else {
+        guard Inquiries(store: store).maySend else {
             throw Problem(.forbidden, "only a central server can query others; run this there")
         }
         let inquiry = Inquiry(number: .random(in: .min ... .max), topic, subject: subject)
@@ -61,7 +64,7 @@ package struct RemoteInquiries: Sendable {
     }
 
     private func exchange(_ inquiry: Inquiry, with target: Certificate) async throws -> Reply {
-        let (state, name) = (node.inquiryState, "\(target.ticket.site)/\(target.ticket.node)")
+        let (state, name) = (fleet.inquiryState, "\(target.ticket.site)/\(target.ticket.node)")
         let deadline = ContinuousClock.now + Self.timeout
         while !state.open.withLock({ $0.insert(target.node).inserted }) {
             guard ContinuousClock.now < deadline else {
@@ -70,9 +73,9 @@ package struct RemoteInquiries: Sendable {
             try await Task.sleep(for: Self.pollInterval)
         }
         defer { state.open.withLock { _ = $0.remove(target.node) } }
-        try await Inquiries(store: node.store).send(inquiry, to: target)
+        try await Inquiries(store: store).send(inquiry, to: target)
         while ContinuousClock.now < deadline {
-            if let answer = try Inquiries(store: node.store).response(from: target),
+            if let answer = try Inquiries(store: store).response(from: target),
                 answer.number == inquiry.number
             {
                 return (answer.status, answer.body)
@@ -83,14 +86,17 @@ package struct RemoteInquiries: Sendable {
     }
 
     /// Answers the centre's inquiries until the task is cancelled, at most four times a second.
-    func respond() async {
-        guard let wakes = node.changeHub.wakes() else { return }
+    func respond(to changes: ChangeHub) async {
+        guard let wakes = changes.wakes() else { return }
         for await _ in wakes {
-            for (asker, inquiry) in (try? Inquiries(store: node.store).pending()) ?? [] {
+            for (asker, inquiry) in store.attempt(
+                "read the centre's queries", { try Inquiries(store: store).pending() }) ?? []
+            {
                 let (status, body) = await reply(to: inquiry.topic, inquiry.subject)
                 let answer = Inquiry.Answer(number: inquiry.number, status: status, body: body)
-                // A full disk cannot store the reply; the centre learns that from the report.
-                try? await Inquiries(store: node.store).respond(to: asker, with: answer)
+                await store.attempt("respond to the centre's query") {
+                    try await Inquiries(store: store).respond(to: asker, with: answer)
+                }
             }
             try? await Task.sleep(for: .milliseconds(250))
         }
@@ -100,9 +106,9 @@ package struct RemoteInquiries: Sendable {
         do {
             let body =
                 switch topic {
-                case .status: try MeshJSON.encode(try await node.fleet.statusView())
-                case .why: try MeshJSON.encode(try await node.fleet.why(subject))
-                case .discovery: try MeshJSON.encode(try await node.fleet.discovery())
+                case .status: try MeshJSON.encode(try await fleet.statusView())
+                case .why: try MeshJSON.encode(try await fleet.why(subject))
+                case .discovery: try MeshJSON.encode(try await fleet.discovery())
                 case .logs: try MeshJSON.encode(logLines)
                 }
             guard body.count < Self.replyBytesMax else {
@@ -122,12 +128,12 @@ package struct RemoteInquiries: Sendable {
     /// As many of the last log lines as fit into a reply.
     private var logLines: LogLinesView {
         var (lines, room) = ([String](), Record.bodyBytesMax / 2)
-        let tail = node.inquiryState.logTail.withLock { $0 }
+        let tail = fleet.inquiryState.logTail.withLock { $0 }
         for line in tail().reversed() {
             room -= line.utf8.count
             guard room > 0 else { break }
             lines.append(line)
         }
-        return LogLinesView(node: node.certificate.ticket.node, lines: lines.reversed())
+        return LogLinesView(node: store.fleet.certificate.ticket.node, lines: lines.reversed())
     }
 }

@@ -1,19 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshStore
 internal import Synchronization
 
 /// Takes one survey on first use, however many callers ask at once.
 final class SharedSurvey: Sendable {
-    private let node: MeshNode
+    private let surveyor: HealthSurveyor
     private let task = Mutex<Task<HealthSurvey, any Error>?>(nil)
 
-    init(of node: MeshNode) { self.node = node }
+    init(_ surveyor: HealthSurveyor) { self.surveyor = surveyor }
 
     var value: HealthSurvey {
         get async throws {
-            let running = task.withLock { [node] task in
+            let running = task.withLock { [surveyor] task in
                 let running =
-                    task ?? Task(executorPreference: node.readers) { try await HealthSurvey(node) }
+                    task ?? Task(executorPreference: surveyor.fleet.store.readers) { try await HealthSurvey(surveyor) }
                 task = running
                 return running
             }

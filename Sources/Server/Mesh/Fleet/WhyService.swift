@@ -11,7 +11,8 @@ internal import MeshTrust
 
 /// Finds out what the subject of `why` names, and diagnoses it.
 struct WhyService {
-    let node: MeshNode
+    let store: Store
+    let engine: EngineHandle
     let survey: HealthSurvey
 
     private var diagnosis: Diagnosis { Diagnosis(survey.assessment) }
@@ -22,9 +23,9 @@ struct WhyService {
         if let address = survey.fleet.addresses.first(where: { $0.address == subject }) {
             return WhyView(subject, diagnosis.address(address), addresses: [AddressView(address)])
         }
-        if let policy = try node.store.policies.current(of: subject) {
-            let scope = policy.scope(of: subject, site: node.store.appSite)
-            guard case .site = scope.audience, node.certificate.ticket.isCentral else {
+        if let policy = try store.policies.current(of: subject) {
+            let scope = policy.scope(of: subject, site: store.appSite)
+            guard case .site = scope.audience, store.fleet.certificate.ticket.isCentral else {
                 return try why(scope)
             }
             return WhyView(subject, diagnosis.everySite(of: subject))
@@ -49,11 +50,11 @@ struct WhyService {
 
     private func why(_ scope: Scope) throws -> WhyView {
         var facts = survey.assessment.facts
-        if facts.corruptRecords > 0 { facts.corruptRecords = try node.store.damageCount(in: scope) }
+        if facts.corruptRecords > 0 { facts.corruptRecords = try store.damageCount(in: scope) }
         let replicas = survey.fleet.servers.filter { $0.certificate.allows(.read, scope) }
         let cause = Diagnosis(Assessment(facts)).scope(
             scope, replicas: Set(replicas.map(\.facts.id)),
-            hasPolicy: try node.store.policies.current(of: scope.namespace) != nil)
+            hasPolicy: try store.policies.current(of: scope.namespace) != nil)
         return WhyView(scope.description, cause)
     }
 
@@ -70,13 +71,13 @@ struct WhyService {
 
     /// Reads the database, so a fault of this server's disk must be ruled out first.
     private func shares(_ server: FleetSurvey.Server) throws -> Bool {
-        let scopes = try node.store.scopes().filter { $0 != NamespacePolicy.scope }
+        let scopes = try store.scopes().filter { $0 != NamespacePolicy.scope }
         return scopes.isEmpty || scopes.contains { server.certificate.allows(.read, $0) }
     }
 
     private func recordsSentInASecond(over link: PeerStatus) async throws -> UInt64 {
         try await Task.sleep(for: .seconds(1))
-        let later = await node.snapshot().peers.first { $0.certificate == link.certificate }
+        let later = await engine.snapshot().peers.first { $0.certificate == link.certificate }
         let sent = later?.recordsSent ?? 0
         return sent - min(sent, link.recordsSent)
     }

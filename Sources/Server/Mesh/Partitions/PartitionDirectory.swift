@@ -11,7 +11,9 @@ internal import MeshTrust
 
 extension PartitionService {
     /// The partitions and their servers.
-    package var directory: PartitionDirectory { PartitionDirectory(node: node) }
+    package var directory: PartitionDirectory {
+        PartitionDirectory(service: self, surveyor: surveyor)
+    }
 }
 
 /// Describes the partitions, and finds servers in them. Every method reads the database.
@@ -28,14 +30,16 @@ package struct PartitionDirectory: Sendable {
         let isMember: Bool
     }
 
-    let node: MeshNode
+    let service: PartitionService
+    let surveyor: FleetSurveyor
+    private var store: Store { surveyor.store }
 
     /// The response of `/v1/partitions`.
     package func list() async throws -> PartitionsView {
-        guard node.certificate.ticket.isCentral else {
+        guard store.fleet.certificate.ticket.isCentral else {
             throw Problem(.forbidden, "only a central server lists the partitions; run this there")
         }
-        let (service, survey) = (node.partitions, try await FleetSurvey(node))
+        let survey = try await FleetSurvey(surveyor)
         let map = service.map
         let loads = await service.each(of: Set(map.partitions.map(\.site))) { site in
             site == service.home
@@ -45,7 +49,7 @@ package struct PartitionDirectory: Sendable {
             $0.range.slots.lowerBound < $1.range.slots.lowerBound
         }
         return PartitionsView(
-            centre: node.store.appSite,
+            centre: store.appSite,
             partitions: partitions.map { partition in
                 let tickets = survey.servers.filter { partition.servers.contains($0.facts.id) }
                     .map(\.certificate.ticket)
@@ -65,7 +69,7 @@ package struct PartitionDirectory: Sendable {
     private func outdated(_ survey: FleetSurvey) -> [PartitionsView.Outdated] {
         survey.servers.compactMap { server in
             let report = survey.snapshot.reports.all[server.facts.id]?.report.content
-            guard server.facts.isMember, server.facts.id != node.certificate.node,
+            guard server.facts.isMember, server.facts.id != store.fleet.certificate.node,
                 server.link?.wireVersion ?? report?.wireVersion ?? 0 < Self.wireVersion
             else { return nil }
             return .init(
@@ -74,14 +78,14 @@ package struct PartitionDirectory: Sendable {
     }
 
     func load() async throws -> PartitionView.Load {
-        let edges = try await FleetSurvey(node).servers.filter {
+        let edges = try await FleetSurvey(surveyor).servers.filter {
             $0.facts.isMember && !$0.facts.isCentral
         }
         return PartitionView.Load(
             sites: Set(edges.map(\.facts.standing.site)).count,
             links: edges.count { $0.link != nil },
-            records: try node.store.scopes().filter { !$0.isOfMesh }
-                .reduce(0) { try $0 + node.store.liveCount(in: $1) })
+            records: try store.scopes().filter { !$0.isOfMesh }
+                .reduce(0) { try $0 + store.liveCount(in: $1) })
     }
 
     /// Finds a server in any partition by `NAME`, `SITE/NAME` or at least 8 digits of its identity.
@@ -89,7 +93,6 @@ package struct PartitionDirectory: Sendable {
     /// - Returns: nil if no partition knows it.
     /// - Throws: if the name fits several servers, or might fit one in an unavailable partition.
     package func locate(_ name: String) async throws -> Match? {
-        let service = node.partitions
         var matches = try await servers(named: name).filter(\.isCentral)
         if !matches.isEmpty, name.contains("/") || matches[0].node != name { return matches[0] }
         let (found, missing) = await service.gather { site -> [Match] in
@@ -117,7 +120,7 @@ package struct PartitionDirectory: Sendable {
     }
 
     func servers(named name: String) async throws -> [Match] {
-        FleetService.servers(named: name, try await FleetSurvey(node)).map(\.facts).map {
+        FleetService.servers(named: name, try await FleetSurvey(surveyor)).map(\.facts).map {
             Match(
                 site: $0.standing.site, isCentral: $0.isCentral, node: $0.standing.name,
                 id: $0.id.description, isMember: $0.isMember)
@@ -126,11 +129,11 @@ package struct PartitionDirectory: Sendable {
 
     /// Whether a namespace has records per site, so that one partition holds only part of it.
     package func isPerSite(_ namespace: String) throws -> Bool {
-        try node.store.policies.current(of: namespace).map { $0.audience == .site } ?? true
+        try store.policies.current(of: namespace).map { $0.audience == .site } ?? true
     }
 
     /// Whether a name is that of a namespace with records per site, and not merely unknown.
     package func isKnownPerSite(_ name: String) throws -> Bool {
-        try node.store.policies.current(of: name)?.audience == .site
+        try store.policies.current(of: name)?.audience == .site
     }
 }

@@ -18,25 +18,26 @@ struct PartitionHandOver {
     private static let retryDelay = Duration.milliseconds(200)
     private static let itemsPerRequest = 256
 
-    let node: MeshNode
-    private var service: PartitionService { node.partitions }
+    let store: Store
+    let engine: EngineHandle
+    let service: PartitionService
 
     /// - Returns: the names of the heirs' partitions.
     func run() async throws -> [String] {
         let heirs = try heirs()
         // While the heirs are still filling, sites and applications notice nothing.
         try await transferMembers(to: try await prove(heirs))
-        node.store.refuseWrites(true)
-        node.post(.drain)
-        _ = await node.snapshot()
-        _ = try await node.store.ingest([])
+        store.refuseWrites(true)
+        engine.post(.drain)
+        _ = await engine.snapshot()
+        _ = try await store.ingest([])
         let successors = try await prove(heirs)
         try await transferMembers(to: successors)
         return successors.map(\.site).sorted()
     }
 
     private func heirs() throws -> [PartitionMap.Partition] {
-        let heirs = service.map.partitions.filter { $0.servers != [node.certificate.node] }
+        let heirs = service.map.partitions.filter { $0.servers != [store.fleet.certificate.node] }
         guard covers(heirs) else {
             throw RelayFailure(
                 "no other central server covers all of the range \(range); start the new partitions first (run: meshctl partition list)"
@@ -45,7 +46,7 @@ struct PartitionHandOver {
         return heirs
     }
 
-    private var range: SiteRange { node.certificate.ticket.servedRange ?? .all }
+    private var range: SiteRange { store.fleet.certificate.ticket.servedRange ?? .all }
 
     private func covers(_ heirs: [PartitionMap.Partition]) -> Bool {
         range.isCovered(by: heirs.map(\.range))
@@ -56,7 +57,7 @@ struct PartitionHandOver {
     /// - Returns: those in this server's range that responded. They cover it.
     private func prove(_ heirs: [PartitionMap.Partition]) async throws -> [PartitionMap.Partition] {
         let deadline = ContinuousClock.now + Self.timeout
-        var pending = try ScopeFrontiers.all(in: node.store)
+        var pending = try ScopeFrontiers.all(in: store)
         while true {
             let results = await service.each(of: Set(heirs.map(\.site))) { [pending] site in
                 try await ask(site, about: pending)
@@ -71,7 +72,7 @@ struct PartitionHandOver {
             try await Task.sleep(for: Self.retryDelay)
             // A log may have been summarised or cut by a revocation since, and then never arrives.
             let current = Dictionary(
-                uniqueKeysWithValues: try ScopeFrontiers.all(in: node.store).map {
+                uniqueKeysWithValues: try ScopeFrontiers.all(in: store).map {
                     ($0.scope, $0.logs)
                 })
             for index in pending.indices { pending[index].limit(to: current[pending[index].scope]) }
@@ -103,7 +104,7 @@ struct PartitionHandOver {
 
     /// An heir learns of offline and former servers only this way, and takes over their keys.
     private func transferMembers(to heirs: [PartitionMap.Partition]) async throws {
-        let known = KnownNode.all(in: node.store)
+        let known = try KnownNode.all(in: store)
         for heir in heirs {
             var rest = known.filter {
                 let ticket = $0.certificate.ticket
@@ -111,7 +112,7 @@ struct PartitionHandOver {
             }[...]
             while !rest.isEmpty {
                 let part = try rest.prefix(Self.itemsPerRequest).map {
-                    MemberRecord($0, keys: try node.store.deposits.keys(of: $0.certificate.node))
+                    MemberRecord($0, keys: try store.deposits.keys(of: $0.certificate.node))
                 }
                 do { let _: Int = try await service.request(.members, part, at: heir.site) } catch {
                     throw RelayFailure("partition \(heir.site) cannot take over: \(error)")

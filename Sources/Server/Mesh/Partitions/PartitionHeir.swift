@@ -50,20 +50,22 @@ struct MemberRecord: Codable, Sendable {
 
 /// The other end of `PartitionHandOver`.
 struct PartitionHeir: Sendable {
-    let node: MeshNode
+    let store: Store
+    let engine: EngineHandle
+    let departure: DepartureState
 
     /// The scopes of which this server holds at least as much, with no corrupt record.
     func held(of wanted: [ScopeFrontiers]) throws -> [String] {
         try requireStaying()
         let scopes = Set(wanted.compactMap { Scope($0.scope) })
         let own = Dictionary(
-            uniqueKeysWithValues: try ScopeFrontiers.all(in: node.store, where: scopes.contains)
+            uniqueKeysWithValues: try ScopeFrontiers.all(in: store, where: scopes.contains)
                 .map { ($0.scope, $0.logs) })
         return try wanted.filter { one in
-            guard let scope = Scope(one.scope), node.certificate.allows(.read, scope),
+            guard let scope = Scope(one.scope), store.fleet.certificate.allows(.read, scope),
                 one.logs.allSatisfy({ own[one.scope]?[$0.key] ?? 0 >= $0.value })
             else { return false }
-            return try node.store.damageCount(in: scope) == 0
+            return try store.damageCount(in: scope) == 0
         }.map(\.scope)
     }
 
@@ -72,25 +74,25 @@ struct PartitionHeir: Sendable {
     /// - Returns: how many were taken.
     func adopt(_ members: [MemberRecord]) throws -> Int {
         try requireStaying()
-        let store = node.store
         var known: [KnownNode] = []
         for member in members {
             let cards = member.certificates.compactMap { Hex.decode($0) }
                 .compactMap { try? Certificate(decoding: $0, root: store.identity.root) }
-            guard let card = cards.first, card.node != node.certificate.node else { continue }
+            guard let card = cards.first, card.node != store.fleet.certificate.node else {
+                continue
+            }
             for card in cards { try store.certificates.add(card) }
             for key in member.keys.compactMap({ Hex.decode($0).flatMap { Bytes32($0) } }) {
                 try store.deposits.keep(key, of: card.node)
             }
             known.append(KnownNode(card, farewell: member.farewell.flatMap { Hex.decode($0) }))
         }
-        node.post(.known(known))
+        engine.post(.known(known))
         return known.count
     }
 
     /// Of two servers that leave together, each could rely on the other.
     private func requireStaying() throws {
-        let stays = node.leaving.withLock { if case .stays = $0 { true } else { false } }
-        guard stays else { throw RelayFailure("its server is leaving too") }
+        guard departure.isStaying else { throw RelayFailure("its server is leaving too") }
     }
 }

@@ -8,17 +8,11 @@ internal import MeshStore
 package import MeshTrust
 internal import Synchronization
 
-/// What a node keeps for `PartitionService`.
-final class PartitionState: Sendable {
+private final class PartitionState: Sendable {
     let relay = Relay()
     /// As the engine saw them last.
     let view = Mutex<(map: PartitionMap, gateway: NodeID?)>((PartitionMap([:]) { _ in false }, nil))
     let handlers = Mutex<[String: @Sendable (RelayCall) async throws -> Void]>([:])
-}
-
-extension MeshNode {
-    /// The other partitions of the centre.
-    package var partitions: PartitionService { PartitionService(node: self) }
 }
 
 /// Calls from this central server to the partitions, and from them to it.
@@ -26,17 +20,25 @@ package struct PartitionService: Sendable {
     /// How long `gather` waits for another partition.
     private static let timeout = Duration.seconds(5)
 
-    let node: MeshNode
-    private var state: PartitionState { node.partitionState }
+    let surveyor: FleetSurveyor
+    private let store: Store
+    private let heir: PartitionHeir
+    private let state = PartitionState()
+
+    init(store: Store, surveyor: FleetSurveyor, heir: PartitionHeir) {
+        (self.store, self.surveyor, self.heir) = (store, surveyor, heir)
+    }
+
+    var relay: Relay { state.relay }
 
     /// This server's site, which is the name of its partition.
-    package var home: String { node.store.site }
+    package var home: String { store.site }
 
     /// Which partition owns which sites. At most a second old.
     package var map: PartitionMap { state.view.withLock { $0.map } }
 
     /// Whether this is a central server that needs other partitions to see every site.
-    package var isDivided: Bool { node.certificate.ticket.isCentral && map.isDivided(from: home) }
+    package var isDivided: Bool { store.fleet.certificate.ticket.isCentral && map.isDivided(from: home) }
 
     /// Takes the engine's view.
     ///
@@ -130,7 +132,7 @@ package struct PartitionService: Sendable {
     /// Takes a `relay` message from a link; false if the link has to close.
     func receive(_ bytes: [UInt8], on link: LinkID) -> Bool {
         state.relay.receive(bytes, on: link, home: home) { call, site, topic, isFromNeighbour in
-            Task(executorPreference: node.readers) {
+            Task(executorPreference: store.readers) {
                 do {
                     if site == home {
                         try await handle(call, topic)
@@ -156,8 +158,8 @@ package struct PartitionService: Sendable {
         switch Topic(rawValue: topic) {
         case .load: try await reply { (_: [String]) in try await directory.load() }
         case .locate: try await reply(directory.servers(named:))
-        case .holdings: try await reply(PartitionHeir(node: node).held(of:))
-        case .members: try await reply(PartitionHeir(node: node).adopt)
+        case .holdings: try await reply(heir.held(of:))
+        case .members: try await reply(heir.adopt)
         case nil:
             guard let handler = state.handlers.withLock({ $0[topic] }) else {
                 throw RelayFailure("it does not serve '\(topic)'")

@@ -4,17 +4,19 @@ package import MeshAPI
 internal import MeshIndex
 package import MeshQuery
 internal import MeshReplication
+internal import MeshStore
 
 /// The definitions of the indexes. Every method may read the database.
 package struct Indexes: Sendable {
-    let node: MeshNode
+    let store: Store
+    let queryEngine: QueryEngine
 
     private var definitions: Definitions {
-        Definitions(of: "index", in: NamespacePolicy.indexNamespace, node.store)
+        Definitions(of: "index", in: NamespacePolicy.indexNamespace, store)
     }
 
     package func definition(of namespace: String) throws -> IndexDefinition? {
-        try node.queryEngine.index.definition(of: namespace)
+        try queryEngine.index.definition(of: namespace)
     }
 
     /// The indexes of the namespaces that a client may read.
@@ -28,13 +30,13 @@ package struct Indexes: Sendable {
     /// One index, with warnings about the stored values. Builds the index if necessary.
     package func inspect(_ namespace: String, as access: Access) throws -> IndexView {
         try access.requireReading(namespace)
-        try ScopeResolver(node: node).refuseWithdrawn(namespace)
+        try ScopeResolver(store: store).refuseWithdrawn(namespace)
         guard let index = try definition(of: namespace) else {
             throw MeshError(.notFound, "no index is defined for '\(namespace)'")
         }
         let statistics: FieldStatistics
-        do { statistics = try node.queryEngine.index.statistics(of: namespace) } catch {
-            throw node.queries.explain(error)
+        do { statistics = try queryEngine.index.statistics(of: namespace) } catch {
+            throw QueryErrors(store: store, index: queryEngine.index).explain(error)
         }
         var view = Self.view(of: index, namespace)
         // Whether a list or an object matters depends on the query.
@@ -57,7 +59,7 @@ package struct Indexes: Sendable {
 
     /// Creates or replaces the index of a namespace.
     package func define(_ document: [UInt8], for namespace: String) async throws {
-        _ = try ScopeResolver(node: node).applicationPolicy(of: namespace)
+        _ = try ScopeResolver(store: store).applicationPolicy(of: namespace)
         let index: IndexDefinition
         do throws(IndexDefinition.Refusal) { index = try IndexDefinition(decoding: document) } catch
         {
@@ -66,15 +68,15 @@ package struct Indexes: Sendable {
         if let locale = index.locale, !Collation.isKnown(locale: locale) {
             throw MeshError(.badIndex, "unknown locale '\(locale)'; use a tag such as sv or de-AT")
         }
-        try await store(index, for: namespace)
+        try await save(index, for: namespace)
     }
 
     package func remove(of namespace: String) async throws {
         _ = try definitions.document(namespace)
-        try await store(nil, for: namespace)
+        try await save(nil, for: namespace)
     }
 
-    private func store(_ index: IndexDefinition?, for namespace: String) async throws {
+    private func save(_ index: IndexDefinition?, for namespace: String) async throws {
         try await definitions.replace(
             StoredDefinition.documents(of: index, for: namespace),
             contentType: IndexDefinition.contentType)

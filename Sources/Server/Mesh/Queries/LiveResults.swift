@@ -61,23 +61,24 @@ package struct LiveQuery: Sendable {
     package let first: LiveResult
     /// Yields when the result may have changed, and at each heartbeat.
     package let wakes: AsyncStream<Void>
-    let node: MeshNode
+    let store: Store
+    let queryEngine: QueryEngine
     let query: Query
     let access: Access
 
     /// False once the client's token has expired or was revoked, or the site has left the
     /// query's group. Reads the database.
     package func isAuthorized() throws -> Bool {
-        if try query.namespaces.contains(where: ScopeResolver(node: node).isWithdrawn) {
+        if try query.namespaces.contains(where: ScopeResolver(store: store).isWithdrawn) {
             return false
         }
         guard case .token(let token) = access else { return true }
-        return try SiteTokens(store: node.store).isValid(token)
+        return try SiteTokens(store: store).isValid(token)
     }
 
     /// The current result; nil while its index is being rebuilt. Reads the database.
     package func current() throws -> LiveResult? {
-        do { return try node.queryEngine.liveResult(of: query) } catch is IndexIncomplete {
+        do { return try queryEngine.liveResult(of: query) } catch is IndexIncomplete {
             return nil
         }
     }

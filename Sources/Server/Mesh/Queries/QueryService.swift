@@ -10,13 +10,15 @@ internal import MeshStore
 
 /// Finds records by their content, through the indexes that operators define.
 public struct QueryService: Sendable {
-    let node: MeshNode
+    let store: Store
+    let queryEngine: QueryEngine
+    let changes: ChangeService
 
-    package var indexes: Indexes { Indexes(node: node) }
-    package var sql: SQLStatements { SQLStatements(node: node) }
+    package var indexes: Indexes { Indexes(store: store, queryEngine: queryEngine) }
+    package var sql: SQLStatements { SQLStatements(store: store, queryEngine: queryEngine) }
 
     /// The sites that a query covers unless it names others.
-    package var defaultSite: String { node.store.appSite }
+    package var defaultSite: String { store.appSite }
 
     /// Runs a query and decodes the JSON value of each match.
     ///
@@ -25,7 +27,7 @@ public struct QueryService: Sendable {
     public func run<Value: Decodable & Sendable>(
         _ query: RecordQuery, as type: Value.Type
     ) async throws(MeshError) -> QueryResult<Value> {
-        let json = try await node.onReaders {
+        let json = try await store.readers.perform {
             try result(of: try parse(try query.json(), in: query.namespace), as: .local).json
         }
         do { return try QueryResult(json: json) } catch {
@@ -43,7 +45,7 @@ public struct QueryService: Sendable {
     package func result(of query: Query, as access: Access) throws -> (json: [UInt8], tag: String) {
         try authorize(query, access)
         do {
-            let json = QueryWriter.json(try node.queryEngine.index.answer(query), query)
+            let json = QueryWriter.json(try queryEngine.index.answer(query), query)
             return (json, QueryWriter.tag(of: json))
         } catch { throw explain(error) }
     }
@@ -51,11 +53,11 @@ public struct QueryService: Sendable {
     /// Starts a live query. Blocks.
     package func follow(_ query: Query, as access: Access) throws -> LiveQuery {
         try authorize(query, access)
-        let wakes = try node.changes.subscribe()
+        let wakes = try changes.subscribe()
         do {
-            try node.queryEngine.index.prepare(for: query)
+            try queryEngine.index.prepare(for: query)
             return LiveQuery(
-                first: try node.queryEngine.liveResult(of: query), wakes: wakes, node: node,
+                first: try queryEngine.liveResult(of: query), wakes: wakes, store: store, queryEngine: queryEngine,
                 query: query, access: access)
         } catch { throw explain(error) }
     }
@@ -63,49 +65,12 @@ public struct QueryService: Sendable {
     private func authorize(_ query: Query, _ access: Access) throws {
         for namespace in query.namespaces {
             try access.requireReading(namespace)
-            _ = try ScopeResolver(node: node).policy(of: namespace)
-            try ScopeResolver(node: node).refuseWithdrawn(namespace)
+            _ = try ScopeResolver(store: store).policy(of: namespace)
+            try ScopeResolver(store: store).refuseWithdrawn(namespace)
         }
     }
 
-    /// Classifies an error of the query parser or the index.
-    func explain(_ error: any Error) -> MeshError {
-        switch error {
-        case let refusal as QueryRefusal: MeshError(.badSelector, refusal.description)
-        case let refusal as InsightRefusal: MeshError(.badSelector, refusal.reason)
-        case let missing as Query.Missing: MeshError(.needsIndex, advice(on: missing))
-        case is InsightsBusy: MeshError(.busy, "too many SQL statements are waiting; try again")
-        case let building as IndexIncomplete:
-            MeshError(
-                .indexIncomplete,
-                "the index of \(building.namespace) is being built (\(building.count) records so far); try again"
-            )
-        default: MeshError(error)
-        }
-    }
-
-    /// Suggests a command that adds the missing fields and keeps the existing ones.
-    private func advice(on missing: Query.Missing) -> String {
-        let name = missing.namespace
-        let known = try? indexes.definition(of: name)
-        let samples = (try? samples(of: name)) ?? []
-        let index = IndexAdvice.definition(adding: missing, to: known, samples: samples)
-        let lacking = missing.fields.map(\.description)
-        let cause =
-            lacking.isEmpty
-            ? "\(name) has no full-text index"
-            : "\(name) has no index of \(lacking.joined(separator: ", "))"
-        return "\(cause) (on a central server: \(IndexAdvice.command(index, of: name)))"
-    }
-
-    private func samples(of namespace: String) throws -> [[UInt8]] {
-        var samples: [[UInt8]] = []
-        for scope in try node.store.scopes() where scope.namespace == namespace {
-            let count = IndexAdvice.sampleSize - samples.count
-            guard count > 0 else { break }
-            samples += try node.store.list(scope, prefix: [], after: nil, limit: count)
-                .compactMap { $0.value?.record.body }
-        }
-        return samples
+    private func explain(_ error: any Error) -> MeshError {
+        QueryErrors(store: store, index: queryEngine.index).explain(error)
     }
 }

@@ -5,6 +5,7 @@ internal import MeshCore
 internal import MeshIndex
 package import MeshQuery
 internal import MeshReplication
+internal import MeshStore
 
 /// Read-only SQL over the indexed fields: ad hoc, or as a named statement. Every method blocks.
 package struct SQLStatements: Sendable {
@@ -40,10 +41,11 @@ package struct SQLStatements: Sendable {
     private static let adHocTimeout = Duration.milliseconds(250)
     private static let namedTimeout = Duration.seconds(5)
 
-    let node: MeshNode
+    let store: Store
+    let queryEngine: QueryEngine
 
     private var definitions: Definitions {
-        Definitions(of: "statement", in: NamespacePolicy.statementNamespace, node.store)
+        Definitions(of: "statement", in: NamespacePolicy.statementNamespace, store)
     }
 
     /// Fails unless the client may run its own SQL.
@@ -74,7 +76,7 @@ package struct SQLStatements: Sendable {
         let statement = try Self.parse(try definitions.document(name))
         let arguments: [Scalar]
         do { arguments = try statement.arguments(from: values) } catch {
-            throw node.queries.explain(error)
+            throw QueryErrors(store: store, index: queryEngine.index).explain(error)
         }
         let call = SQLCall(
             statement.sql, arguments: arguments, timeout: Self.namedTimeout, isStored: true)
@@ -86,7 +88,7 @@ package struct SQLStatements: Sendable {
     }
 
     package func csv(of job: Job, _ writer: CSVWriter) async throws -> (CSVSpool, [FieldWarning]) {
-        try await run(job, into: CSVSpool(writer, in: node.queryEngine.spoolSpace))
+        try await run(job, into: CSVSpool(writer, in: queryEngine.spoolSpace))
     }
 
     /// The named statements that a client may run.
@@ -111,16 +113,16 @@ package struct SQLStatements: Sendable {
     private func run<Sink: RowSink & Sendable>(
         _ job: Job, into empty: Sink
     ) async throws -> (Sink, [FieldWarning]) {
-        let namespaces = try node.queries.indexes.all(as: job.reader).map(\.namespace)
-            .filter { try !ScopeResolver(node: node).isWithdrawn($0) }
-        let index = node.queryEngine.index
+        let namespaces = try Indexes(store: store, queryEngine: queryEngine).all(as: job.reader).map(\.namespace)
+            .filter { try !ScopeResolver(store: store).isWithdrawn($0) }
+        let index = queryEngine.index
         do {
             return try await index.turns.take(isOperator: job.client.isAdmin) {
                 var sink = empty
                 let warnings = try index.run(job.call, over: namespaces, into: &sink)
                 return (sink, warnings)
             }
-        } catch { throw node.queries.explain(error) }
+        } catch { throw QueryErrors(store: store, index: queryEngine.index).explain(error) }
     }
 
     private static func parse(_ document: [UInt8]) throws -> NamedStatement {

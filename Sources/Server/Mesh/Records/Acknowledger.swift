@@ -4,6 +4,7 @@ internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -20,7 +21,8 @@ package struct Acknowledger: Sendable {
     private static let defaultWait = Duration.milliseconds(500)
     private static let waitMax = Duration.seconds(30)
 
-    let node: MeshNode
+    let store: Store
+    let writes: WriteCoordinator
 
     /// Validates the options and fills in the defaults.
     func requirement(_ options: MeshWriteOptions, for namespaces: [String]) throws -> Requirement {
@@ -36,7 +38,7 @@ package struct Acknowledger: Sendable {
         }
         let level =
             try options.acknowledgement?.wire
-            ?? namespaces.map { try node.store.policies.defaultAckLevel(of: $0) }.max() ?? .local
+            ?? namespaces.map { try store.policies.defaultAckLevel(of: $0) }.max() ?? .local
         return Requirement(level: level, wait: wait)
     }
 
@@ -50,7 +52,7 @@ package struct Acknowledger: Sendable {
             guard access.knows(scope.namespace) else {
                 throw MeshError.denied("reading \(scope.namespace)", needs: "\(scope.namespace):r")
             }
-            guard let end = try node.store.logs.end(of: LogName(scope: scope, author: dot.author)),
+            guard let end = try store.logs.end(of: LogName(scope: scope, author: dot.author)),
                 end.through >= dot.sequence
             else {
                 throw MeshError(
@@ -87,7 +89,7 @@ package struct Acknowledger: Sendable {
         for positions: [LogPosition], until required: Requirement,
         done: @escaping @Sendable (Acknowledgement) -> Void
     ) {
-        let (own, level) = (node.certificate.node, Acknowledgement.Level(required.level))
+        let (own, level) = (store.fleet.certificate.node, Acknowledgement.Level(required.level))
         guard level != .local, let first = positions.first else {
             return done(
                 Acknowledgement(level: level, isReached: true, servers: [server(own)], pending: []))
@@ -103,7 +105,7 @@ package struct Acknowledger: Sendable {
                     all.values.allSatisfy { $0.holders.contains(holder) }
                 }
                 // This may be the engine's thread, and the names come from the database.
-                Task(executorPreference: node.readers) {
+                Task(executorPreference: store.readers) {
                     done(
                         Acknowledgement(
                             level: level, isReached: missing.isEmpty, servers: holders.map(server),
@@ -117,15 +119,15 @@ package struct Acknowledger: Sendable {
         for position: LogPosition, until required: Requirement,
         done: @escaping @Sendable (Reached) -> Void
     ) {
-        let (author, own) = (position.dot.author.node, node.certificate)
+        let (author, own) = (position.dot.author.node, store.fleet.certificate)
         if author == own.node {
-            return node.acknowledge(
+            return writes.acknowledge(
                 position.dot, in: position.scope, required.level, within: required.wait, reply: done
             )
         }
         // Another server's write was on its disk before it came here. Only that server can ask
         // who else has it.
-        let ticket = (try? node.store.certificates.latest(of: author))?.ticket
+        let ticket = ticket(of: author)
         let isMet =
             switch required.level {
             case .local: true
@@ -135,10 +137,13 @@ package struct Acknowledger: Sendable {
         done(Reached(holders: ticket == nil ? [own.node] : [own.node, author], isMet: isMet))
     }
 
+    private func ticket(of node: NodeID) -> Ticket? {
+        store.attempt("read a certificate") { try store.certificates.latest(of: node) }??.ticket
+    }
+
     private func server(_ id: NodeID) -> Acknowledgement.Server {
-        let own = node.certificate
-        let ticket =
-            id == own.node ? own.ticket : (try? node.store.certificates.latest(of: id))?.ticket
+        let own = store.fleet.certificate
+        let ticket = id == own.node ? own.ticket : ticket(of: id)
         return Acknowledgement.Server(site: ticket?.site, name: ticket?.node ?? id.description)
     }
 

@@ -51,14 +51,13 @@ package struct RecordReader: Sendable {
         fileprivate let prefix: [UInt8]
     }
 
-    let node: MeshNode
-    private var store: Store { node.store }
+    let store: Store
 
     package func versions(
         of key: RecordKey, in namespace: String, site: String?, as access: Access
     ) throws -> Versions {
         try access.requireReading(namespace, key.utf8)
-        let scope = try ScopeResolver(node: node).scope(of: namespace, site: site)
+        let scope = try ScopeResolver(store: store).scope(of: namespace, site: site)
         if let state = try store.get(key, in: scope) {
             // These values combine several records, of which some may be missing.
             if state.versions.contains(where: { $0.merge == .counter || $0.merge == .fields }) {
@@ -69,7 +68,7 @@ package struct RecordReader: Sendable {
                 scope: scope, tag: state.etag,
                 records: state.versions.map { MeshRecord($0, of: state, in: scope, epoch: epoch) })
         }
-        if try node.isRepairing(scope) {
+        if try store.repairs.isRepairing(scope) {
             throw MeshError(
                 .damaged,
                 "\(scope) is being repaired, and '\(key)' may be among the missing records; try again or use another server"
@@ -84,7 +83,7 @@ package struct RecordReader: Sendable {
         let prefix = Array(prefix.utf8)
         try access.requireReading(namespace, prefix)
         return Listing(
-            scope: try ScopeResolver(node: node).scope(of: namespace, site: site), prefix: prefix)
+            scope: try ScopeResolver(store: store).scope(of: namespace, site: site), prefix: prefix)
     }
 
     /// - Parameter after: nil for the first page, which has a cursor for the change feed.

@@ -2,18 +2,29 @@
 
 internal import MeshCore
 internal import MeshCrypto
+internal import MeshRuntime
+internal import MeshStore
 
 /// Reads and writes the records of a node, with the same validation as the HTTP API.
 ///
 /// In a namespace that has records per site, a `site` of nil means this node's site.
 public struct RecordService: Sendable {
-    let node: MeshNode
+    package let writer: RecordWriter
+    package let reader: RecordReader
+    package let acknowledger: Acknowledger
+    package let conflicts: ConflictFinder
+    package let schemas: Schemas
+    private let readers: Readers
 
-    package var writer: RecordWriter { RecordWriter(node: node) }
-    package var reader: RecordReader { RecordReader(node: node) }
-    package var acknowledger: Acknowledger { Acknowledger(node: node) }
-    package var conflicts: ConflictFinder { ConflictFinder(store: node.store) }
-    package var schemas: Schemas { Schemas(node: node) }
+    init(store: Store, writes: WriteCoordinator) {
+        acknowledger = Acknowledger(store: store, writes: writes)
+        schemas = Schemas(store: store)
+        writer = RecordWriter(
+            store: store, writes: writes, acknowledger: acknowledger, schemas: schemas)
+        reader = RecordReader(store: store)
+        conflicts = ConflictFinder(store: store)
+        readers = store.readers
+    }
 
     /// Stores one write. Returns when the acknowledgement level is reached or the wait has ended.
     @discardableResult
@@ -40,7 +51,7 @@ public struct RecordService: Sendable {
     public func get(
         _ key: String, in namespace: String, site: String? = nil
     ) async throws(MeshError) -> MeshRecord? {
-        try await node.onReaders {
+        try await readers.perform {
             try reader.versions(of: try RecordKey(key), in: namespace, site: site, as: .local).value
         }
     }
@@ -52,7 +63,7 @@ public struct RecordService: Sendable {
         _ namespace: String, prefix: String = "", after: String? = nil, limit: Int = 100,
         site: String? = nil
     ) async throws(MeshError) -> MeshRecordPage {
-        try await node.onReaders {
+        try await readers.perform {
             let listing = try reader.listing(of: namespace, prefix: prefix, site: site, as: .local)
             return try reader.page(of: listing, after: after, limit: limit)
         }
@@ -61,7 +72,7 @@ public struct RecordService: Sendable {
     private func submit(
         _ prepare: @escaping @Sendable () throws -> PreparedWrite
     ) async throws(MeshError) -> MeshWriteResult {
-        let prepared = try await node.onReaders { try prepare() }
+        let prepared = try await readers.perform { try prepare() }
         let result: Result<MeshWriteResult, MeshError> = await withCheckedContinuation { done in
             writer.submit(prepared) { done.resume(returning: $0) }
         }

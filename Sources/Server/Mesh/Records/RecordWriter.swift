@@ -5,6 +5,7 @@ internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
+internal import MeshRuntime
 internal import MeshStore
 
 /// A write or batch that has passed validation and authorization. Nothing is stored yet.
@@ -21,7 +22,10 @@ package struct RecordWriter: Sendable {
     package static let batchWritesMax = RuleLimits.batchWrites
     private static let batchNamespacesMax = 16
 
-    let node: MeshNode
+    let store: Store
+    let writes: WriteCoordinator
+    let acknowledger: Acknowledger
+    let schemas: Schemas
 
     /// Checks a single write. May read the database.
     package func prepare(
@@ -45,7 +49,7 @@ package struct RecordWriter: Sendable {
         } else if case .increment = write.operation {
             throw StoreError.unnamed(checked.key)
         }
-        let requirement = try Acknowledger(node: node).requirement(options, for: [write.namespace])
+        let requirement = try acknowledger.requirement(options, for: [write.namespace])
         return PreparedWrite(request: request, requirement: requirement)
     }
 
@@ -83,7 +87,7 @@ package struct RecordWriter: Sendable {
         let starts = parts.indices.map { parts[..<$0].reduce(0) { $0 + $1.writes.count } }
         return PreparedWrite(
             request: request,
-            requirement: try Acknowledger(node: node).requirement(
+            requirement: try acknowledger.requirement(
                 options, for: parts.map(\.scope.namespace)),
             order: parts.count == 1 ? nil : places.map { starts[$0.part] + $0.index })
     }
@@ -95,12 +99,12 @@ package struct RecordWriter: Sendable {
         _ write: PreparedWrite,
         done: @escaping @Sendable (Result<MeshWriteResult, MeshError>) -> Void
     ) {
-        node.write(write.request, within: write.requirement.wait) { [node] result in
+        writes.write(write.request, within: write.requirement.wait) { [acknowledger] result in
             switch result {
             case .failure(let error): done(.failure(MeshError(error)))
             case .success(let receipts):
                 let ordered = write.order.map { $0.map { receipts[$0] } } ?? receipts
-                Acknowledger(node: node).wait(
+                acknowledger.wait(
                     for: receipts, of: write.request, until: write.requirement
                 ) { done(.success(MeshWriteResult(receipts: ordered, acknowledgement: $0))) }
             }
@@ -121,7 +125,7 @@ package struct RecordWriter: Sendable {
     ) throws -> WriteRequest.Part {
         // Checked first, so that a client without a grant cannot learn whether it exists.
         guard access.knows(namespace) else { throw Self.denied(namespace) }
-        let scope = try ScopeResolver(node: node).scope(of: namespace, site: site)
+        let scope = try ScopeResolver(store: store).scope(of: namespace, site: site)
         guard !namespace.hasPrefix("_") else {
             throw MeshError(
                 .forbidden, "\(namespace) is reserved for the mesh; change it with meshctl")
@@ -149,7 +153,7 @@ package struct RecordWriter: Sendable {
                 throw MeshError.denied("changing keys of \(namespace)", needs: "\(namespace):w")
             }
             // A log refuses a taken key by itself, with the same error for every client.
-            if try ScopeResolver(node: node).policy(of: namespace).merge != .log {
+            if try ScopeResolver(store: store).policy(of: namespace).merge != .log {
                 write.condition = .both(write.condition, .holdsNone)
             }
         case .read, nil: throw Self.denied(namespace)
@@ -159,7 +163,7 @@ package struct RecordWriter: Sendable {
 
     /// The rules reject a violation unless this is a retry of a write that was accepted.
     private func checkSchema(_ part: inout WriteRequest.Part) throws {
-        try node.records.schemas.validate(&part)
+        try schemas.validate(&part)
     }
 
     private static func denied(_ namespace: String) -> MeshError {

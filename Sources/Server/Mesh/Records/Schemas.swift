@@ -5,14 +5,19 @@ internal import MeshCore
 internal import MeshQuery
 internal import MeshReplication
 internal import MeshRules
+internal import MeshStore
 internal import Synchronization
 
 /// The JSON Schemas of namespaces. Every method may read the database.
 package struct Schemas: Sendable {
-    let node: MeshNode
+    let store: Store
+
+    private let cache = SchemaCache()
+
+    init(store: Store) { self.store = store }
 
     private var definitions: Definitions {
-        Definitions(of: "schema", in: NamespacePolicy.schemaNamespace, node.store)
+        Definitions(of: "schema", in: NamespacePolicy.schemaNamespace, store)
     }
 
     package func document(of namespace: String, as access: Access) throws -> [UInt8] {
@@ -21,7 +26,7 @@ package struct Schemas: Sendable {
     }
 
     package func define(_ document: [UInt8], for namespace: String) async throws {
-        guard try ScopeResolver(node: node).applicationPolicy(of: namespace).merge != .counter
+        guard try ScopeResolver(store: store).applicationPolicy(of: namespace).merge != .counter
         else {
             throw MeshError(.badSchema, "\(namespace) holds counters, which cannot have a schema")
         }
@@ -44,7 +49,7 @@ package struct Schemas: Sendable {
             if case .increment = $0.effect { false } else { $0.effect != .delete }
         }
         guard hasValue, let state = try definitions.state(of: namespace),
-            let schema = node.schemaCache.schema(of: namespace, in: state)
+            let schema = cache.schema(of: namespace, in: state)
         else { return }
         var budget = SchemaBudget()
         for write in part.writes {

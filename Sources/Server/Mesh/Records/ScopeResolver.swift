@@ -8,13 +8,13 @@ internal import MeshTrust
 
 /// Finds the scope that a namespace and a site refer to.
 struct ScopeResolver {
-    let node: MeshNode
+    let store: Store
 
     /// - Parameter site: for a namespace with records per site; nil for this node's site.
     func scope(of namespace: String, site: String?) throws -> Scope {
         let policy = try policy(of: namespace)
         try Self.validate(site: site)
-        let certificate = node.certificate
+        let certificate = store.fleet.certificate
         let scope = policy.scope(of: namespace, site: site ?? certificate.ticket.appSite)
         guard certificate.allows(.read, scope) else {
             throw MeshError(
@@ -24,19 +24,19 @@ struct ScopeResolver {
     }
 
     func policy(of namespace: String) throws -> NamespacePolicy {
-        if let policy = try node.store.policies.current(of: namespace) { return policy }
-        guard node.store.accessScopes.hasAllPolicies else {
+        if let policy = try store.policies.current(of: namespace) { return policy }
+        guard store.accessScopes.hasAllPolicies else {
             throw MeshError.catchingUp("namespaces")
         }
         // The policy may have arrived between the lookup and that check.
-        if let policy = try node.store.policies.current(of: namespace) { return policy }
+        if let policy = try store.policies.current(of: namespace) { return policy }
         throw StoreError.unknownNamespace(namespace)
     }
 
     /// Whether a namespace belongs to a group that this node's site was removed from.
     func isWithdrawn(_ namespace: String) throws -> Bool {
-        guard let policy = try node.store.policies.current(of: namespace) else { return false }
-        return node.store.fleet.isWithdrawn(policy.scope(of: namespace, site: node.store.site))
+        guard let policy = try store.policies.current(of: namespace) else { return false }
+        return store.fleet.isWithdrawn(policy.scope(of: namespace, site: store.site))
     }
 
     /// Refuses such a namespace, whose records are still on disk.

@@ -11,12 +11,12 @@ package import MeshTrust
 ///
 /// Every method may read the database.
 package struct EnrolmentDesk: Sendable {
-    let node: MeshNode
-    private var store: Store { node.store }
+    let store: Store
+    let engine: EngineHandle
 
     /// The unapproved servers that have contacted this one.
     package func waiting() async -> [EnrolmentView] {
-        let snapshot = await node.snapshot()
+        let snapshot = await engine.snapshot()
         return snapshot.waiting.map { server in
             EnrolmentView(
                 certificate: Hex.encode(server.certificate.encoded), remote: server.remote,
@@ -41,7 +41,8 @@ package struct EnrolmentDesk: Sendable {
                 .approvalRefused, "the server or its ticket is revoked; issue a new ticket")
         }
         let isNew = try !store.certificates.all(of: certificate.node).contains(certificate)
-        try node.approve(certificate)
+        try store.certificates.add(certificate)
+        engine.post(.known([KnownNode(certificate)]))
         return isNew
     }
 
@@ -69,7 +70,7 @@ package struct EnrolmentDesk: Sendable {
         guard try store.deposits.isKept(for: server.node) else {
             throw MeshError(.notFound, "this server holds no key of \(name); try another one")
         }
-        let hosts = await node.snapshot().locked.filter { $0.certificate.node == server.node }
+        let hosts = await engine.snapshot().locked.filter { $0.certificate.node == server.node }
             .map(\.host)
         guard let chosen = host ?? hosts.first, hosts.contains(chosen) else {
             let origin = host.map { " from \($0)" } ?? ""
@@ -82,7 +83,7 @@ package struct EnrolmentDesk: Sendable {
                 "\(name) asks for its key from \(hosts.joined(separator: " and ")), so one of them is a copy; find out which is real and pass --from HOST"
             )
         }
-        node.unlock(server.node, host: chosen)
+        engine.post(.unlock(server.node, host: chosen))
         return UnlockView(
             node: name, site: server.ticket.site, id: server.node.description, host: chosen,
             holdsSeconds: KeyKeeping.patience.seconds)

@@ -12,13 +12,14 @@ internal import MeshTrust
 
 /// Accepts signed changes of groups and seeds, and reports which servers have applied them.
 package struct FleetRegistry: Sendable {
-    let node: MeshNode
+    let store: Store
+    let surveyor: FleetSurveyor
 
     /// Verifies and stores a change.
     ///
     /// - Returns: whether it is new here.
     package func submit(_ encoded: [UInt8]) async throws -> Bool {
-        let root = node.store.identity.root
+        let root = store.identity.root
         let change: FleetChange
         do throws(TrustError) { change = try FleetChange(decoding: encoded, root: root) } catch {
             throw MeshError(
@@ -29,13 +30,13 @@ package struct FleetRegistry: Sendable {
         guard change.isValid(under: root) else {
             throw MeshError(.fleetChangeRefused, "the change is signed by a retired key")
         }
-        return try await node.store.fleet.submit(change)
+        return try await store.fleet.submit(change)
     }
 
     /// All changes, and the progress of every member. Reads the database.
     package func overview() async throws -> FleetChangesView {
-        let state = node.store.fleet.state
-        let members = try await FleetSurvey(node).servers.filter {
+        let state = store.fleet.state
+        let members = try await FleetSurvey(surveyor).servers.filter {
             ![.left, .revoked].contains($0.facts.standing.state)
         }
         let changes = state.changes.sorted {
@@ -51,9 +52,9 @@ package struct FleetRegistry: Sendable {
     ) throws -> FleetChangesView.Server {
         let ticket = server.certificate.ticket
         let expected = FleetReceipt(state, site: ticket.site)
-        let receipt = try node.store.fleet.receipt(of: server.certificate)
+        let receipt = try store.fleet.receipt(of: server.certificate)
         let isOld = isTooOld(server)
-        let isVisible = node.certificate.allows(.read, FleetChanges.receiptScope(of: ticket.site))
+        let isVisible = store.fleet.certificate.allows(.read, FleetChanges.receiptScope(of: ticket.site))
         func status(_ version: KeyPath<FleetReceipt, Digest>) -> FleetChangesView.Status {
             if expected[keyPath: version] == .zero { return .applied }
             if isOld { return .unsupported }
@@ -69,7 +70,7 @@ package struct FleetRegistry: Sendable {
 
     /// False for a server whose version is not known.
     private func isTooOld(_ server: FleetSurvey.Server) -> Bool {
-        if server.certificate.node == node.certificate.node { return false }
+        if server.certificate.node == store.fleet.certificate.node { return false }
         if let link = server.link {
             return link.wireVersion < LinkSpecification.fleetChangesVersion
         }

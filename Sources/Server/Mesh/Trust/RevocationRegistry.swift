@@ -8,8 +8,7 @@ package import MeshTrust
 
 /// The revocations of servers and tickets. Every method may read the database.
 package struct RevocationRegistry: Sendable {
-    let node: MeshNode
-    private var store: Store { node.store }
+    let store: Store
 
     package func all() throws -> RevocationsView {
         let tickets = Dictionary(
@@ -57,7 +56,7 @@ package struct RevocationRegistry: Sendable {
         let neighbours = peers.filter { $0.site == site && $0.id != id && $0.state.isMember }
         return RevocationPlanView(
             node: server.ticket.node, id: id, site: site,
-            isSelf: server.node == node.certificate.node, neighbours: neighbours.map(\.node),
+            isSelf: server.node == store.fleet.certificate.node, neighbours: neighbours.map(\.node),
             absent: neighbours.filter { $0.state == .away || $0.state == .suspect }.map(\.node),
             unheld: unreadableGrants(of: server),
             logs: try store.revocations.planCutoffs(of: server.node, before: since).map {
@@ -70,14 +69,14 @@ package struct RevocationRegistry: Sendable {
 
     /// The scopes that a server may write and this node does not hold.
     private func unreadableGrants(of server: Certificate) -> [String] {
-        let held = node.certificate.ticket.grants.filter { $0.verb == .read }
+        let held = store.fleet.certificate.ticket.grants.filter { $0.verb == .read }
         let added = store.fleet.state.cumulative(server).groups.filter {
             !server.ticket.groups.contains($0)
         }
         let grants = server.ticket.grants + added.map { Grant(.write, audience: .group($0)) }
         return grants.filter { $0.verb != .read }.filter { grant in
             if case .group(let name) = grant.audience,
-                let isMember = node.certificate.groupOverrides[name]
+                let isMember = store.fleet.certificate.groupOverrides[name]
             {
                 return !isMember
             }

@@ -10,8 +10,8 @@ internal import MeshTrust
 ///
 /// A `site` of nil means this node's site.
 package struct TokenRegistry: Sendable {
-    let node: MeshNode
-    private var store: Store { node.store }
+    let store: Store
+    let clock: NodeClock
 
     /// The valid token that has this secret, if any.
     ///
@@ -19,7 +19,7 @@ package struct TokenRegistry: Sendable {
     package func token(withSecret secret: String) throws -> AppToken? {
         // These are read first, because the lookup may miss records that arrive during it.
         let isComplete = store.accessScopes.hasAllTokens
-        let mayAccept = store.accessScopes.mayAcceptTokens(uptime: node.uptime)
+        let mayAccept = store.accessScopes.mayAcceptTokens(uptime: clock.uptime)
         let token = try SiteTokens(store: store).token(withSecret: secret)
         guard token == nil ? isComplete : mayAccept else {
             throw MeshError.catchingUp("tokens and revocations")

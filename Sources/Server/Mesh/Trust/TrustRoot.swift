@@ -8,9 +8,10 @@ internal import MeshTrust
 
 /// The root document and the mesh secret. A change of either restarts the node.
 package struct TrustRoot: Sendable {
-    let node: MeshNode
-    private var root: RootDocument { node.store.identity.root }
-    private var secretEpoch: UInt32 { node.store.identity.secrets.newest.epoch }
+    let identity: DataDirectory.Identity
+    let updater: IdentityUpdater
+    private var root: RootDocument { identity.root }
+    private var secretEpoch: UInt32 { identity.secrets.newest.epoch }
 
     package var current: RootView { view(of: root, isNew: nil) }
 
@@ -29,7 +30,7 @@ package struct TrustRoot: Sendable {
                 "version \(next.version) is not a successor of version \(root.version), which is in force here"
             )
         }
-        return (view(of: next, isNew: try node.adopt(next)), false)
+        return (view(of: next, isNew: try updater.adopt(next)), false)
     }
 
     /// Stores a signed change of the mesh secret. Blocks.
@@ -38,7 +39,7 @@ package struct TrustRoot: Sendable {
         do throws(TrustError) { change = try SecretDocument(decoding: encoded, root: root) } catch {
             throw MeshError(.secretRefused, "\(error)")
         }
-        let isNew = try node.adopt(change)
+        let isNew = try updater.adopt(change)
         return SecretView(epoch: max(secretEpoch, isNew ? change.secret.epoch : 0), isNew: isNew)
     }
 

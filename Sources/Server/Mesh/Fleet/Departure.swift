@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshEngine
+internal import MeshStore
+internal import MeshTrust
+
+/// Takes this server out of the mesh for good, once a peer holds everything that it holds.
+struct Departure: Sendable {
+    /// The announcement needs this long to reach the peers before the sockets close.
+    private static let lingerTime: Duration = .milliseconds(500)
+
+    let storage: any NodeStorage
+    let directory: DataDirectory
+    let engine: EngineHandle
+    let partitions: PartitionService
+    let state: DepartureState
+    let lifecycle: Lifecycle
+
+    private var store: Store { storage.store }
+
+    /// Writes are refused meanwhile, because one that followed the comparison would be lost.
+    ///
+    /// - Parameter isForced: whether to leave even if no peer holds everything.
+    /// - Returns: the peer that holds everything, or the partitions that together do. It is nil if
+    ///   the departure had to be forced.
+    func leave(isForced: Bool) async throws(MeshError) -> String? {
+        try state.begin()
+        let target: String?
+        do {
+            if !isForced, store.identity.certificate.ticket.isCentral, partitions.map.isPartitioned
+            {
+                let handOver = PartitionHandOver(store: store, engine: engine, service: partitions)
+                target = try await handOver.run().joined(separator: ", ")
+            } else {
+                store.refuseWrites(true)
+                target = await name(of: try await handOver(isForced: isForced))
+            }
+            try directory.markLeft()
+            // A standby has a data directory of its own, and would bring this server back.
+            storage.identityChanged()
+        } catch {
+            engine.post(.stay)
+            state.end(hasLeft: false)
+            store.refuseWrites(false)
+            throw MeshError(.notHandedOver, "\(error)")
+        }
+        state.end(hasLeft: true)
+        engine.post(.leave)
+        try? await Task.sleep(for: Self.lingerTime)
+        lifecycle.leave()
+        return target
+    }
+
+    private func handOver(isForced: Bool) async throws -> NodeID? {
+        // Jobs run in order, so every accepted write is stored once this one returns.
+        do { _ = try await store.ingest([]) } catch { if !isForced { throw error } }
+        if !isForced { try await requireEscrowOwnersLinked() }
+        // No peer compares a former group, so its scopes can only be left once they are drained.
+        let unsent = await engine.snapshot().unsent ?? [:]
+        let scopes: [Scope] = try store.scopes().filter {
+            !store.fleet.isWithdrawn($0) || unsent[$0] != nil
+        }
+        let request: Input = .handOver(scopes: scopes, isForced: isForced)
+        switch await state.decision(after: { engine.post(request) }) {
+        case .to(let peer): return peer
+        case .toNobody: return nil
+        case .refused:
+            throw MeshError(
+                .notHandedOver,
+                "no linked peer is known to have all of this server's data, so leaving could lose records (run: meshctl peers, or leave with --force)"
+            )
+        }
+    }
+
+    /// This server may hold the only escrowed copy of a locked server's key.
+    private func requireEscrowOwnersLinked() async throws {
+        let linked = Set(await engine.snapshot().peers.map(\.certificate.node))
+        let own: NodeID = store.identity.certificate.node
+        let absent = try store.deposits.wards().filter {
+            $0 != own && !linked.contains($0) && !store.revocations.isRevoked($0)
+        }
+        if absent.isEmpty { return }
+        let names: String = absent.map { $0.description.prefix(8) }.sorted().joined(separator: ", ")
+        throw MeshError(
+            .notHandedOver,
+            "this server holds the escrowed encryption keys of \(absent.count) servers that are not linked (\(names)); start them first, or leave with --force"
+        )
+    }
+
+    private func name(of node: NodeID?) async -> String? {
+        guard let node else { return nil }
+        let peers: [PeerStatus] = await engine.snapshot().peers
+        return peers.first { $0.certificate.node == node }?.certificate.ticket.node ?? "\(node)"
+    }
+}

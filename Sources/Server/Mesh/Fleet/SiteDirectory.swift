@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshAPI
+internal import MeshCore
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshStore
+internal import MeshTrust
+
+/// The addresses at which applications reach the servers of this site.
+///
+/// Every method may read the database.
+package struct SiteDirectory: Sendable {
+    let store: Store
+    let engine: EngineHandle
+
+    /// The site's servers: this one first, then the reachable ones.
+    package func servers() async throws -> ServersView {
+        let (own, site) = (store.identity.certificate.node, store.site)
+        let members = await engine.snapshot().members
+        let addresses = try SiteAddresses(store: store).all()
+        let servers = try store.certificates.latest().filter {
+            $0.ticket.site == site && !store.revocations.isRevoked($0)
+        }.map { certificate in
+            let id = certificate.node
+            let state = id == own ? .alive : members[id]?.state ?? .away
+            return ServerView(
+                server: certificate.ticket.node, state: state.rawValue,
+                urls: addresses[id]?.urls ?? [], here: id == own)
+        }.filter { $0.state != Member.State.left.rawValue }
+        func rank(_ view: ServerView) -> (Int, String) {
+            let states = [Member.State.alive, .suspect].map(\.rawValue)
+            return (view.here ? 0 : 1 + (states.firstIndex(of: view.state) ?? 2), view.server)
+        }
+        return ServersView(site: site, servers: servers.sorted { rank($0) < rank($1) })
+    }
+
+    /// The URLs that the site's servers have published.
+    package func urls() throws -> [String] {
+        try SiteAddresses(store: store).all().values.flatMap(\.urls)
+    }
+
+    /// Publishes this server's URLs to its site, unless they are unchanged.
+    package func publish(_ urls: [String]) async throws {
+        try await SiteAddresses(store: store).advertise(AppAddresses(urls))
+    }
+}

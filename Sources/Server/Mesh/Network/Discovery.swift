@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshDiscovery
+internal import MeshEngine
+internal import MeshStore
+internal import MeshTransport
+internal import MeshTrust
+internal import NIOCore
+internal import NIOPosix
+internal import Synchronization
+
+/// Signs and verifies multicast beacons, follows the host's interfaces, and records both for
+/// `meshctl discovery`.
+final class Discovery: Sendable {
+    /// An interface that comes up causes several notifications.
+    private static let settlingTime: Duration = .milliseconds(200)
+
+    private let budget = Mutex(Budget(perSecond: 500))
+    private let history = Mutex(DiscoveryLog())
+    private let identity: DataDirectory.Identity
+    private let incarnation: Incarnation
+    private let configuration: MeshConfiguration
+    private let engine: EngineHandle
+    private let counters: NodeCounters
+    private let clock: NodeClock
+
+    init(
+        identity: DataDirectory.Identity, incarnation: Incarnation,
+        configuration: MeshConfiguration, engine: EngineHandle, counters: NodeCounters,
+        clock: NodeClock
+    ) {
+        (self.identity, self.incarnation, self.engine) = (identity, incarnation, engine)
+        (self.configuration, self.counters, self.clock) = (configuration, counters, clock)
+    }
+
+    /// Tells the engine in which networks it may dial the addresses that peers advertise.
+    func publishNetworks() {
+        engine.post(.mayDial(configuration.networks + BeaconPort.attachedNetworks()))
+    }
+
+    /// - Returns: nil if discovery is off.
+    func beacon(port: UInt16, counter: UInt64) -> [UInt8]? {
+        guard configuration.discovery else { return nil }
+        let secret: MeshSecret = identity.secrets.newest
+        return Beacon(
+            epoch: secret.epoch, node: identity.certificate.node, incarnation: incarnation,
+            port: port, counter: counter
+        ).encoded(mesh: identity.root.meshID, key: secret.beaconKey)
+    }
+
+    func log(of beacons: BeaconPort) -> DiscoveryLog {
+        var log: DiscoveryLog = history.withLock { $0 }
+        log.use(beacons.traffic)
+        log.forget(at: clock.now)
+        return log
+    }
+
+    /// How many rejected hosts the log had no room for.
+    var unloggedHosts: UInt64 { history.withLock { $0.overflow } }
+
+    func rejected(_ host: String?, code: String, reason: String) {
+        history.withLock { $0.refuse(host ?? "?", code, reason: reason, at: clock.now) }
+    }
+
+    func received(_ arrival: BeaconPort.Arrival) {
+        do { try verify(arrival) } catch { counters.count(error) }
+    }
+
+    /// Joins the multicast groups whenever an interface changes, until the task is cancelled.
+    ///
+    /// It also joins them periodically, because switches forget their members.
+    func followInterfaces(of beacons: BeaconPort, group: MultiThreadedEventLoopGroup) async {
+        let (changes, changed) = AsyncStream.makeStream(
+            of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        let monitor = await InterfaceMonitor.watch(group: group) { changed.yield() }
+        await withTaskGroup(of: Void.self) { tasks in
+            tasks.addTask {
+                while !Task.isCancelled {
+                    changed.yield()
+                    try? await Task.sleep(for: .seconds(monitor?.isActive == true ? 60 : 10))
+                }
+            }
+            var known: Set<String> = []
+            for await _ in changes {
+                try? await Task.sleep(for: Self.settlingTime)
+                await refresh(beacons, known: &known)
+            }
+        }
+        // Closing fails only if the socket is already closed.
+        try? await monitor?.close().get()
+    }
+
+    private func refresh(_ beacons: BeaconPort, known: inout Set<String>) async {
+        await beacons.refresh()
+        let current = Set(beacons.traffic.map { "\($0.name) \($0.address)" })
+        history.withLock { log in
+            log.began = log.began ?? clock.now
+            log.missingInterfaces = (configuration.interfaces ?? []).filter { name in
+                !beacons.traffic.contains { $0.name == name }
+            }
+        }
+        publishNetworks()
+        if !current.isSubset(of: known) { engine.post(.networkChanged) }
+        known = current
+    }
+
+    private func verify(_ arrival: BeaconPort.Arrival) throws(BeaconRefusal) {
+        guard budget.withLock({ $0.take(at: ContinuousClock.now) }) else { throw .overBudget }
+        let beacon = try Beacon(decoding: arrival.bytes, mesh: identity.root.meshID) {
+            identity.secrets[$0]?.beaconKey
+        }
+        let isOwn: Bool = beacon.node == identity.certificate.node
+        let isInRange: Bool = arrival.interface != nil || configuration.beaconTTL > 1
+        if isInRange {
+            let interface: String = arrival.interface ?? DiscoveryLog.routed
+            history.withLock { $0.hear(on: interface, isOwn: isOwn, at: clock.now) }
+        }
+        if isOwn {
+            // Another process with this server's key is a clone, or a restored disk.
+            if beacon.incarnation != incarnation {
+                counters.count(.duplicateNode)
+                engine.post(.heardTwin)
+            }
+            throw .own
+        }
+        guard isInRange, let address = HostPort.dialable(arrival.source, port: beacon.port) else {
+            rejected(
+                HostPort.host(arrival.source), code: "interfaces_differ",
+                reason: "its beacons arrive, but its address is outside this host's networks")
+            throw .badSource
+        }
+        engine.post(.heard(beacon.node, beacon.incarnation, address: address))
+    }
+}

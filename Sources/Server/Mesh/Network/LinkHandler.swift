@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshContent
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshDiscovery
+internal import MeshEngine
+internal import MeshLink
+internal import MeshStore
+internal import MeshTransport
+internal import MeshTrust
+internal import NIOCore
+internal import Synchronization
+
+/// Passes the events of TCP links to the engine, the content worker and the partitions' relay.
+final class LinkHandler: Sendable {
+    private let connections: LinkTable
+    private let backlog = Mutex(Backlog())
+    private let store: Store
+    private let engine: EngineHandle
+    private let content: ContentLane
+    private let partitions: PartitionService
+    private let discovery: Discovery
+    private let configuration: MeshConfiguration
+    private let counters: NodeCounters
+    private let logger: Logger
+
+    init(
+        _ connections: LinkTable, store: Store, engine: EngineHandle, content: ContentLane,
+        partitions: PartitionService, discovery: Discovery, configuration: MeshConfiguration,
+        counters: NodeCounters, logger: Logger
+    ) {
+        (self.connections, self.store, self.engine) = (connections, store, engine)
+        (self.content, self.partitions, self.discovery) = (content, partitions, discovery)
+        (self.configuration, self.counters, self.logger) = (configuration, counters, logger)
+    }
+
+    /// - Parameter newRoot: takes a later root document that a peer showed in its handshake.
+    func callbacks(newRoot: @escaping @Sendable (RootDocument) -> Void) -> LinkCallbacks {
+        var callbacks = LinkCallbacks(
+            established: { self.established($0, with: $1) },
+            message: { self.received($1, on: $0) },
+            closed: { self.closed($0, error: $1, reason: $2) }, newRoot: newRoot)
+        callbacks.progress = { [engine, content] connection in
+            engine.post(.progress(LinkID(connection.number)))
+            content.linkProgressed(connection.number)
+        }
+        return callbacks
+    }
+
+    func send(_ messages: [[UInt8]], on link: LinkID) { connections[link]?.send(messages) }
+
+    func close(_ link: LinkID, reason: CloseReason) {
+        if reason.isOfGonePeer { connections[link]?.abort() } else { connections[link]?.close() }
+    }
+
+    /// Tells every peer that this server is stopping, and closes the links.
+    func closeAll() {
+        for connection in connections.all {
+            connection.send([LinkMessage.goodbye.encoded])
+            connection.close()
+        }
+    }
+
+    /// Frees the part of the backlog that a message took until the engine read it.
+    func dequeued(_ byteCount: Int, from link: LinkID) {
+        backlog.withLock { $0.take(byteCount, of: link) }
+    }
+
+    func dialFailed(_ address: Address, _ error: DialError) {
+        if let code = error.linkError?.code { counters.count(code) }
+        let cause: DialFailure.Cause =
+            if case .lookup = error.stage { .dnsFailed } else {
+                error.linkError?.cause ?? .unreachable
+            }
+        engine.post(.dialFailed(address: address, DialFailure(cause, error.description)))
+    }
+
+    private func established(_ connection: LinkConnection, with peer: LinkMachine.Peer) {
+        guard store.availability.isExclusive else { return connection.close() }
+        let (link, own) = (LinkID(connection.number), store.fleet.certificate)
+        connections.add(connection, as: link)
+        if own.isApproved, peer.certificate.isApproved,
+            !store.revocations.isRevoked(peer.certificate)
+        {
+            content.linkUp(link.number, peer.certificate)
+            if own.ticket.isCentral, peer.certificate.ticket.isCentral {
+                partitions.relay.linkUp(connection, peer.certificate)
+            }
+        }
+        let origin: LinkOrigin = origin(of: connection)
+        logger.log(
+            .linkUp, "Link up",
+            metadata: [
+                "link.id": "\(link.number)", "peer.name": "\(peer.certificate.ticket.node)",
+                "peer.address": "\(origin.remote)", "link.wire": "\(peer.wireVersion)",
+            ])
+        engine.post(.linkUp(link, peer, origin))
+    }
+
+    private func origin(of connection: LinkConnection) -> LinkOrigin {
+        let remote: String? = connection.remote.map { HostPort.text($0) }
+        let interface: String? = connection.remote.flatMap(BeaconPort.interface)
+        return LinkOrigin(
+            remote: remote ?? connection.dialled?.description ?? "?:0", dialled: connection.dialled,
+            isLocal: interface != nil,
+            isHere: interface.map { BeaconPort.isSegment($0, among: configuration.interfaces) }
+                ?? false,
+            interface: interface, host: connection.remote.flatMap(HostPort.host),
+            datagramKey: Bytes32(Sodium.random(32)) ?? .zero, roundTrip: connection.roundTrip,
+            isMetered: configuration.isMetered)
+    }
+
+    private func received(_ bytes: [UInt8], on connection: LinkConnection) {
+        let link = LinkID(connection.number)
+        // Content bypasses the engine, because its worker has a thread and limits of its own.
+        if let tag = bytes.first, ContentMessage.tags.contains(tag), tag.isMultiple(of: 2) {
+            return content.receive(bytes, from: link.number)
+        }
+        if bytes.first == LinkMessage.relayTag {
+            if !partitions.receive(bytes, on: link) { connection.close() }
+            return
+        }
+        guard backlog.withLock({ $0.add(bytes.count, of: link) }) else {
+            counters.count(.backlogOverLimit)
+            return connection.close()
+        }
+        engine.post(.message(link, bytes))
+    }
+
+    private func closed(_ connection: LinkConnection, error: LinkError?, reason: String) {
+        let link = LinkID(connection.number)
+        let wasUp: Bool = connections.remove(link)
+        if wasUp { content.linkDown(link.number) }
+        partitions.relay.linkDown(link)
+        if let error { counters.count(error.code) }
+        if wasUp {
+            engine.post(.linkDown(link, reason: .transport(reason)))
+        } else if let address = connection.dialled {
+            let failure = DialFailure(error?.cause ?? .unreachable, reason)
+            engine.post(.dialFailed(address: address, failure))
+        } else {
+            handshakeFailed(with: connection, error: error, reason: reason)
+        }
+    }
+
+    private func handshakeFailed(with connection: LinkConnection, error: LinkError?, reason: String)
+    {
+        counters.count(.handshakeFailed)
+        // A close without an error is a port scan, or a peer that has gone. A peer that was given
+        // a root document will dial again.
+        if let error, error != .selfConnect, !error.isOfRoot {
+            let host: String? = connection.remote.flatMap(HostPort.host)
+            discovery.rejected(host, code: error.cause.rawValue, reason: reason)
+        }
+        logger.log(
+            .connectionFailed, "A connection failed before the link was established",
+            metadata: ["reason": "\(reason)"])
+    }
+}

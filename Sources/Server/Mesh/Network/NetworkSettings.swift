@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshStore
+internal import MeshTransport
+
+extension MeshConfiguration {
+    /// Where beacons are sent and heard.
+    var beacons: BeaconPort.Group {
+        var settings = BeaconPort.Group()
+        settings.v4 = beaconGroup
+        settings.v6 = beaconGroup6
+        settings.port = beaconPort
+        settings.ttl = beaconTTL
+        settings.interfaces = interfaces
+        return settings
+    }
+}
+
+extension DataDirectory.Identity {
+    /// What both ends of a link prove to each other.
+    var ofLinks: LinkIdentity {
+        LinkIdentity(
+            certificate: certificate, key: linkKey, root: root, secrets: secrets,
+            version: meshVersion)
+    }
+}

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import MeshCore
+internal import MeshEngine
+internal import MeshLink
+internal import MeshStore
+internal import MeshTransport
+internal import NIOCore
+internal import NIOPosix
+internal import Synchronization
+
+/// The open sockets of a running node: TCP for links, and UDP for probes and beacons.
+struct NodeNetwork: Sendable {
+    let links: LinkHandler
+    /// The port of both links and probes.
+    let port: Int
+    private let discovery: Discovery
+    private let linkPort: LinkPort
+    private let listeners: [any Channel]
+    private let datagrams: DatagramPort
+    private let beacons: BeaconPort
+    private let group: MultiThreadedEventLoopGroup
+    private let events: NodeCounters
+
+    /// Starts to accept links and datagrams.
+    init(
+        _ linkPort: LinkPort, links: LinkHandler, discovery: Discovery,
+        configuration: MeshConfiguration, engine: EngineHandle, counters: NodeCounters,
+        group: MultiThreadedEventLoopGroup
+    ) async throws {
+        (self.linkPort, self.links, self.discovery) = (linkPort, links, discovery)
+        (self.group, events) = (group, counters)
+        let (host, wanted) = (configuration.listenHost, configuration.listenPort)
+        let receiver = DatagramReceiver(engine: engine, counters: counters)
+        do {
+            listeners = try await linkPort.listen(host: host, port: wanted)
+            port = listeners.first?.localAddress?.port ?? wanted
+            datagrams = try await DatagramPort.open(group: group, host: host, port: port) {
+                receiver.receive($0, from: $1)
+            }
+        } catch let error as IOError {
+            let address: String = HostPort.text(host, port: wanted)
+            throw StoreError.unusable(
+                "mesh.listen: \(address): \(String(cString: strerror(error.errnoCode)))")
+        }
+        beacons = BeaconPort(group: group, settings: configuration.beacons) {
+            discovery.received($0)
+        }
+    }
+
+    var discoveryLog: DiscoveryLog { discovery.log(of: beacons) }
+
+    /// The events that the sockets count themselves.
+    var counters: [String: UInt64] {
+        [
+            NodeEvent.halfOpenRefused.rawValue: linkPort.refused,
+            NodeEvent.beaconReadingPaused.rawValue: UInt64(beacons.pauses),
+            NodeEvent.datagramUnsent.rawValue: UInt64(datagrams.unsent),
+            NodeEvent.strangerOverLimit.rawValue: discovery.unloggedHosts,
+        ]
+    }
+
+    func dial(_ address: Address) {
+        Task {
+            let known = HostPort.address(address.bareHost, port: Int(address.port))
+            do throws(DialError) { try await linkPort.dial(address, known: known) } catch {
+                links.dialFailed(address, error)
+            }
+        }
+    }
+
+    func send(_ datagram: [UInt8], to address: Address) {
+        guard let target = HostPort.address(address.bareHost, port: Int(address.port)) else {
+            return events.count(.datagramBadAddress)
+        }
+        datagrams.send(datagram, to: target)
+    }
+
+    func sendBeacon(counter: UInt64) {
+        guard let beacon = discovery.beacon(port: UInt16(clamping: port), counter: counter) else {
+            return
+        }
+        beacons.send(beacon)
+    }
+
+    /// Runs until the task is cancelled.
+    func followInterfaces() async { await discovery.followInterfaces(of: beacons, group: group) }
+
+    func close() async {
+        linkPort.stopDialling()
+        // Closing fails only if the listener is already closed.
+        for listener in listeners { try? await listener.close().get() }
+        links.closeAll()
+        await beacons.close()
+        await datagrams.close()
+    }
+}
+
+/// Passes the failure detector's datagrams to the engine, at a limited rate.
+private final class DatagramReceiver: Sendable {
+    private let budget = Mutex(Budget(perSecond: 2000))
+    private let engine: EngineHandle
+    private let counters: NodeCounters
+
+    init(engine: EngineHandle, counters: NodeCounters) {
+        (self.engine, self.counters) = (engine, counters)
+    }
+
+    func receive(_ datagram: [UInt8], from source: SocketAddress) {
+        guard let host = HostPort.host(source) else { return counters.count(.datagramBadSource) }
+        guard budget.withLock({ $0.take(at: ContinuousClock.now) }) else {
+            return counters.count(.datagramOverBudget)
+        }
+        engine.post(.datagram(datagram, from: host))
+    }
+}

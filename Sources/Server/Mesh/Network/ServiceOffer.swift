@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshDiscovery
+internal import MeshTransport
+package import MeshTrust
+internal import NIOCore
+internal import NIOPosix
+internal import Synchronization
+
+/// Tells apps on this server's segments where its API is, by DNS-SD.
+package final class ServiceOffer: Sendable {
+    private let own: Certificate
+    private let interfaces: [String]?
+    private let clock: NodeClock
+    /// Not the node's loop: on a reload that ends first, and closing a port on it never completes.
+    private let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
+    /// By interface, because each may announce only its own addresses (RFC 6762, §6.2).
+    private let responders = Mutex<[String: ServiceResponder]>([:])
+    private let port = Mutex<BeaconPort?>(nil)
+    /// Limits unicast replies. The responders limit multicast ones.
+    private let budget = Mutex(Budget(perSecond: 20))
+
+    /// The name under which a node's host is found.
+    package static func host(of server: Certificate) -> String {
+        ServiceResponder.host(of: server.node)
+    }
+
+    /// Offers nothing yet.
+    init(own: Certificate, interfaces: [String]?, clock: NodeClock) {
+        (self.own, self.interfaces, self.clock) = (own, interfaces, clock)
+    }
+
+    /// Offers the API at a port and addresses from now on, where they are others than before.
+    package func offer(
+        port number: UInt16, at addresses: [IPAddress], isEncrypted: Bool
+    ) async {
+        guard !addresses.isEmpty || port.withLock({ $0 != nil }) else { return }
+        await open().refresh()
+        let ticket = own.ticket
+        announce(
+            Self.byInterface(addresses).mapValues {
+                OfferedService(
+                    server: ticket.node, site: ticket.site, node: own.node,
+                    port: number, addresses: $0, isEncrypted: isEncrypted)
+            })
+    }
+
+    /// Takes the offer back, and closes.
+    package func end() async {
+        announce([:])
+        await port.withLock { $0 }?.close()
+    }
+
+    /// Offers each interface its service, and withdraws the offer from all others.
+    private func announce(_ services: [String: OfferedService]) {
+        for interface in responders.withLock({ Set($0.keys) }).union(services.keys) {
+            let effects = responders.withLock { responders in
+                var responder = responders[interface] ?? ServiceResponder()
+                let effects = responder.offer(services[interface], at: clock.now)
+                responders[interface] = services[interface] == nil ? nil : responder
+                return effects
+            }
+            perform(effects, on: interface)
+        }
+    }
+
+    private static func byInterface(_ addresses: [IPAddress]) -> [String: [IPAddress]] {
+        var groups: [String: [IPAddress]] = [:]
+        for device in (try? System.enumerateDevices()) ?? [] {
+            if let address = device.address?.ipAddress.flatMap({ IPAddress($0) }),
+                addresses.contains(address)
+            {
+                groups[interface(labelled: device.name), default: []].append(address)
+            }
+        }
+        return groups
+    }
+
+    /// An address label such as `eth0:1` belongs to the interface `eth0`.
+    private static func interface(labelled label: String) -> String {
+        String(label.prefix { $0 != ":" })
+    }
+
+    private func open() -> BeaconPort {
+        port.withLock { port in
+            if let port { return port }
+            var settings = BeaconPort.Group()
+            (settings.v4, settings.v6) = ("224.0.0.251", nil)
+            (settings.port, settings.ttl) = (Int(ServiceResponder.port), 255)
+            settings.interfaces = interfaces
+            (settings.sendsFromPort, settings.byteCountMax) = (true, 9000)
+            let new = BeaconPort(group: loop, settings: settings) { self.heard($0) }
+            port = new
+            return new
+        }
+    }
+
+    private func heard(_ arrival: BeaconPort.Arrival) {
+        // Only neighbours are answered, so that nobody far away is sent what he did not ask for.
+        guard DNSQuery.isQuestion(arrival.bytes), let from = arrival.source.port,
+            let interface = arrival.interface.map(Self.interface(labelled:))
+        else { return }
+        let effects = responders.withLock {
+            $0[interface]?.receive(arrival.bytes, from: UInt16(clamping: from), at: clock.now)
+        }
+        perform(effects ?? [], on: interface, to: arrival.source)
+    }
+
+    private func perform(
+        _ effects: [ServiceResponder.Effect], on interface: String, to asker: SocketAddress? = nil
+    ) {
+        guard let port = port.withLock({ $0 }) else { return }
+        let multicast: @Sendable ([UInt8]) -> Void = { bytes in
+            port.send(bytes, on: { Self.interface(labelled: $0) == interface })
+        }
+        for effect in effects {
+            switch effect {
+            case .tell(let bytes, let delay) where delay == .zero: multicast(bytes)
+            case .tell(let bytes, let delay):
+                loop.scheduleTask(in: .nanoseconds(delay.nanoseconds)) { multicast(bytes) }
+            case .reply(let bytes):
+                if let asker, budget.withLock({ $0.take(at: ContinuousClock.now) }) {
+                    port.send(bytes, to: asker)
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Synchronization
+
+/// Collects the reasons for which a node stops: a failure, its departure, or a restart.
+final class Lifecycle: Sendable {
+    /// How soon a new process has to replace this one.
+    enum Urgency: Comparable {
+        /// Whoever has an enrol key could otherwise restart the whole mesh without end.
+        case afterMinimumUptime
+        case now
+    }
+
+    private static let minimumUptime: Duration = .seconds(60)
+
+    private let clock: NodeClock
+    private let restart = Mutex<Urgency?>(nil)
+    private let hasLeft = Atomic<Bool>(false)
+    private let firstFailure = Mutex<(any Error)?>(nil)
+
+    init(clock: NodeClock) { self.clock = clock }
+
+    var failure: (any Error)? { firstFailure.withLock { $0 } }
+
+    /// This waits for a change of the identity files that is in progress.
+    var wantsRestart: Bool { restart.withLock { isDue($0) } }
+
+    /// The event loop asks this at each tick, so it never waits for the disk.
+    var shouldStop: Bool {
+        failure != nil || hasLeft.load(ordering: .relaxed)
+            || restart.withLockIfAvailable { isDue($0) } ?? false
+    }
+
+    func fail(_ error: any Error) { firstFailure.withLock { $0 = $0 ?? error } }
+
+    func leave() { hasLeft.store(true, ordering: .relaxed) }
+
+    func requestRestart() { restart.withLock { $0 = .now } }
+
+    /// Does nothing while the identity files are being changed, so the caller has to repeat it.
+    func requestRestartWithoutWaiting() { restart.withLockIfAvailable { $0 = .now } }
+
+    /// Changes files that only a new process reads, one change at a time.
+    ///
+    /// - Parameter change: returns whether it has changed anything.
+    func restart(_ urgency: Urgency, after change: () throws -> Bool) rethrows -> Bool {
+        try restart.withLock { pending in
+            guard try change() else { return false }
+            pending = max(pending ?? urgency, urgency)
+            return true
+        }
+    }
+
+    private func isDue(_ urgency: Urgency?) -> Bool {
+        urgency == .now || (urgency != nil && clock.uptime >= Self.minimumUptime)
+    }
+}

@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Logging
+internal import MeshEngine
+
+/// What a line of the log is about: a name that stays, whatever the words become, with its level.
+///
+/// `Logs.md` lists them.
+package enum LogCode: String, CaseIterable, Sendable {
+    // Links and members.
+    case linkUp = "link_up"
+    case linkEnded = "link_ended"
+    case connectionFailed = "connection_failed"
+    case dialFailed = "dial_failed"
+    case addressCacheFailed = "address_cache_failed"
+    case keepAliveShortened = "keepalive_shortened"
+    case seedWrong = "seed_wrong"
+    case fleetChanged = "fleet_changed"
+    case fleetNotSaved = "fleet_not_saved"
+    case memberChanged = "member_changed"
+    case gatewayBypassed = "gateway_bypassed"
+    case gatewayRestored = "gateway_restored"
+    case clockCorrected = "clock_corrected"
+    case addressTaken = "address_taken"
+    case addressGiven = "address_given"
+    case addressFailed = "address_failed"
+
+    // Who belongs to the mesh.
+    case rootChanged = "root_changed"
+    case rootNotKept = "root_not_kept"
+    case secretChanged = "secret_changed"
+    case secretRefused = "secret_refused"
+    case secretNotKept = "secret_not_kept"
+    case approved
+    case approvalRefused = "approval_refused"
+    case approvalNotKept = "approval_not_kept"
+    case approvalWanted = "approval_wanted"
+    case revoked
+    case ticketUsedTwice = "ticket_used_twice"
+    case locked
+    case keyHanded = "key_handed"
+
+    // Records and their disk.
+    case retentionFailed = "retention_failed"
+    case diskFailed = "disk_failed"
+    case diskStalled = "disk_stalled"
+    case diskReadOnly = "disk_read_only"
+    case diskFull = "disk_full"
+    case diskRecovered = "disk_recovered"
+    case databaseCorrupt = "database_corrupt"
+    case databaseRebuilt = "database_rebuilt"
+    case writesLost = "writes_lost"
+    case retryUnverified = "retry_unverified"
+    case housekeepingFailed = "housekeeping_failed"
+    case storeOperationFailed = "store_operation_failed"
+    case writtenTwice = "written_twice"
+    case folderUnused = "folder_unused"
+    case erasureDone = "erasure_done"
+    case erasureDelayed = "erasure_delayed"
+    case backupSent = "backup_sent"
+    case backupFailed = "backup_failed"
+    case databaseUnavailable = "database_unavailable"
+    case databaseAvailable = "database_available"
+    case leaseLost = "lease_lost"
+    case standby
+
+    // Content.
+    case contentUnreadable = "content_unreadable"
+    case contentChanged = "content_changed"
+    case contentRefused = "content_refused"
+    case contentLinkClosed = "content_link_closed"
+    case releaseComplete = "release_complete"
+    case releaseActive = "release_active"
+    case releaseEarly = "release_early"
+    case releaseRemoved = "release_removed"
+    case probeNotRun = "probe_not_run"
+    case probeFailed = "probe_failed"
+
+    // Apps.
+    case certificateEnds = "certificate_ends"
+    case certificateUnread = "certificate_unread"
+    case clientTimedOut = "client_timed_out"
+    case operatorAction = "operator_action"
+
+    // The program.
+    case settingsRead = "settings_read"
+    case settingsWrong = "settings_wrong"
+
+    /// The parts whose level can be set apart.
+    package enum Part: String, CaseIterable, Sendable {
+        case links, trust, records, content, http, program
+    }
+
+    /// What it is of.
+    package var part: Part {
+        switch self {
+        case .linkUp, .linkEnded, .connectionFailed, .dialFailed, .seedWrong, .memberChanged,
+            .clockCorrected, .addressTaken, .addressGiven, .addressFailed:
+            .links
+        case .rootChanged, .rootNotKept, .secretChanged, .secretRefused, .secretNotKept, .approved,
+            .approvalRefused, .approvalNotKept, .approvalWanted, .revoked, .ticketUsedTwice,
+            .locked, .keyHanded:
+            .trust
+        case .gatewayBypassed, .gatewayRestored: .links
+        case .addressCacheFailed, .keepAliveShortened: .links
+        case .fleetChanged, .fleetNotSaved: .trust
+        case .diskFailed, .writtenTwice, .folderUnused: .records
+        case .diskStalled, .diskReadOnly, .diskFull, .diskRecovered: .records
+        case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
+            .retentionFailed, .housekeepingFailed, .storeOperationFailed:
+            .records
+        case .erasureDone, .erasureDelayed: .records
+        case .backupSent, .backupFailed: .records
+        case .databaseUnavailable, .databaseAvailable, .leaseLost, .standby: .records
+        case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
+            .releaseComplete, .releaseActive, .probeNotRun, .probeFailed:
+            .content
+        case .releaseEarly, .releaseRemoved: .content
+        case .certificateEnds, .certificateUnread: .http
+        case .clientTimedOut, .operatorAction: .http
+        case .settingsRead, .settingsWrong: .program
+        }
+    }
+
+    /// How much it matters.
+    package var level: Logger.Level {
+        switch self {
+        case .connectionFailed, .dialFailed, .secretRefused, .approvalRefused: .debug
+        case .linkUp, .linkEnded, .memberChanged: .info
+        case .rootChanged, .secretChanged, .approved, .approvalWanted, .locked, .keyHanded,
+            .clockCorrected, .addressTaken, .addressGiven, .releaseComplete, .releaseActive,
+            .settingsRead:
+            .notice
+        case .contentLinkClosed, .writtenTwice, .folderUnused, .ticketUsedTwice, .certificateEnds:
+            .warning
+        case .seedWrong, .addressFailed, .rootNotKept, .secretNotKept, .approvalNotKept,
+            .contentUnreadable, .contentChanged, .contentRefused, .probeNotRun, .certificateUnread,
+            .settingsWrong:
+            .error
+        case .databaseRebuilt, .retryUnverified, .retentionFailed, .housekeepingFailed: .warning
+        case .gatewayBypassed, .storeOperationFailed: .warning
+        case .gatewayRestored: .notice
+        case .addressCacheFailed: .warning
+        case .keepAliveShortened: .notice
+        case .releaseEarly: .warning
+        case .releaseRemoved: .notice
+        case .backupSent: .notice
+        case .backupFailed: .error
+        case .fleetChanged: .notice
+        case .fleetNotSaved: .error
+        case .clientTimedOut, .operatorAction: .notice
+        case .erasureDone: .notice
+        case .erasureDelayed: .warning
+        case .databaseUnavailable, .leaseLost: .error
+        case .databaseAvailable, .standby: .notice
+        case .databaseCorrupt, .probeFailed: .error
+        case .diskFailed, .revoked, .writesLost: .critical
+        case .diskStalled, .diskReadOnly: .critical
+        case .diskFull: .error
+        case .diskRecovered: .notice
+        }
+    }
+
+    /// Under which name a line carries its code.
+    package static let field = "code"
+}
+
+extension Logger {
+    /// Writes a line that has a code.
+    package func log(
+        _ code: LogCode, _ message: @autoclosure () -> Logger.Message,
+        metadata: @autoclosure () -> Logger.Metadata = [:]
+    ) {
+        log(
+            level: code.level, message(),
+            metadata: metadata().merging([LogCode.field: "\(code.rawValue)"]) { $1 })
+    }
+}
+
+extension Notice {
+    /// Under which code the log has it.
+    var code: LogCode {
+        switch self {
+        case .linkEnded: .linkEnded
+        case .fork: .writtenTwice
+        case .member: .memberChanged
+        case .revoked: .revoked
+        case .ticketUsedTwice: .ticketUsedTwice
+        case .waitsForApproval: .approvalWanted
+        case .keyHanded: .keyHanded
+        case .gatewayBypassed: .gatewayBypassed
+        case .gatewayRestored: .gatewayRestored
+        case .keepAliveShortened: .keepAliveShortened
+        }
+    }
+}

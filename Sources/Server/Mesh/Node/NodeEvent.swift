@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshContent
+internal import MeshCore
+internal import MeshDiscovery
+internal import MeshEngine
+internal import MeshLink
+internal import MeshMembership
+internal import Synchronization
+
+/// What a server drops, refuses or finds wrong outside its engine, for metrics.
+package enum NodeEvent: String, CaseIterable, Sendable {
+    case approvalRefused = "approval_refused"
+    case backlogOverLimit = "backlog_over_limit"
+    case beaconReadingPaused = "beacon_reading_paused"
+    case contentBacklogOverLimit = "content_backlog_over_limit"
+    case contentDamaged = "content_damaged"
+    case contentProbeFailed = "content_probe_failed"
+    case contentProbeNotRun = "content_probe_not_run"
+    case contentRefused = "content_refused"
+    case contentReleaseTwice = "content_release_twice"
+    case contentStatusUnwritten = "content_status_unwritten"
+    case datagramBadAddress = "datagram_bad_address"
+    case datagramBadSource = "datagram_bad_source"
+    case datagramOverBudget = "datagram_over_budget"
+    case datagramUnsent = "datagram_unsent"
+    case duplicateNode = "duplicate_node"
+    case halfOpenRefused = "half_open_refused"
+    case handshakeFailed = "handshake_failed"
+    case httpBodyOverLimit = "http_body_over_limit"
+    case httpClientTimedOut = "http_client_timed_out"
+    case httpConnectionOverLimit = "http_connection_over_limit"
+    case httpFeedOverLimit = "http_feed_over_limit"
+    case httpRateOverLimit = "http_rate_over_limit"
+    case httpStrangerTurnedAway = "http_stranger_turned_away"
+    case secretKnown = "secret_known"
+    case fileOverLimit = "file_over_limit"
+    case secretRefused = "secret_refused"
+    case storeOperationFailed = "store_operation_failed"
+    case strangerOverLimit = "stranger_over_limit"
+}
+
+/// What a server counts outside its engine.
+final class NodeCounters: Sendable {
+    private let events = Mutex(Counters<NodeEvent>())
+    private let refusedBeacons = Mutex(Counters<BeaconRefusal>())
+    private let failedLinks = Mutex(Counters<LinkError.Code>())
+
+    func count(_ event: NodeEvent) { events.withLock { $0.add(event) } }
+    func count(_ refusal: BeaconRefusal) { refusedBeacons.withLock { $0.add(refusal) } }
+    func count(_ error: LinkError.Code) { failedLinks.withLock { $0.add(error) } }
+
+    /// The counts by the names that the metrics use.
+    var named: [String: UInt64] {
+        var all: [String: UInt64] = events.withLock { $0.named }
+        for (name, count) in refusedBeacons.withLock({ $0.named }) { all["beacon_" + name] = count }
+        for (name, count) in failedLinks.withLock({ $0.named }) { all["link_" + name] = count }
+        return all
+    }
+}
+
+extension NodeSnapshot {
+    /// All that `counters` could name, each with a count of zero.
+    package static let zeros = [
+        Counters<NodeEvent>.zeros, Counters<ContentEvent>.zeros, EngineCounters.zeros,
+        Counters<MembershipEvent>.zeros,
+        Dictionary(
+            uniqueKeysWithValues: BeaconRefusal.allCases.map { ("beacon_\($0.rawValue)", 0) }),
+    ].reduce(into: [:]) { all, some in all.merge(some) { $1 } }
+}

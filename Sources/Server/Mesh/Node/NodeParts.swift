@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshCore
+internal import MeshEngine
+internal import MeshRuntime
+internal import MeshStore
+internal import NIOPosix
+
+/// Constructs the parts of a node once, and gives each the others that it uses.
+///
+/// Only `MeshNode` and `NodeRunner` hold this.
+final class NodeParts: Sendable {
+    let configuration: MeshConfiguration
+    let logger: Logger
+    let clock = NodeClock()
+    let counters = NodeCounters()
+    let engine = EngineHandle()
+    let connections = LinkTable()
+    let changeHub = ChangeHub()
+    let activityLog = ActivityLog()
+    let departureState = DepartureState()
+    let files = FileLane()
+    let storage: any NodeStorage
+    let group: MultiThreadedEventLoopGroup
+    let scheduler: LoopScheduler
+    let runtime: NodeRuntime
+    let lifecycle: Lifecycle
+    let identity: IdentityUpdater
+    let disk: DiskMonitor
+    let content: ContentLane
+    let queryEngine: QueryEngine
+    let surveyor: FleetSurveyor
+    let readiness: ReadinessCheck
+    let fleet: FleetService
+    let partitions: PartitionService
+    let activity: ActivityService
+
+    var store: Store { storage.store }
+
+    init(
+        _ configuration: MeshConfiguration, backend: some StorageBackend, key: UnlockedKey?,
+        logger base: Logger
+    ) throws {
+        self.configuration = configuration
+        logger = activityLog.recording(base)
+        storage = try backend.open(configuration, key: key, logger: logger)
+        let (store, directory) = (storage.store, configuration.dataDirectory)
+        CatchUpMonitor(store: store, configuration: configuration, logger: logger).start()
+        group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        scheduler = LoopScheduler(clock: clock, engine: engine, loop: group.next())
+        runtime = NodeRuntime(store: store, scheduler: scheduler)
+        lifecycle = Lifecycle(clock: clock)
+        identity = IdentityUpdater(
+            directory: configuration.directory, storage: storage, files: files,
+            lifecycle: lifecycle, counters: counters, logger: logger)
+        disk = DiskMonitor(store: store, directory: configuration.directory, logger: logger) {
+            [engine] in engine.post(.host($0))
+        }
+        content = try ContentLane(
+            store: store, settings: configuration.content, logger: logger,
+            around: ContentLane.Surroundings(
+                connection: { [connections] in connections[LinkID($0)] },
+                now: { [clock] in clock.now }))
+        queryEngine = QueryEngine(store, directory: directory)
+        surveyor = FleetSurveyor(
+            store: store, engine: engine, isDiscovering: configuration.discovery,
+            listenPort: configuration.listenPort)
+        let health = HealthMonitor(
+            store: store, content: ContentService(lane: content), engine: engine, clock: clock)
+        readiness = ReadinessCheck(
+            storage: storage, disk: disk, health: health, engine: engine, clock: clock)
+        fleet = FleetService(
+            surveyor: HealthSurveyor(
+                fleet: surveyor, monitor: health, journal: storage.journal, directory: directory,
+                clock: clock),
+            readiness: readiness)
+        partitions = PartitionService(
+            store: store, surveyor: surveyor,
+            heir: PartitionHeir(store: store, engine: engine, departure: departureState))
+        activity = ActivityService(
+            log: activityLog, store: store, engine: engine, directory: directory, logger: logger)
+    }
+}

@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshCore
+internal import MeshEngine
+internal import MeshIndex
+internal import MeshRuntime
+internal import MeshStore
+internal import MeshTransport
+internal import NIOCore
+internal import NIOPosix
+
+/// Starts a node's parts in order, runs its tasks, and shuts it down.
+struct NodeRunner: Sendable {
+    private let parts: NodeParts
+    private let storageMonitor: StorageMonitor
+    private let fleetRecorder: FleetRecorder
+    private var store: Store { parts.store }
+    private var logger: Logger { parts.logger }
+    private var configuration: MeshConfiguration { parts.configuration }
+
+    init(_ parts: NodeParts) {
+        self.parts = parts
+        storageMonitor = StorageMonitor(
+            storage: parts.storage, index: parts.queryEngine.index, engine: parts.engine,
+            lifecycle: parts.lifecycle, logger: parts.logger)
+        fleetRecorder = FleetRecorder(
+            fleet: parts.store.fleet, directory: parts.configuration.directory, logger: parts.logger
+        )
+    }
+
+    func run(ready: @escaping @Sendable (Int) async -> Void) async throws {
+        do { try parts.runtime.start(observers: observers()) } catch {
+            let restarts: Bool = restarts(after: error)
+            await shutDown(nil)
+            if restarts { return }
+            throw StoreError.unusable(error.description)
+        }
+        await parts.content.open()
+        let network: NodeNetwork = try await listen()
+        await withTaskGroup(of: Void.self) { tasks in
+            let loop = parts.group.next()
+            tasks.addTask(executorPreference: LoopExecutor(loop)) { await runEngine(network) }
+            addBackgroundTasks(to: &tasks)
+            if configuration.discovery { tasks.addTask { await network.followInterfaces() } }
+            tasks.addTask { await ready(network.port) }
+            await Ticker(
+                runtime: parts.runtime, engine: parts.engine, lifecycle: parts.lifecycle,
+                disk: parts.disk, content: parts.content, changes: parts.changeHub,
+                clock: parts.clock
+            ).run(on: loop)
+            tasks.cancelAll()
+            parts.engine.close()
+        }
+        await shutDown(network)
+        if let error = parts.lifecycle.failure { throw error }
+    }
+
+    /// A new process rebuilds a corrupt database, and waits for a database server.
+    private func restarts(after error: StartupError) -> Bool {
+        guard store.leased != nil else { return storageMonitor.restartIfCorrupt() }
+        logger.log(.leaseLost, "Restarting because the database failed during the start")
+        parts.lifecycle.requestRestart()
+        return true
+    }
+
+    private func observers() -> Store.Observers {
+        let failures = StoreFailureLog(counters: parts.counters, logger: logger)
+        let (content, changeHub) = (parts.content, parts.changeHub)
+        var observers = Store.Observers()
+        observers.revoked = { _ in content.readAnew() }
+        observers.fleetChanged = { _ in content.regroup() }
+        observers.changed = { news in
+            changeHub.notify()
+            content.changed(news)
+        }
+        observers.failed = { error in
+            if parts.disk.confirmsRefusal() || storageMonitor.recoversFromFailure() { return }
+            logger.log(.diskFailed, "The disk failed", metadata: ["error": "\(error)"])
+            parts.lifecycle.fail(error)
+            parts.engine.close()
+        }
+        observers.operationFailed = { failures.record($0, $1) }
+        observers.mayWait = { MultiThreadedEventLoopGroup.currentEventLoop == nil }
+        return observers
+    }
+
+    private func listen() async throws -> NodeNetwork {
+        let discovery = Discovery(
+            identity: store.identity, incarnation: store.incarnation, configuration: configuration,
+            engine: parts.engine, counters: parts.counters, clock: parts.clock)
+        discovery.publishNetworks()
+        let links = LinkHandler(
+            parts.connections, store: store, engine: parts.engine, content: parts.content,
+            partitions: parts.partitions, discovery: discovery, configuration: configuration,
+            counters: parts.counters, logger: logger)
+        let (file, identity) = (AddressFile(configuration.directory, logger: logger), parts.identity)
+        let port = LinkPort(
+            group: parts.group, identity: store.identity.ofLinks,
+            callbacks: links.callbacks { identity.receive(root: $0) }, packs: configuration.packs,
+            proxy: configuration.proxy?.link,
+            addresses: AddressStorage(initial: file.load()) { cache in
+                identity.write { file.save(cache) }
+            })
+        return try await NodeNetwork(
+            port, links: links, discovery: discovery, configuration: configuration,
+            engine: parts.engine, counters: parts.counters, group: parts.group)
+    }
+
+    private func runEngine(_ network: NodeNetwork) async {
+        var settings = NodeRuntime.Settings(port: UInt16(clamping: network.port))
+        settings.gatewayPriority = UInt8(clamping: configuration.gatewayPriority)
+        settings.seeds = addresses(ofSeeds: store.identity.seeds)
+        settings.configuredSeeds = addresses(ofSeeds: configuration.seeds)
+        if configuration.isMetered { settings.tuning.meteredPingInterval = configuration.keepAlive }
+        let host = ServerHost(
+            network: network, identity: parts.identity, fleet: fleetRecorder,
+            departure: parts.departureState, logger: logger)
+        await EngineLoop(
+            handle: parts.engine, host: host, own: store.identity.certificate,
+            content: parts.content, partitions: parts.partitions, counters: parts.counters,
+            clock: parts.clock
+        ).run(parts.runtime.makeDriver(settings) { .random(in: .min ... .max) })
+    }
+
+    private func addresses(ofSeeds seeds: [String]) -> [Address] {
+        for text in seeds where Address(text) == nil {
+            logger.log(
+                .seedWrong, "Ignoring a seed that is not HOST:PORT", metadata: ["seed": "\(text)"])
+        }
+        return seeds.compactMap { Address($0) }
+    }
+
+    private func addBackgroundTasks(to tasks: inout TaskGroup<Void>) {
+        let (engine, index) = (parts.engine, parts.queryEngine.index)
+        let housekeeper = Housekeeper(
+            store: store, directory: configuration.dataDirectory, disk: parts.disk,
+            activity: parts.activity)
+        let files = FileScrub(
+            storage: parts.storage, directory: configuration.directory, index: index,
+            activityLog: parts.activityLog)
+        let retention = RetentionWorker(
+            store: store, index: index, files: files, engine: engine, clock: parts.clock,
+            logger: logger)
+        let catchUp = CatchUpMonitor(store: store, configuration: configuration, logger: logger)
+        let readers: Readers = store.readers
+        tasks.addTask(executorPreference: readers) { await housekeeper.run() }
+        tasks.addTask(executorPreference: readers) { await retention.run() }
+        tasks.addTask(executorPreference: readers) { await storageMonitor.run() }
+        tasks.addTask(executorPreference: readers) { await catchUp.run { await engine.snapshot() } }
+        tasks.addTask(executorPreference: readers) { await fleetRecorder.run() }
+        tasks.addTask(executorPreference: readers) {
+            await parts.fleet.inquiries.respond(to: parts.changeHub)
+        }
+        tasks.addTask { await parts.fleet.monitor.run() }
+        if let lease = store.leased {
+            let monitor = LeaseMonitor(
+                lease: lease, store: store, connections: parts.connections, engine: engine,
+                lifecycle: parts.lifecycle, logger: logger)
+            tasks.addTask { await monitor.run() }
+        }
+        let shared: SharedAddress? = configuration.siteAddress.flatMap {
+            SharedAddress(
+                $0, store: store, engine: engine, readiness: parts.readiness, clock: parts.clock,
+                logger: logger)
+        }
+        if var shared {
+            tasks.addTask(executorPreference: Readers(count: 1)) { await shared.share() }
+        }
+    }
+
+    /// Responds to every request that waits, and finishes the work that has reached the disk.
+    private func shutDown(_ network: NodeNetwork?) async {
+        parts.engine.close()
+        if network == nil { await parts.engine.refuseQueries() }
+        parts.departureState.resume(with: .refused)
+        parts.runtime.stop()
+        await network?.close()
+        await parts.content.close()
+        await parts.scheduler.finish()
+        await parts.files.finish()
+        parts.changeHub.close()
+        store.close()
+        // This fails only if the threads have already ended.
+        try? await parts.group.shutdownGracefully()
+    }
+}

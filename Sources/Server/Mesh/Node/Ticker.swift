@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import MeshCore
+internal import MeshRuntime
+internal import NIOCore
+
+/// Drives every periodic timer of a node from the event loop, whose wake-ups cost least.
+struct Ticker: Sendable {
+    private static let interval: TimeAmount = .milliseconds(200)
+    /// Servers that start together find each other sooner with a shorter interval.
+    private static let startup: (interval: TimeAmount, period: Duration) = (
+        .milliseconds(50), .seconds(2)
+    )
+    /// An idle content worker is woken only at every fifth tick.
+    private static let ticksPerIdleUpdate: Int = 5
+
+    let runtime: NodeRuntime
+    let engine: EngineHandle
+    let lifecycle: Lifecycle
+    let disk: DiskMonitor
+    let content: ContentLane
+    let changes: ChangeHub
+    let clock: NodeClock
+
+    /// Returns when the node has to stop, or the task is cancelled.
+    func run(on loop: any EventLoop) async {
+        let (ended, end) = AsyncStream.makeStream(of: Void.self)
+        tick(on: loop, idleTicks: 0, end: end)
+        for await _ in ended {}
+    }
+
+    private func tick(on loop: any EventLoop, idleTicks: Int, end: AsyncStream<Void>.Continuation) {
+        if lifecycle.shouldStop { return end.finish() }
+        if disk.tick(at: clock.now) { lifecycle.requestRestartWithoutWaiting() }
+        let wall = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
+        guard runtime.tick(wall: wall) else { return end.finish() }
+        let idleTicks: Int = content.isBusy ? 0 : idleTicks % Self.ticksPerIdleUpdate
+        if idleTicks == 0 { engine.publishMembership() }
+        let uptime: Duration = clock.uptime
+        changes.beat(at: Int(uptime.components.seconds))
+        loop.scheduleTask(in: uptime < Self.startup.period ? Self.startup.interval : Self.interval) {
+            tick(on: loop, idleTicks: idleTicks + 1, end: end)
+        }
+    }
+}

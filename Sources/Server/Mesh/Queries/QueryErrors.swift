@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshIndex
+internal import MeshQuery
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Turns the failure of a query into an error that tells the user what to do.
+struct QueryErrors {
+    let store: Store
+    let index: FieldIndex
+
+    /// Classifies an error of the query parser or the index.
+    func explain(_ error: any Error) -> MeshError {
+        switch error {
+        case let refusal as QueryRefusal: MeshError(.badSelector, refusal.description)
+        case let refusal as InsightRefusal: MeshError(.badSelector, refusal.reason)
+        case let missing as Query.Missing: MeshError(.needsIndex, advice(on: missing))
+        case is InsightsBusy: MeshError(.busy, "too many SQL statements are waiting; try again")
+        case let building as IndexIncomplete:
+            MeshError(
+                .indexIncomplete,
+                "the index of \(building.namespace) is being built (\(building.count) records so far); try again"
+            )
+        default: MeshError(error)
+        }
+    }
+
+    /// Suggests a command that adds the missing fields and keeps the existing ones.
+    private func advice(on missing: Query.Missing) -> String {
+        let name = missing.namespace
+        let known = store.attempt("read an index definition") { try index.definition(of: name) } ?? nil
+        let samples = store.attempt("sample records") { try self.samples(of: name) } ?? []
+        let advised = IndexAdvice.definition(adding: missing, to: known, samples: samples)
+        let lacking = missing.fields.map(\.description)
+        let cause =
+            lacking.isEmpty
+            ? "\(name) has no full-text index"
+            : "\(name) has no index of \(lacking.joined(separator: ", "))"
+        return "\(cause) (on a central server: \(IndexAdvice.command(advised, of: name)))"
+    }
+
+    private func samples(of namespace: String) throws -> [[UInt8]] {
+        var samples: [[UInt8]] = []
+        for scope in try store.scopes() where scope.namespace == namespace {
+            let count = IndexAdvice.sampleSize - samples.count
+            guard count > 0 else { break }
+            samples += try store.list(scope, prefix: [], after: nil, limit: count)
+                .compactMap { $0.value?.record.body }
+        }
+        return samples
+    }
+}

@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+package import MeshAPI
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Lists, defines and exports namespaces. The methods read the database, so call them on the
+/// store's reader threads.
+package struct Namespaces: Sendable {
+    /// Takes one line of an export.
+    package typealias LineWriter = ([UInt8]) async throws -> Void
+
+    let store: Store
+    let engine: EngineHandle
+
+    /// The policies of the namespaces that `isVisible` accepts.
+    package func list(where isVisible: (String) -> Bool) throws -> NamespacesView {
+        NamespacesView(
+            namespaces: try store.policies.all().filter { isVisible($0.namespace) }.map {
+                var view = view($0.namespace, $0.policy)
+                (view.id, view.current) = ($0.id.description, $0.isCurrent)
+                view.ack = $0.document.acknowledged.name
+                view.document = Hex.encode($0.document.encoded)
+                view.retain = $0.document.retention.period?.description
+                view.dropped = $0.document.retention == .dropped ? true : nil
+                if $0.isCurrent {
+                    view.obstacle = try RetentionStatus(store: store)
+                        .obstacle(in: $0.namespace, isDropped: view.dropped == true)
+                }
+                return view
+            })
+    }
+
+    /// Stores a signed policy. The signature is the authorisation; the keys are never here.
+    package func define(
+        _ name: String, document bytes: [UInt8]
+    ) async throws -> (view: NamespaceView, isNew: Bool) {
+        guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
+            throw Problem(.badNamespace, "'\(name)' is not a valid namespace name: use a-z 0-9 _ -")
+        }
+        let root = store.identity.root
+        let document: PolicyDocument
+        do throws(TrustError) { document = try PolicyDocument(decoding: bytes, root: root) } catch {
+            throw Problem(
+                .policyRefused, "the policy is not signed by an operator of this mesh: \(error)")
+        }
+        guard document.stands(under: root) else {
+            throw Problem(.policyRefused, "the policy is signed by a key that the mesh has retired")
+        }
+        guard document.namespace == name else {
+            throw Problem(.badNamespace, "the policy is for '\(document.namespace)', not '\(name)'")
+        }
+        let history = try store.policies.all(of: name)
+        if let known = history.first {
+            if known.document == document { return (view(name, known.policy), false) }
+            guard known.document.retention != .dropped else {
+                throw Problem(.policyConflict, "'\(name)' was dropped; use another name")
+            }
+            let both = [known.document, document].map(\.encoded)
+            guard PolicyDocument.ordered(both, root: root).first == document else {
+                throw Problem(
+                    .exists,
+                    "a newer policy of '\(name)' exists, signed at \(known.document.created) ms since 1970; check the operators' clocks"
+                )
+            }
+            let change = PolicyChange(
+                current: known.policy, proposed: document.policy, history: history.map(\.policy))
+            try await check(change, of: name)
+        }
+        let write = Write(
+            .put, try NamespacePolicy.key(of: name), contentType: NamespacePolicy.contentType,
+            body: document.encoded)
+        _ = try await store.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+        return (view(name, document.policy), true)
+    }
+
+    /// Refuses a change that would hide or strand records, here or on an unreachable server.
+    private func check(_ change: PolicyChange, of name: String) async throws {
+        for scope in try store.scopes() where scope.namespace == name {
+            guard let harm = change.harm(to: scope), try store.liveCount(in: scope) > 0 else {
+                continue
+            }
+            throw Problem(
+                .policyConflict,
+                "\(harm); create a namespace with another name, and copy them by export and import")
+        }
+        let absent = await engine.snapshot().members.values.filter(change.mustWait)
+        if let site = absent.map(\.site).min() {
+            throw Problem(
+                .policyConflict,
+                """
+                a server of site \(site) is unreachable and may hold records of '\(name)' that \
+                this change would hide or strand; try again when it is back, or use another name
+                """)
+        }
+    }
+
+    /// Prepares an NDJSON export of a namespace's commits with everything needed to verify them.
+    package func export(
+        _ namespace: String
+    ) throws -> @Sendable (LineWriter) async throws -> Void {
+        let scopes = try store.scopes().filter {
+            $0.namespace == namespace && !store.fleet.isWithdrawn($0)
+        }
+        guard !scopes.isEmpty else {
+            throw Problem(.notFound, "this server stores no records of '\(namespace)'")
+        }
+        return { write in try await export(scopes, to: write) }
+    }
+
+    private func export(_ scopes: [Scope], to write: LineWriter) async throws {
+        func line(_ fields: [String: String]) throws -> [UInt8] {
+            Array(try MeshJSON.encode(fields)) + [UInt8(ascii: "\n")]
+        }
+        let root = store.identity.root
+        try await write(
+            line([
+                "kind": "mesh", "id": root.meshID.description, "root": Hex.encode(root.encoded),
+                "stands": Hex.encode(root.honours.encoded),
+            ]))
+        var authors: Set<NodeID> = []
+        for scope in scopes {
+            let logs = try store.consult { try $0.trie(of: scope) }.states
+            for log in logs.sorted(by: { $0.author < $1.author }) {
+                let isNew = authors.insert(log.author.node).inserted
+                for card in isNew ? try store.certificates.all(of: log.author.node) : [] {
+                    try await write(
+                        line(["kind": "certificate", "bytes": Hex.encode(card.encoded)]))
+                }
+                var rest: StreamRequest? = .tail(scope, log.author, after: 0)
+                while let request = rest {
+                    let chunk = try store.streams.next(request)
+                    for commit in chunk.messages.flatMap(\.commits) {
+                        var writer = WireWriter()
+                        commit.encode(to: &writer)
+                        let bytes = Hex.encode(writer.bytes)
+                        try await write(
+                            line(["kind": "commit", "scope": scope.description, "bytes": bytes]))
+                    }
+                    rest = chunk.rest
+                }
+            }
+        }
+    }
+
+    private func view(_ name: String, _ policy: NamespacePolicy) -> NamespaceView {
+        NamespaceView(
+            name: name, audience: policy.audience.name, writers: policy.writers.name,
+            merge: policy.merge.name,
+            id: policy.id(for: name, in: store.identity.root.meshID).description, current: true)
+    }
+}

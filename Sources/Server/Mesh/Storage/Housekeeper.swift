@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshMembership
+internal import MeshProcess
+internal import MeshReplication
+internal import MeshStore
+
+/// Measures the disk, scrubs the stored records, and frees memory after a busy period.
+struct Housekeeper: Sendable {
+    private static let interval: Duration = .seconds(10)
+    /// This allows a gigabyte in an hour.
+    private static let scrubBytesPerInterval: Int = 3_000_000
+    /// Each commit costs a signature check, and an idle server should stay idle. A million commits
+    /// of one record each take two days.
+    private static let scrubTimePerInterval: Duration = .milliseconds(5)
+    private static let pauseBetweenScrubs: Duration = .seconds(600)
+
+    let store: Store
+    let directory: String
+    let disk: DiskMonitor
+    let activity: ActivityService
+
+    /// Runs until the task is cancelled. A scrub resumes where the last process stopped.
+    func run() async {
+        var cursor: ScrubCursor = store.scrubber.savedCursor
+        var scrubDue: ContinuousClock.Instant = .now
+        var memory = MemoryRelease(transactions: store.writtenCount)
+        while !Task.isCancelled {
+            disk.report(space: ServerReport.Disk(at: directory))
+            await activity.sample()
+            try? await Task.sleep(for: Self.interval, tolerance: .seconds(2))
+            if Task.isCancelled { return }
+            if scrubDue <= .now, store.suspension == nil {
+                let (next, isComplete) = scrub(from: cursor)
+                if next != cursor { store.scrubber.save(next) }
+                cursor = next
+                if isComplete { scrubDue = .now + Self.pauseBetweenScrubs }
+            }
+            switch memory.step(transactions: store.writtenCount) {
+            case .dropPageCache: store.forgetPages()
+            case .returnToSystem: Allocator.giveBack()
+            case nil: break
+            }
+        }
+    }
+
+    /// Verifies the next commits. The store fetches the corrupt ones again.
+    private func scrub(from start: ScrubCursor) -> (cursor: ScrubCursor, isComplete: Bool) {
+        var (cursor, bytes) = (start, 0)
+        let deadline: ContinuousClock.Instant = .now + Self.scrubTimePerInterval
+        while bytes < Self.scrubBytesPerInterval, .now < deadline, !Task.isCancelled {
+            let step = store.attempt("scrub the records") {
+                try store.scrubber.step(after: cursor, limit: 16)
+            }
+            guard let step else { break }
+            cursor = step.next
+            bytes += step.byteCount
+            if cursor == .beginning { return (cursor, true) }
+        }
+        return (cursor, false)
+    }
+}
+
+/// Drops the page cache in the first quiet interval after a busy period, and returns the freed
+/// memory to the system in the next.
+private struct MemoryRelease {
+    enum Step { case dropPageCache, returnToSystem }
+
+    private static let busyTransactions: Int = 16
+
+    private var transactions: Int
+    private var sinceRelease: Int = busyTransactions
+    private var hasDroppedCache: Bool = false
+
+    init(transactions: Int) { self.transactions = transactions }
+
+    mutating func step(transactions total: Int) -> Step? {
+        let recent: Int = total - exchange(&transactions, with: total)
+        sinceRelease += recent
+        if exchange(&hasDroppedCache, with: false) { return .returnToSystem }
+        guard sinceRelease >= Self.busyTransactions, recent < Self.busyTransactions else {
+            return nil
+        }
+        (sinceRelease, hasDroppedCache) = (0, true)
+        return .dropPageCache
+    }
+}

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshEngine
+internal import MeshStore
+internal import MeshTransport
+
+/// Stops a node from acting while its database is unavailable, and restarts it if it has lost its
+/// lease. It never waits for the database.
+struct LeaseMonitor {
+    private static let interval = Duration.milliseconds(250)
+
+    let lease: any LeasedStore
+    let store: Store
+    let connections: LinkTable
+    let engine: EngineHandle
+    let lifecycle: Lifecycle
+    let logger: Logger
+
+    /// Runs until the task is cancelled or a restart is requested.
+    func run() async {
+        // The start tolerates some failed reads, which a new process can repeat.
+        if lease.failureCount > 0 { return restart("the database failed during the start") }
+        var wasAvailable = true
+        while (try? await Task.sleep(for: Self.interval)) != nil {
+            let availability = lease.availability
+            if case .lost(let reason) = availability { return restart(reason) }
+            if let error = availability.error {
+                if wasAvailable {
+                    logger.log(.databaseUnavailable, "Refusing writes: \(error)")
+                }
+                store.dropCaches()
+            } else if !wasAvailable {
+                logger.log(.databaseAvailable, "The database is available again")
+                engine.post(.syncNow)
+            }
+            wasAvailable = availability == .available
+            // Without links, the sites dial their other seeds and find the standby.
+            if !availability.isExclusive { for link in connections.all { link.close() } }
+        }
+    }
+
+    private func restart(_ reason: String) {
+        store.dropCaches()
+        logger.log(.leaseLost, "Restarting because \(reason)")
+        lifecycle.requestRestart()
+    }
+}

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshCore
+internal import MeshEngine
+internal import MeshIndex
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Watches a running node's storage: restarts the node on corruption, checkpoints when it is
+/// quiet, and reports the outcome of a rebuild.
+struct StorageMonitor {
+    private static let interval = Duration.seconds(1)
+    /// How often a reported loss is recounted, in case another peer has returned records.
+    private static let recountInterval = Duration.seconds(60)
+
+    let storage: any NodeStorage
+    let index: FieldIndex
+    let engine: EngineHandle
+    let lifecycle: Lifecycle
+    let logger: Logger
+    private var store: Store { storage.store }
+
+    static func log(_ event: StorageEvent, to logger: Logger) {
+        switch event {
+        case .rebuildStarted(let corruption):
+            logger.log(.databaseCorrupt, "Rebuilding the database: \(corruption.cause)")
+        case .rebuildFinished(let salvaged, let repairs):
+            logger.log(
+                .databaseRebuilt, "The database was rebuilt",
+                metadata: [
+                    "records.salvaged": "\(salvaged)", "commits.resigned": "\(repairs.signedAgain)",
+                ])
+        }
+    }
+
+    /// Runs until the task is cancelled or a restart is requested.
+    func run() async {
+        var transactions = store.writtenCount
+        var nextRecount = ContinuousClock.now
+        var unverified = 0
+        var failure: String?
+        while (try? await Task.sleep(for: Self.interval, tolerance: Self.interval / 4)) != nil {
+            // Neither housekeeping nor a rebuild can succeed on a disk that accepts no writes.
+            guard store.suspension == nil else { continue }
+            maintain(isIdle: transactions == store.writtenCount, lastFailure: &failure)
+            transactions = store.writtenCount
+            if restartIfCorrupt() { return }
+            index.maintain()
+            store.reconcileDeferredRetries()
+            logUnverifiedRetries(since: &unverified)
+            storage.journal.dismissIfRemoved()
+            let isDue = storage.journal.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now
+            // If the disk fails here, the journal is unchanged and the next round tries again.
+            guard isDue else { continue }
+            let losses = store.attempt("count what a rebuild lost") {
+                try storage.journal.finishRefill(of: store)
+            }
+            guard let losses else { continue }
+            nextRecount = .now + Self.recountInterval
+            for loss in losses { logger.log(.writesLost, "After the rebuild, \(loss)") }
+        }
+    }
+
+    /// Logs a failure once, however long it lasts. Corruption has its own report.
+    private func maintain(isIdle: Bool, lastFailure: inout String?) {
+        do {
+            try storage.maintain(isIdle: isIdle)
+            lastFailure = nil
+        } catch {
+            guard "\(error)" != lastFailure, storage.corruption == nil else { return }
+            lastFailure = "\(error)"
+            logger.log(.housekeepingFailed, "Database housekeeping failed: \(error)")
+        }
+    }
+
+    private func logUnverifiedRetries(since logged: inout Int) {
+        let total = store.statistics.counts.retriesUnverified
+        guard total > logged else { return }
+        logger.log(
+            .retryUnverified,
+            "Writes of a neighbour arrived outside the retry window. Any that a client also sent to this server were applied twice. Check the counters and run 'meshctl conflicts'.",
+            metadata: ["writes": "\(total - logged)"])
+        logged = total
+    }
+
+    /// Returns whether a failure of the store is corruption, which a rebuild will repair.
+    ///
+    /// Without space for that the node keeps serving reads, and `run` restarts it once there is.
+    func recoversFromFailure() -> Bool {
+        guard let corruption = storage.corruption else { return false }
+        if !restartIfCorrupt() {
+            logger.log(
+                .databaseCorrupt,
+                "Refusing writes until there is disk space for a rebuild: \(corruption.cause)")
+        }
+        return true
+    }
+
+    /// Returns whether the node restarts to rebuild its database.
+    func restartIfCorrupt() -> Bool {
+        guard storage.needsRestart, let corruption = storage.corruption else {
+            return false
+        }
+        logger.log(.databaseCorrupt, "Restarting to rebuild the database: \(corruption.cause)")
+        lifecycle.requestRestart()
+        return true
+    }
+
+    /// Whether a server of this site, or else every linked server, holds nothing more.
+    private func hasCaughtUp() async -> Bool {
+        let snapshot = await engine.snapshot()
+        if snapshot.peers.isEmpty {
+            return !Task.isCancelled && snapshot.addresses.isEmpty
+                && store.attempt("load the known servers") { try store.certificates.latest().count }
+                    == 1
+        }
+        return snapshot.hasCaughtUp(at: store.site)
+    }
+}

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Logging
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshStore
+
+extension StorageBackend {
+    /// Checks and locks a node's data directory, then opens its store.
+    func open(
+        _ configuration: MeshConfiguration, key: UnlockedKey?, logger: Logger
+    ) throws -> any NodeStorage {
+        try Sodium.start()
+        let directory = configuration.directory
+        try checkSchema(in: directory)
+        let identity = try directory.identity()
+        try configuration.checkDirectory()
+        if try directory.sealing() != key.map({ .under($0.seal.name) }) ?? .none {
+            throw StoreError.unusable(
+                "the records in \(directory.path) are encrypted; the server must be unlocked first")
+        }
+        let lock = try directory.lock()
+        let machine = configuration.runtimeDirectory.flatMap { RuntimeFolder($0) }
+        if let folder = configuration.runtimeDirectory, machine == nil {
+            logger.log(
+                .folderUnused,
+                "The runtime directory is not in memory, not private to this server, or already in use",
+                metadata: ["folder": "\(folder)"])
+        }
+        var request = StorageRequest(
+            directory: directory, identity: identity, lock: lock, seal: key?.seal, machine: machine,
+            wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
+        request.writeRefusal = StoreError(refusal: DiskProbe(directory).testReopening())
+        let storage = try open(request) { StorageMonitor.log($0, to: logger) }
+        storage.store.repairs.enable(following: storage.journal)
+        return storage
+    }
+}
+
+extension MeshConfiguration {
+    /// Refuses a data directory that must not be used, before any peer is contacted.
+    func checkDirectory() throws {
+        try directory.keepToOwner()
+        if directory.hasLeft {
+            throw StoreError.unusable(
+                "this server has left the mesh; to rejoin, remove \(directory.path) and join with a new ticket"
+            )
+        }
+        if !allowVolatile { try directory.checkFileSystem() }
+    }
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshCore
+internal import MeshStore
+internal import MeshTrust
+
+/// Saves a new root document, mesh secret or approval, and restarts the node.
+///
+/// Only a new process uses them, because everything that was verified has to be verified again.
+struct IdentityUpdater: Sendable {
+    let directory: DataDirectory
+    let storage: any NodeStorage
+    let files: FileLane
+    let lifecycle: Lifecycle
+    let counters: NodeCounters
+    let logger: Logger
+
+    private var identity: DataDirectory.Identity { storage.store.identity }
+
+    /// - Returns: whether the document is new here, and continues the current one.
+    func adopt(_ root: RootDocument) throws -> Bool {
+        guard try change(restart: .now, { try directory.adopt(root) }) else { return false }
+        logger.log(
+            .rootChanged, "The mesh's keys changed; restarting",
+            metadata: ["root.version": "\(root.version)"])
+        return true
+    }
+
+    /// - Returns: whether the secret is new here, and follows the latest one.
+    func adopt(_ secret: SecretDocument, restart urgency: Lifecycle.Urgency = .now) throws -> Bool {
+        guard try change(restart: urgency, { try directory.adopt(secret, root: identity.root) })
+        else { return false }
+        logger.log(
+            .secretChanged, "The mesh secret changed; restarting",
+            metadata: ["secret.epoch": "\(secret.secret.epoch)"])
+        return true
+    }
+
+    /// Takes a root document from a peer's handshake.
+    func receive(root: RootDocument) {
+        do { _ = try adopt(root) } catch {
+            logger.log(.rootNotKept, "Cannot save the root document: \(error)")
+        }
+    }
+
+    /// Verifies and saves a peer's change of the secret, in the background.
+    func receive(secret bytes: [UInt8]) {
+        write {
+            do {
+                let secret = try SecretDocument(decoding: bytes, root: identity.root)
+                if try !adopt(secret, restart: .afterMinimumUptime) { counters.count(.secretKnown) }
+            } catch let error as TrustError {
+                counters.count(.secretRefused)
+                logger.log(.secretRefused, "Rejected a new mesh secret: \(error)")
+            } catch {
+                logger.log(.secretNotKept, "Cannot save the new mesh secret: \(error)")
+            }
+        }
+    }
+
+    /// Verifies and saves this server's approved certificate, in the background.
+    func receive(approval bytes: [UInt8]) {
+        write {
+            do {
+                let approved = try Certificate(decoding: bytes, root: identity.root)
+                let isAdopted: Bool = try change(restart: .now) {
+                    try directory.adopt(approved, instead: identity.certificate)
+                }
+                guard isAdopted else { return counters.count(.approvalRefused) }
+                logger.log(.approved, "An operator approved this server; restarting")
+            } catch let error as TrustError {
+                counters.count(.approvalRefused)
+                logger.log(.approvalRefused, "Rejected an approval: \(error)")
+            } catch {
+                logger.log(.approvalNotKept, "Cannot save the approval: \(error)")
+            }
+        }
+    }
+
+    /// Saves where a locked start can ask for its key, in the background.
+    func save(escrowAddress address: Address) {
+        write {
+            storage.store.attempt("save the address of a key holder") {
+                try directory.note(keeperAt: address)
+            }
+        }
+    }
+
+    /// Writes a file in the background. Peers repeat what is dropped when they link again.
+    func write(_ work: @escaping @Sendable () -> Void) {
+        if !files.add(work) { counters.count(.fileOverLimit) }
+    }
+
+    private func change(restart urgency: Lifecycle.Urgency, _ write: () throws -> Bool) throws
+        -> Bool
+    {
+        do {
+            return try lifecycle.restart(urgency) {
+                guard try write() else { return false }
+                storage.identityChanged()
+                return true
+            }
+        } catch let error as DirectoryError { throw StoreError(error) }
+    }
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+package import MeshEngine
+internal import MeshLink
+internal import MeshStore
+
+/// Steps the engine and performs its effects. One thread owns it, and it never waits for the disk.
+package struct EngineDriver {
+    package private(set) var engine: Engine
+    private let store: Store
+    private let scheduler: any RuntimeScheduler
+    private let requests: StoreRequestQueue
+    private let writes: WriteCoordinator
+
+    init(
+        _ engine: Engine, store: Store, scheduler: any RuntimeScheduler,
+        requests: StoreRequestQueue, writes: WriteCoordinator
+    ) {
+        (self.engine, self.store, self.scheduler) = (engine, store, scheduler)
+        (self.requests, self.writes) = (requests, writes)
+    }
+
+    /// Handles one input. Consecutive messages for one link leave in one write.
+    package mutating func step(_ input: Input, on host: some NodeHost) {
+        let effects: [Effect] = engine.step(input, at: scheduler.now)
+        var rest: ArraySlice<Effect> = effects[...]
+        while let effect = rest.popFirst() { perform(effect, followedBy: &rest, on: host) }
+    }
+
+    /// Saves the reports that the engine holds only in memory. This blocks on the disk.
+    package mutating func stop() {
+        let unsaved: Effect? = engine.takeUnsaved(now: scheduler.now, isStopping: true)
+        guard let request = unsaved.flatMap({ StoreRequest($0) }) else { return }
+        _ = StoreRequestHandler(store: store).respond(to: request)
+    }
+
+    private func perform(
+        _ effect: Effect, followedBy rest: inout ArraySlice<Effect>, on host: some NodeHost
+    ) {
+        switch effect {
+        case .send(let link, let message):
+            var messages: [[UInt8]] = [message.encoded]
+            while case .send(link, let next)? = rest.first {
+                messages.append(next.encoded)
+                rest.removeFirst()
+            }
+            host.send(messages, on: link)
+        case .close(let link, let reason):
+            host.close(link, reason: reason)
+            scheduler.post(.linkDown(link, reason: reason))
+        case .dial(let address): host.dial(address)
+        case .datagram(let address, let bytes): host.send(datagram: bytes, to: address)
+        case .beacon(let counter): host.sendBeacon(counter: counter)
+        case .ingest(let link, let ticket): requests.ingest(ticket, from: link)
+        case .compare, .read, .keep, .show, .heed, .remember, .depart, .keepKey, .findKey,
+            .measure, .look, .rewriteUnproven, .keepReports, .succession:
+            if let request = StoreRequest(effect) { requests.add(request) }
+        case .transfer(let link, let wish):
+            scheduler.runStoreWork(mayBlock: false) { [store, scheduler] in
+                store.transfer(wish) { scheduler.post(.transferred(link)) }
+            }
+        case .correctClock(let offset):
+            host.report(.clockCorrected(by: offset))
+            store.correctClock(by: offset.nanoseconds / 1_000_000)
+        case .acknowledged(let number, let reached): writes.acknowledged(number, reached)
+        case .rightsSought(let number, let holder):
+            writes.rightsSearchEnded(number, hasRights: holder != nil)
+        case .adopt(let bytes): host.save(.secret(bytes))
+        case .enrol(let bytes): host.save(.approval(bytes))
+        case .keeper(let address): if let address { host.save(.escrowAddress(address)) }
+        case .fleetApplied(let receipt, let seeds): host.save(.fleet(receipt, seeds))
+        case .handedOver(let decision): host.report(.handOverDecided(decision))
+        case .note(let notice, let link): host.report(.notice(notice, link))
+        }
+    }
+}

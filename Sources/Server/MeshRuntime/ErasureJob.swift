@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+internal import MeshRules
+package import MeshStore
+
+/// Carries out the erasures that this server has not confirmed, and publishes its receipts.
+///
+/// When `begin` returns true, the host calls `nextStep` and performs each step until there is none.
+/// If a call or a step throws, it calls `fail`, and the job starts over after a backoff.
+package struct ErasureJob: Sendable {
+    package typealias Batch = [(scope: Scope, erasures: ErasureSet)]
+
+    /// What the job needs from its host.
+    package enum Step: Sendable {
+        /// Connected consumers of the feed get this long to hear of the erased keys.
+        case awaitConsumers(Duration)
+        /// The query index has to read the feed before the feed forgets those keys.
+        case updateIndex
+        /// The rows are deleted, but their bytes may remain in the host's files.
+        case scrubFiles(Batch)
+        /// The erasures of these scopes are complete.
+        case announce([Scope])
+    }
+
+    private enum Phase {
+        case removeRows
+        case updateIndex(Batch, feedEnd: FeedPosition)
+        case forgetKeys(Batch, feedEnd: FeedPosition)
+        case confirm(Batch)
+        case publishReceipts
+    }
+
+    /// What the receipts say: the number of erasures, and what this host achieves for them.
+    private struct Goal: Equatable {
+        let count: Int
+        let outcome: ErasureReceipt.Outcome
+    }
+
+    private static let noticePeriod: Duration = .seconds(2)
+    private static let backoffMax: Duration = .seconds(60)
+
+    private let store: Store
+    private var running: (goal: Goal, phase: Phase)?
+    private var reached: Goal?
+    private var retry: (at: Instant, backoff: Duration)?
+
+    package init(store: Store) { self.store = store }
+
+    /// Starts a run if one is due. It does not read the database.
+    ///
+    /// - Parameter outcome: what the step `scrubFiles` achieves on this host.
+    package mutating func begin(
+        outcome: @autoclosure () -> ErasureReceipt.Outcome, now: Instant
+    ) -> Bool {
+        let count: Int = store.purging.erasures.values.reduce(0) { $0 + $1.ids.count }
+        guard count > 0, retry.map({ $0.at <= now }) ?? true else { return false }
+        let goal = Goal(count: count, outcome: outcome())
+        running = goal == reached ? nil : (goal, .removeRows)
+        return running != nil
+    }
+
+    /// Works until the host has to act. It blocks on the disk.
+    ///
+    /// - Parameter pause: is called between pages of a scan, and may throw to end the run.
+    package mutating func nextStep(pause: @escaping () throws -> Void) throws -> Step? {
+        guard let (goal, phase) = running else { return nil }
+        let eraser = Eraser(store)
+        switch phase {
+        case .removeRows:
+            let batch: Batch = try eraser.pending()
+            if batch.isEmpty { break }
+            for (scope, erasures) in batch {
+                try eraser.removeRows(of: scope, erasures, pause: pause)
+                // A full disk must not keep the other scopes from being erased.
+                store.attempt("withdraw an erasure receipt") {
+                    try withdrawReceipt(for: scope, ifItConfirms: erasures)
+                }
+            }
+            running = (goal, .updateIndex(batch, feedEnd: store.lastPosition))
+            return .awaitConsumers(Self.noticePeriod)
+        case .updateIndex(let batch, let feedEnd):
+            running = (goal, .forgetKeys(batch, feedEnd: feedEnd))
+            return .updateIndex
+        case .forgetKeys(let batch, let feedEnd):
+            try store.purges.forgetNotices(through: feedEnd)
+            running = (goal, .confirm(batch))
+            return .scrubFiles(batch)
+        case .confirm(let batch):
+            // The mark is in the database itself, so a backup that has the bytes lacks the mark.
+            for (scope, erasures) in batch { try eraser.confirm(erasures, of: scope) }
+            running = (goal, .publishReceipts)
+            return .announce(batch.map(\.scope))
+        case .publishReceipts: break
+        }
+        try publishReceipts(goal.outcome)
+        (running, reached, retry) = (nil, goal, nil)
+        return nil
+    }
+
+    /// Ends a run that has failed.
+    ///
+    /// - Returns: whether it is the first failure since the last success.
+    package mutating func fail(now: Instant) -> Bool {
+        let isFirst: Bool = retry == nil
+        let backoff: Duration = min((retry?.backoff ?? .seconds(1)) * 2, Self.backoffMax)
+        (running, retry) = (nil, (now.advanced(by: backoff), backoff))
+        return isFirst
+    }
+
+    private var receipts: ErasureReceipts {
+        ErasureReceipts(of: store.fleet.certificate, in: store)
+    }
+
+    /// After a restore, peers return a receipt that is not true of the restored files.
+    private func withdrawReceipt(for scope: Scope, ifItConfirms erasures: ErasureSet) throws {
+        let confirmed = try receipts.receipt(for: scope)?.confirmed(among: erasures.ids)
+        guard confirmed?.count == erasures.ids.count else { return }
+        try receipts.publish(ErasureReceipt(.scrubbed, for: []), for: scope)
+    }
+
+    private func publishReceipts(_ outcome: ErasureReceipt.Outcome) throws {
+        // In this order, an erasure that arrives in between makes its scope pending.
+        let all: [Scope: ErasureSet] = store.purging.erasures
+        let pending = Set(try Eraser(store).pending().map(\.scope))
+        for (scope, erasures) in all.sorted(by: { $0.key < $1.key })
+        where !pending.contains(scope) {
+            try receipts.publish(ErasureReceipt(outcome, for: erasures.ids), for: scope)
+        }
+    }
+}

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Dispatch
+internal import MeshContent
+package import MeshCore
+package import MeshReplication
+internal import MeshRules
+package import MeshStore
+package import MeshTrust
+internal import Synchronization
+
+/// The records in which one server confirms its erasures. Its methods block on the disk.
+package struct ErasureReceipts {
+    /// The scope that holds the receipts.
+    package let home: Scope
+    private let author: NodeID
+    private let store: Store
+
+    package init(of server: Certificate, in store: Store) {
+        (author, self.store) = (server.node, store)
+        home = Scope(
+            namespace: ContentSpecification.statusNamespace, audience: .site(server.ticket.site))
+    }
+
+    /// Only a receipt that the server wrote itself counts.
+    package func receipt(for scope: Scope) throws -> ErasureReceipt? {
+        let versions = try store.get(ErasureReceipt.key(of: author, for: scope), in: home)?.versions
+        return versions?.filter { $0.dot.author.node == author }
+            .max { $0.record.stamp < $1.record.stamp }
+            .flatMap { try? ErasureReceipt(decoding: $0.record.body) }
+    }
+
+    /// Writes this server's own receipt, unless it is unchanged.
+    func publish(_ receipt: ErasureReceipt, for scope: Scope) throws {
+        guard try self.receipt(for: scope) != receipt else { return }
+        let write = Write(
+            .put, try ErasureReceipt.key(of: author, for: scope),
+            contentType: ErasureReceipt.contentType, body: receipt.encoded)
+        let done = DispatchSemaphore(value: 0)
+        let failure = Mutex<StoreError?>(nil)
+        store.write(WriteRequest(scope: home, writes: [write])) { result in
+            if case .failure(let error) = result { failure.withLock { $0 = error } }
+            done.signal()
+        }
+        done.wait()
+        if let error = failure.withLock({ $0 }) { throw error }
+    }
+}

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshDiscovery
+package import MeshEngine
+package import MeshReplication
+
+/// The clock and the threads of a host. Its methods may be called from any thread, and never block.
+package protocol RuntimeScheduler: Sendable {
+    /// Cancels a timer.
+    typealias Cancellation = @Sendable () -> Void
+
+    /// The monotonic time.
+    var now: Instant { get }
+
+    /// Queues an input. The host passes inputs to `EngineDriver.step` in order, one at a time.
+    ///
+    /// - Returns: false if the node is stopping, so the engine will not see the input.
+    @discardableResult
+    func post(_ input: Input) -> Bool
+
+    /// Posts an input after a delay, and then at each interval if there is one.
+    func post(_ input: Input, after delay: Duration, repeating interval: Duration?) -> Cancellation
+
+    /// Runs work on the store.
+    ///
+    /// - Parameter mayBlock: whether the work waits for the disk. If so, it runs on a serial queue.
+    ///   Otherwise it only submits a job, and may run on the calling thread.
+    func runStoreWork(mayBlock: Bool, _ work: @escaping @Sendable () -> Void)
+}
+
+/// The network and the files of a host. Only the engine's thread calls these, and none may block.
+package protocol NodeHost {
+    /// Sends encoded messages in one write. A link that has closed drops them.
+    func send(_ messages: [[UInt8]], on link: LinkID)
+
+    /// Closes a link.
+    func close(_ link: LinkID, reason: CloseReason)
+
+    /// Dials a peer, and later posts `linkUp` or `dialFailed`.
+    func dial(_ address: Address)
+
+    /// Sends a datagram of the failure detector.
+    func send(datagram: [UInt8], to address: Address)
+
+    /// Multicasts a beacon on every interface.
+    func sendBeacon(counter: UInt64)
+
+    /// Writes to the data directory in the background.
+    func save(_ change: DirectoryChange)
+
+    /// Tells the operator, or a request that waits, what has happened.
+    func report(_ event: RuntimeEvent)
+}
+
+/// What the engine has learnt that belongs in the data directory, for the next start.
+package enum DirectoryChange: Sendable {
+    /// A signed change of the mesh secret, which is not verified yet.
+    case secret([UInt8])
+    /// This server's certificate with an operator's approval, which is not verified yet.
+    case approval([UInt8])
+    /// The address of a peer that holds this server's storage key in escrow.
+    case escrowAddress(Address)
+    /// The seeds after a change of the fleet, and the receipt for that change.
+    case fleet(FleetReceipt, SeedSelection)
+}
+
+/// What the runtime reports to its host.
+package enum RuntimeEvent: Sendable {
+    /// A line for the log, and the link that it concerns.
+    case notice(Notice, LinkID?)
+    /// Timestamps are corrected for a system clock that is this far ahead of the peers'.
+    case clockCorrected(by: Duration)
+    /// The response to `Input.handOver`.
+    case handOverDecided(HandOver)
+}

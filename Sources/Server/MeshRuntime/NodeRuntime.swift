@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshEngine
+internal import MeshMembership
+package import MeshStore
+internal import MeshTrust
+
+/// Joins a store and an engine into a node. The server and the simulator both run this.
+///
+/// A host calls `start`, opens its ports, and calls `makeDriver`. It then calls `tick` several
+/// times a second and passes each posted input to the driver. At the end it calls
+/// `EngineDriver.stop` and `stop`.
+package final class NodeRuntime: Sendable {
+    /// What the engine needs from the host's settings.
+    package struct Settings: Sendable {
+        package var port: UInt16
+        package var gatewayPriority: UInt8 = 0
+        /// The seeds of the server's ticket.
+        package var seeds: [Address] = []
+        /// The seeds of the host's configuration.
+        package var configuredSeeds: [Address] = []
+        package var tuning: EngineTuning = EngineTuning()
+
+        package init(port: UInt16) { self.port = port }
+    }
+
+    /// Writes that may have to wait for other servers.
+    package let writes: WriteCoordinator
+    private let store: Store
+    private let scheduler: any RuntimeScheduler
+    private let requests: StoreRequestQueue
+
+    package init(store: Store, scheduler: any RuntimeScheduler) {
+        (self.store, self.scheduler) = (store, scheduler)
+        writes = WriteCoordinator(store: store, scheduler: scheduler)
+        requests = StoreRequestQueue(store: store, scheduler: scheduler)
+    }
+
+    /// Connects the store to the engine, and posts what earlier processes have stored.
+    ///
+    /// This blocks on the disk. It must return before a peer can link.
+    ///
+    /// - Parameter host: the host's own observers, which run after the engine has been told.
+    /// - Throws: if the revocations cannot be loaded. The node must not run without them.
+    package func start(observers host: Store.Observers) throws(StartupError) {
+        var observers: Store.Observers = host
+        observers.committed = { [scheduler] commits in
+            scheduler.post(.committed(commits))
+            host.committed(commits)
+        }
+        observers.revoked = { [scheduler] revocations in
+            scheduler.post(.revoked(revocations))
+            host.revoked(revocations)
+        }
+        observers.fleetChanged = { [scheduler] state in
+            scheduler.post(.fleet(state))
+            host.fleetChanged(state)
+        }
+        // Until it is fetched again, a corrupt record may have only one copy left.
+        observers.damaged = { [scheduler] in
+            scheduler.post(.syncNow)
+            host.damaged()
+        }
+        store.observe(observers)
+        for input in try Startup(store: store).run() { scheduler.post(input) }
+    }
+
+    /// Creates the engine.
+    ///
+    /// - Parameter random: the source of the seeds for the protocols' random choices.
+    package func makeDriver(_ settings: Settings, random: () -> UInt64) -> EngineDriver {
+        let (identity, now) = (store.identity, scheduler.now)
+        let ticket: Ticket = identity.certificate.ticket
+        let membership = Membership(
+            Membership.Identity(
+                key: identity.nodeKey, mesh: identity.root.meshID, site: ticket.site,
+                isCentral: ticket.isCentral),
+            incarnation: store.incarnation, port: settings.port,
+            priority: settings.gatewayPriority, seed: random(), now: now)
+        let engine = Engine(
+            own: identity.certificate, membership: membership, seeds: settings.seeds,
+            configuredSeeds: settings.configuredSeeds, secrets: identity.secrets.changes,
+            tuning: settings.tuning, seed: random(), now: now)
+        return EngineDriver(
+            engine, store: store, scheduler: scheduler, requests: requests, writes: writes)
+    }
+
+    /// Advances the timers of the store and the engine.
+    ///
+    /// - Parameter wall: the system clock, in milliseconds since 1970.
+    /// - Returns: false if the node is stopping.
+    @discardableResult
+    package func tick(wall: UInt64) -> Bool {
+        store.beat(at: wall)
+        return scheduler.post(.tick(wall: wall))
+    }
+
+    /// Responds to every waiting write, and drops the store requests that have not begun.
+    package func stop() {
+        writes.stop()
+        requests.stop()
+    }
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+package import MeshEngine
+internal import MeshReplication
+package import MeshStore
+internal import MeshTrust
+
+/// Why a node must not start.
+package struct StartupError: Error, CustomStringConvertible {
+    package let cause: StoreError
+
+    package var description: String { "cannot load the revocations: \(cause)" }
+}
+
+/// Brings a store up to date with its root document, and reads what the engine starts from.
+///
+/// A server that lacks its revocations would trust stolen keys, so a failure to load them is fatal.
+/// Peers send everything else again, so those failures are reported, and the server starts.
+struct Startup {
+    let store: Store
+
+    func run() throws(StartupError) -> [Input] {
+        var inputs: [Input] = []
+        do {
+            // The root document may have retired keys since the last start.
+            try store.revocations.applyRootDocument()
+            inputs.append(.revoked(try store.revocations.all()))
+        } catch { throw StartupError(cause: StoreError(error)) }
+        store.attempt("republish revocations") { try store.revocations.republishMissing() }
+        if let nodes = store.attempt("load the known servers", { try KnownNode.all(in: store) }) {
+            inputs.append(.known(nodes))
+        }
+        inputs.append(.fleet(store.fleet.state))
+        if let logs = store.attempt("load the delivery to the centre", storedDelivery) {
+            inputs.append(.recalledDelivery(logs))
+        }
+        if let seal = store.seal { inputs.append(.sealed(under: seal)) }
+        if let authors = store.attempt(
+            "load the losing commits of forks", store.logs.nodesWithLosers)
+        {
+            inputs.append(.keepsLosers(of: authors))
+        }
+        return inputs
+    }
+
+    /// This site's logs with what the centre had confirmed before the start. The unsent records
+    /// are counted from the logs themselves, so a crash cannot hide any.
+    private func storedDelivery() throws -> [StoredDelivery] {
+        let ticket: Ticket = store.identity.certificate.ticket
+        guard !ticket.isCentral else { return [] }
+        let site = Set(
+            try store.certificates.latest().filter { $0.ticket.site == ticket.site }.map(\.node))
+        let confirmed: [LogName: UInt64] =
+            store.attempt("load the centre's confirmations", store.deliveries.all) ?? [:]
+        let now: UInt64 = store.milliseconds
+        let logs = try store.logs.userLogs { site.contains($0) }
+        store.attempt("delete the confirmations of spent logs") {
+            try store.deliveries.remove(Set(confirmed.keys).subtracting(logs.map(\.log)))
+        }
+        return logs.map { log, frontier in
+            let position: UInt64 = confirmed[log] ?? 0
+            let written: HybridTime?? = store.attempt("read the age of unsent records") {
+                position < frontier ? try store.logs.firstStamp(of: log, after: position) : nil
+            }
+            let age: UInt64 = now - min(now, written??.milliseconds ?? now)
+            return StoredDelivery(
+                log, confirmed: position, frontier: frontier, age: .milliseconds(age))
+        }
+    }
+}
+
+extension KnownNode {
+    /// Every server whose certificate is stored. Of two that used one ticket, the one that was
+    /// seen first comes first, because the engine links with that one.
+    package static func all(in store: Store) throws -> [KnownNode] {
+        let addresses = store.attempt("load the peers' addresses", store.addresses) ?? [:]
+        let farewells = store.attempt("load the peers' departures", store.peers.departures) ?? [:]
+        let reports = store.attempt("load the peers' reports", store.reports) ?? [:]
+        let firstUses =
+            store.attempt("load the uses of tickets", store.peers.firstTicketUsers) ?? [:]
+        func rank(_ certificate: Certificate) -> (Int, NodeID) {
+            (firstUses[certificate.ticket.serial] == certificate.node ? 0 : 1, certificate.node)
+        }
+        let history = Dictionary(grouping: try store.certificates.all(), by: \.node)
+        let latest: [Certificate] = try store.certificates.latest().sorted { rank($0) < rank($1) }
+        // Older releases did not record the use of a ticket.
+        store.attempt("record the use of a ticket") {
+            for certificate in latest where firstUses[certificate.ticket.serial] == nil {
+                try store.peers.recordTicketUse(certificate)
+            }
+        }
+        return latest.map { certificate in
+            let node: NodeID = certificate.node
+            return KnownNode(
+                certificate, address: addresses[node], farewell: farewells[node],
+                report: reports[node], earlier: (history[node] ?? []).filter { $0 != certificate })
+        }
+    }
+}

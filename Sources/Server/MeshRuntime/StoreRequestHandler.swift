@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+package import MeshEngine
+package import MeshReplication
+package import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Performs the engine's store requests. It blocks on the disk.
+///
+/// A failure is reported to the store's observers. The engine gets a response that claims nothing,
+/// and a later anti-entropy round or link repeats the request.
+package struct StoreRequestHandler {
+    private let store: Store
+
+    package init(store: Store) { self.store = store }
+
+    /// - Returns: the response for the engine, if it expects one.
+    package func respond(to request: StoreRequest) -> Input? {
+        switch request {
+        case .compare(let link, var session, let turn):
+            let result: ComparisonResult = compare(&session, turn)
+            return .compared(link, session, result)
+        case .readStream(let link, let stream):
+            let chunk = store.attempt("read commits for a peer") { try store.streams.next(stream) }
+            return .chunk(link, chunk?.messages ?? [], rest: chunk?.rest)
+        case .saveCertificate(let link, let bytes): return .certificate(link, save(bytes))
+        case .findCertificates(let link, let node):
+            let found = store.attempt("read a certificate") { try store.certificates.all(of: node) }
+            return .shown(link, found?.map(\.encoded) ?? [])
+        case .verifyRevocation(let link, let bytes): return .heeded(link, isGood: revoke(bytes))
+        case .escrowKey(let link, let node, let key):
+            let name: Digest? = store.attempt("save a peer's escrowed key") {
+                try store.deposits.keep(key, of: node)
+                return StorageSeal.name(of: key)
+            }
+            return .keptKey(link, name)
+        case .findEscrowedKey(let link, let node, let name):
+            let key = store.attempt("read a peer's escrowed key") {
+                try store.deposits.key(name, of: node)
+            }
+            return .foundKey(link, key ?? nil)
+        case .findCommit(let link, let log, let sequence):
+            let run = store.attempt("read a log's position") {
+                try sequence == 0 ? store.logs.end(of: log) : store.logs.held(sequence, of: log)
+            }
+            return .measured(link, log, run ?? nil)
+        case .countHoldings: return store.attempt("count the records", holdings).map(Input.looked)
+        case .saveAddress(let node, let address):
+            store.attempt("save a peer's address") { try store.peers.remember(node, at: address) }
+        case .saveDeparture(let node, let message):
+            store.attempt("save a peer's departure") {
+                try store.peers.recordDeparture(of: node, message: message)
+            }
+        case .setSuccession(let succession): store.setSuccession(succession)
+        case .rewriteUnproven(let sites): store.rewriteUnproven(exceptOf: sites)
+        case .saveReports(let reports, let delivered):
+            store.attempt("save the peers' reports") {
+                if !reports.isEmpty { try store.peers.save(reports: reports) }
+            }
+            store.attempt("save the centre's confirmations") {
+                if !delivered.isEmpty { try store.deliveries.save(delivered) }
+            }
+        }
+        return nil
+    }
+
+    private func compare(_ session: inout SyncSession, _ turn: SyncTurn?) -> ComparisonResult {
+        let result: ComparisonResult? = store.attempt("compare digests with a peer") {
+            do {
+                if let turn { return .outcome(try store.answer(turn, in: &session)) }
+                var outcome = SyncSession.Outcome()
+                outcome.reply = try store.consult { try session.begin($0) }
+                return .outcome(outcome)
+            } catch let refusal as SyncRefusal { return .refused(refusal) }
+        }
+        return result ?? .failed
+    }
+
+    /// - Returns: nil if the certificate is invalid, or could not be saved.
+    private func save(_ bytes: [UInt8]) -> Certificate? {
+        // The engine counts an invalid certificate against the peer that sent it.
+        guard let certificate = try? Certificate(decoding: bytes, root: store.identity.root) else {
+            return nil
+        }
+        return store.attempt("save a certificate") {
+            try store.certificates.addOrDefer(certificate)
+            return certificate
+        }
+    }
+
+    /// - Returns: whether the revocation is valid.
+    private func revoke(_ bytes: [UInt8]) -> Bool {
+        // The engine counts an invalid revocation against the peer that sent it.
+        guard let revocation = try? Revocation(decoding: bytes, root: store.identity.root) else {
+            return false
+        }
+        store.revocations.add(revocation) { [store] in store.report($0, of: "save a revocation") }
+        return true
+    }
+
+    private func holdings() throws -> Holdings {
+        // Certificates that found no disk space are retried at the pace of this request.
+        store.certificates.addDeferred()
+        var holdings = Holdings()
+        holdings.known = try store.knownCounts()
+        holdings.damaged = try store.damageCount(in: nil)
+        holdings.damageMet = store.damageMet
+        holdings.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
+        return holdings
+    }
+}
+
+extension IngestOutcome {
+    /// The outcome of commits that the store could not take. Anti-entropy fetches them again.
+    package static var unavailable: IngestOutcome {
+        var outcome = IngestOutcome()
+        outcome.refusal = .unavailable
+        return outcome
+    }
+}
