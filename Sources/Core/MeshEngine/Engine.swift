@@ -375,7 +375,7 @@ package struct Engine {
         out.send(.datagramKey(origin.datagramKey), to: id)
         escrow.deposit(with: link, own: links.own, &out)
         membership.linked(link.node, host: origin.host, now: now)
-        if let address = origin.dialled { out.emit(.remember(link.node, address: address)) }
+        if let address = origin.dialled { out.request(.saveAddress(link.node, address)) }
         credentials.add(link, &out)
         if departure.isDeparting { out.send(.leaving(true), to: id) }
         if link.isMetered { out.send(.metered, to: id) }
@@ -608,7 +608,7 @@ package struct Engine {
     private mutating func counted(_ holdings: Holdings, _ now: Instant) {
         if holdings.isDiskFull { gateway.storeFailed(now: now) }
         reportGossip.counted(holdings, now: now)
-        if let effect = takeUnsaved(now: now) { out.emit(effect) }
+        if let request = takeUnsaved(now: now) { out.request(request) }
         selfCheck.counted(
             holdings, reports: reports, progress: replicator.progress, links: links,
             membership: membership, now: now, &out)
@@ -624,12 +624,12 @@ package struct Engine {
         }
     }
 
-    /// The effect that stores new reports and confirmations for the next start, if any are due.
-    package mutating func takeUnsaved(now: Instant, isStopping: Bool = false) -> Effect? {
+    /// The request that stores new reports and confirmations for the next start, if any are due.
+    package mutating func takeUnsaved(now: Instant, isStopping: Bool = false) -> StoreRequest? {
         let reports = reportGossip.takeUnsaved(now: now, isStopping: isStopping)
         let delivered: [LogName: UInt64] = delivery.takeUnsaved()
         return reports.isEmpty && delivered.isEmpty
-            ? nil : .keepReports(reports, delivered: delivered)
+            ? nil : .saveReports(reports, delivered: delivered)
     }
 
     private var receivesConfirmations: Bool {

@@ -197,66 +197,38 @@ package enum ComparisonResult: Sendable {
 
 /// What a node does: performed by the shell, in order.
 package enum Effect: Sendable {
-    /// Say something to a peer.
     case send(LinkID, LinkMessage)
-    /// Close a link, once what was said has gone out.
+    /// The link closes after the messages that are queued on it.
     case close(LinkID, reason: CloseReason)
-    /// Dial an address.
     case dial(Address)
-    /// Take a comparison one turn further; nil begins it.
-    case compare(LinkID, SyncSession, SyncTurn?)
-    /// Have the store judge a message.
-    case ingest(LinkID, IngestTicket)
-    /// Read part of a stream.
-    case read(LinkID, StreamRequest)
-    /// Verify and keep a certificate.
-    case keep(LinkID, [UInt8])
-    /// Look up the certificate of a node for a peer.
-    case show(LinkID, NodeID)
-    /// Verify and keep a revocation that a peer shows.
-    case heed(LinkID, [UInt8])
-    /// Send a datagram to `host:port`.
     case datagram(address: Address, [UInt8])
-    /// Verify a change of the mesh's secret, and begin anew by it.
-    case adopt([UInt8])
-    /// Keep a peer's key, and say so once it is on disk.
-    case keepKey(LinkID, NodeID, Bytes32)
-    /// Look up the commit in which a place of a log is, whole on this disk; 0 is the log's end.
-    case measure(LinkID?, LogName, UInt64)
-    /// Give a peer rights to take from a counter.
-    case transfer(LinkID, RightsWish)
-    /// A write that waits for rights may be tried again; nil where nobody is left to ask.
-    case rightsSought(UInt64, from: CounterRights.Holder?)
-    /// A write waits no longer for other nodes.
-    case acknowledged(UInt64, Acknowledgements.Reached)
-    /// Look up a peer's key by its name.
-    case findKey(LinkID, NodeID, Digest)
-    /// Look how much is known here.
-    case look
-    /// Write anew what has lost its proof, since no linked server has it; but nothing of which
-    /// servers of these sites may know more, which are away.
-    case rewriteUnproven(exceptOf: Set<String>)
-    /// Keep for the next start what nodes said last, and how far the centre holds logs.
-    case keepReports([(node: NodeID, report: [UInt8], age: Duration)], delivered: [LogName: UInt64])
-    /// A peer keeps this node's key: where it was met, for a start that needs it.
-    case keeper(Address?)
-    /// Verify this node's own certificate with an operator's word for it, and begin anew by it.
-    case enrol([UInt8])
-    /// Keep for the next start where a node was met.
-    case remember(NodeID, address: Address)
-    /// Keep for the next start that a node has left, in its own words; nil if it is back.
-    case depart(NodeID, [UInt8]?)
-    /// The counter rights of the site's former servers have another holder.
-    case succession(RightsSuccession)
-    /// Save the seeds, and the receipt for the fleet changes that were applied.
-    case fleetApplied(FleetReceipt, SeedSelection)
-    /// Send a beacon on every interface.
+    /// The beacon goes out on every interface.
     case beacon(counter: UInt64)
-    /// Give stamps by a clock that is so much behind this host's.
+
+    /// The store verifies and applies a peer's commits. The response is `ingested`.
+    case ingest(LinkID, IngestTicket)
+    /// The store gives a peer rights to a bounded counter. The response is `transferred`.
+    case transfer(LinkID, RightsWish)
+    case store(StoreRequest)
+    /// Timestamps have to be this far behind the system clock.
     case correctClock(by: Duration)
-    /// The answer to `handOver`.
+
+    /// The host verifies and saves a change of the mesh secret, and restarts.
+    case adopt([UInt8])
+    /// The host verifies and saves this node's approved certificate, and restarts.
+    case enrol([UInt8])
+    /// A peer holds this node's storage key in escrow. The address is where a start can ask for it.
+    case keeper(Address?)
+    /// The host saves the seeds, and the receipt for the fleet changes that were applied.
+    case fleetApplied(FleetReceipt, SeedSelection)
+
+    /// A write that waits for counter rights may be retried. The holder is nil if none is left to ask.
+    case rightsSought(UInt64, from: CounterRights.Holder?)
+    /// A write has its acknowledgements, or its timeout has passed.
+    case acknowledged(UInt64, Acknowledgements.Reached)
+    /// The response to `handOver`.
     case handedOver(HandOver)
-    /// Something an operator should see in the log.
+    /// A line for the operator's log.
     case note(Notice, LinkID?)
 }
 

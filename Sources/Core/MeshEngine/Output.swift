@@ -12,6 +12,8 @@ struct Output {
 
     mutating func emit(_ effect: Effect) { effects.append(effect) }
 
+    mutating func request(_ request: StoreRequest) { emit(.store(request)) }
+
     mutating func send(_ message: LinkMessage, to id: LinkID) { emit(.send(id, message)) }
 
     mutating func count(_ event: EngineEvent, _ count: UInt64 = 1) { counters.add(event, count) }

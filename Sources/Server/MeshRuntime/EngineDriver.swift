@@ -30,8 +30,7 @@ package struct EngineDriver {
 
     /// Saves the reports that the engine holds only in memory. This blocks on the disk.
     package mutating func stop() {
-        let unsaved: Effect? = engine.takeUnsaved(now: scheduler.now, isStopping: true)
-        guard let request = unsaved.flatMap({ StoreRequest($0) }) else { return }
+        guard let request = engine.takeUnsaved(now: scheduler.now, isStopping: true) else { return }
         _ = StoreRequestHandler(store: store).respond(to: request)
     }
 
@@ -53,9 +52,7 @@ package struct EngineDriver {
         case .datagram(let address, let bytes): host.send(datagram: bytes, to: address)
         case .beacon(let counter): host.sendBeacon(counter: counter)
         case .ingest(let link, let ticket): requests.ingest(ticket, from: link)
-        case .compare, .read, .keep, .show, .heed, .remember, .depart, .keepKey, .findKey,
-            .measure, .look, .rewriteUnproven, .keepReports, .succession:
-            if let request = StoreRequest(effect) { requests.add(request) }
+        case .store(let request): requests.add(request)
         case .transfer(let link, let wish):
             scheduler.runStoreWork(mayBlock: false) { [store, scheduler] in
                 store.transfer(wish) { scheduler.post(.transferred(link)) }

@@ -74,9 +74,9 @@ extension KnownNode {
     /// Every server whose certificate is stored. Of two that used one ticket, the one that was
     /// seen first comes first, because the engine links with that one.
     package static func all(in store: Store) throws -> [KnownNode] {
-        let addresses = store.attempt("load the peers' addresses", store.addresses) ?? [:]
+        let addresses = store.attempt("load the peers' addresses", store.peers.addresses) ?? [:]
         let farewells = store.attempt("load the peers' departures", store.peers.departures) ?? [:]
-        let reports = store.attempt("load the peers' reports", store.reports) ?? [:]
+        let reports = store.attempt("load the peers' reports", store.peers.reports) ?? [:]
         let firstUses =
             store.attempt("load the uses of tickets", store.peers.firstTicketUsers) ?? [:]
         func rank(_ certificate: Certificate) -> (Int, NodeID) {

@@ -30,7 +30,7 @@ extension [Effect] {
         }
     }
     fileprivate var measured: [LogName] {
-        compactMap { if case .measure(_, let log, _) = $0 { log } else { nil } }
+        compactMap { if case .store(.findCommit(_, let log, _)) = $0 { log } else { nil } }
     }
 }
 

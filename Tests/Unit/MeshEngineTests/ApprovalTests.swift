@@ -23,7 +23,7 @@ import Testing
     }
 
     private func shows(_ effects: [Effect], _ node: NodeID) -> Bool {
-        effects.contains { if case .show(_, node) = $0 { true } else { false } }
+        effects.contains { if case .store(.findCertificates(_, node)) = $0 { true } else { false } }
     }
 
     @Test func `has no link, is no member, and is shown to the operator once`() {
@@ -69,7 +69,10 @@ import Testing
         let card = bench.give(.message(id, LinkMessage.certificate(approved.encoded).encoded))
         #expect(card.contains { if case .enrol(approved.encoded) = $0 { true } else { false } })
         let word = bench.give(.message(id, LinkMessage.revocation([7]).encoded))
-        #expect(word.contains { if case .heed(id, [7]) = $0 { true } else { false } })
+        #expect(
+            word.contains {
+                if case .store(.verifyRevocation(id, [7])) = $0 { true } else { false }
+            })
         #expect(bench.give(.message(id, LinkMessage.commits([]).encoded)).isEmpty)
         #expect(bench.engine.counters[.messageLate] == 1)
     }

@@ -59,14 +59,17 @@ struct Bench {
     /// The peer, which has dialled, begins an anti-entropy round.
     mutating func beginRound(on id: LinkID) throws -> SyncSession {
         let summary = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
-        return try #require(give(.message(id, LinkMessage.syncTurn(summary.encoded).encoded)).session)
+        return try #require(
+            give(.message(id, LinkMessage.syncTurn(summary.encoded).encoded)).session)
     }
 
     /// The store finds that the peer lacks so many records; zero proves that both are in sync.
     mutating func finish(_ session: SyncSession, on id: LinkID, peerLacks count: UInt64) {
         var outcome = SyncSession.Outcome()
         (outcome.theyLack, outcome.isInStep) = (count, count == 0)
-        if count > 0 { outcome.reply = SyncTurn([.summary([UInt8](repeating: 1, count: 16), .all)]) }
+        if count > 0 {
+            outcome.reply = SyncTurn([.summary([UInt8](repeating: 1, count: 16), .all)])
+        }
         _ = give(.compared(id, session, .outcome(outcome)))
     }
 
@@ -103,10 +106,11 @@ extension [Effect] {
         compactMap { if case .dial(let address) = $0 { address } else { nil } }
     }
     var comparisons: Int {
-        count { if case .compare = $0 { true } else { false } }
+        count { if case .store(.compare) = $0 { true } else { false } }
     }
     var session: SyncSession? {
-        compactMap { if case .compare(_, let session, _) = $0 { session } else { nil } }.first
+        compactMap { if case .store(.compare(_, let session, _)) = $0 { session } else { nil } }
+            .first
     }
     var ingested: [IngestTicket] {
         compactMap { if case .ingest(_, let ticket) = $0 { ticket } else { nil } }

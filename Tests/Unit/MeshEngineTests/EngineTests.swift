@@ -191,7 +191,7 @@ import Testing
                 switch effect {
                 case .send(_, .ping(let number)):
                     _ = bench.give(.message(id, LinkMessage.pong(number).encoded))
-                case .compare(_, let session, _):
+                case .store(.compare(_, let session, _)):
                     comparisons += 1
                     _ = bench.give(.compared(id, session, .outcome(SyncSession.Outcome())))
                     _ = bench.give(.message(id, LinkMessage.syncEnd.encoded))
@@ -219,7 +219,7 @@ import Testing
                 if case .send(_, .ping(let number)) = effect {
                     _ = bench.give(.message(id, LinkMessage.pong(number).encoded))
                 }
-                if case .compare = effect { comparisons += 1 }
+                if case .store(.compare) = effect { comparisons += 1 }
             }
         }
         #expect(comparisons >= 1)
@@ -326,7 +326,7 @@ import Testing
         let log = try mesh.message(isOwn ? own : peer).log
         let effects = bench.give(.message(id, LinkMessage.backfill(log, 3...70).encoded))
         let reads = effects.compactMap {
-            if case .read(_, let request) = $0 { request } else { nil }
+            if case .store(.readStream(_, let request)) = $0 { request } else { nil }
         }
         let expected = StreamRequest.backfill(log.scope, log.author, after: 2, through: 70)
         #expect(reads == (site == "s1" && isOwn ? [expected] : []))
@@ -344,7 +344,11 @@ import Testing
             .tail(Scope("menu@all")!, author, after: 0),
         ]
         let reads = bench.judge(id, message, outcome).compactMap { effect in
-            if case .read(_, let request) = effect { request.scope?.description } else { nil }
+            if case .store(.readStream(_, let request)) = effect {
+                request.scope?.description
+            } else {
+                nil
+            }
         }
         #expect(reads == ["menu@all"])
         #expect(bench.engine.counters[.streamNotGranted] == 1)
@@ -354,7 +358,7 @@ import Testing
         var bench = Bench(own)
         let (id, first) = bench.link(peer, dialled: false)
         func kept(_ effects: [Effect]) -> Int {
-            effects.count { if case .keep = $0 { true } else { false } }
+            effects.count { if case .store(.saveCertificate) = $0 { true } else { false } }
         }
         #expect(kept(first) == 1)
         _ = bench.give(.certificate(id, peer))
@@ -384,7 +388,7 @@ import Testing
                 effects += bench.wait(1)
                 effects += bench.give(.message(id, LinkMessage.ping(3).encoded))
             }
-            return effects.compactMap { if case .compare = $0 { nil } else { "\($0)" } }
+            return effects.compactMap { if case .store(.compare) = $0 { nil } else { "\($0)" } }
         }
         #expect(try trace() == trace())
     }

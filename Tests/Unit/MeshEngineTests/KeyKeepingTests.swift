@@ -84,7 +84,7 @@ private let name = StorageSeal.name(of: key)
         let (id, _) = bench.link(card, dialled: false, host: host)
         let effects = bench.give(.message(id, LinkMessage.wantKey(name).encoded))
         let looks = effects.contains {
-            if case .findKey(id, card.node, name) = $0 { true } else { false }
+            if case .store(.findEscrowedKey(id, card.node, name)) = $0 { true } else { false }
         }
         #expect(looks)
         return bench.give(.foundKey(id, kept)).sent.map(\.message)
@@ -95,7 +95,7 @@ private let name = StorageSeal.name(of: key)
         let (id, _) = bench.link(far, dialled: false)
         let effects = bench.give(.message(id, LinkMessage.deposit(key).encoded))
         let isKept = effects.contains {
-            if case .keepKey(id, far.node, key) = $0 { true } else { false }
+            if case .store(.escrowKey(id, far.node, key)) = $0 { true } else { false }
         }
         #expect(isKept)
         #expect(effects.sent.isEmpty)

@@ -56,7 +56,10 @@ import Testing
         let (id, _) = bench.link(peer, dialled: true)
         let document = revocation(of: own)
         let shown = bench.give(.message(id, LinkMessage.revocation(document.encoded).encoded))
-        #expect(shown.contains { if case .heed(id, document.encoded) = $0 { true } else { false } })
+        #expect(
+            shown.contains {
+                if case .store(.verifyRevocation(id, document.encoded)) = $0 { true } else { false }
+            })
         let last = bench.give(.revoked([document]))
         #expect(last.sent.map(\.message) == [.revocation(document.encoded)])
         #expect(last.closed == [id])
@@ -103,7 +106,9 @@ import Testing
         let (id, _) = bench.link(third, dialled: false)
         let bytes = LinkMessage.revocation([1, 2, 3]).encoded
         let looked = (0..<5).map { _ in
-            bench.give(.message(id, bytes)).count { if case .heed = $0 { true } else { false } }
+            bench.give(.message(id, bytes)).count {
+                if case .store(.verifyRevocation) = $0 { true } else { false }
+            }
         }
         #expect(looked == [1, 1, 0, 0, 0])
         #expect(bench.engine.counters[.revocationOverLimit] == 3)

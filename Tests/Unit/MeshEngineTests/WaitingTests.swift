@@ -131,7 +131,11 @@ import Testing
             outcome.outvoted = [message]
             let effects = bench.judge(source, message, outcome)
             let reads = effects.compactMap { effect -> LinkID? in
-                if case .read(let id, .losers(of: peer.node, after: 0)) = effect { id } else { nil }
+                if case .store(.readStream(let id, .losers(of: peer.node, after: 0))) = effect {
+                    id
+                } else {
+                    nil
+                }
             }
             #expect(reads == [author])
             #expect(
@@ -145,7 +149,9 @@ import Testing
     @Test func `does not send an author again what lost its place once he has judged it`() throws {
         var bench = Bench(own)
         func isRead(_ effects: [Effect]) -> Bool {
-            effects.contains { if case .read(_, .losers) = $0 { true } else { false } }
+            effects.contains {
+                if case .store(.readStream(_, .losers)) = $0 { true } else { false }
+            }
         }
         _ = bench.give(.keepsLosers(of: [peer.node]))
         let (first, atFirst) = bench.link(peer, dialled: false)

@@ -215,7 +215,7 @@ final class Crowd: Sendable {
                     let outcome = (try? result.get().first) ?? .unavailable
                     feed.yield(.input(index, .ingested(link, ticket, outcome)))
                 }
-            case .compare(let link, var session, let turn):
+            case .store(.compare(let link, var session, let turn)):
                 let outcome = try? store.consult {
                     let index = OrderIndex(base: $0, orders: member.orders)
                     if let turn { return try session.answer(turn, index) }
@@ -226,7 +226,9 @@ final class Crowd: Sendable {
                 let result = outcome.map(ComparisonResult.outcome) ?? .failed
                 feed.yield(.input(index, .compared(link, session, result)))
             default:
-                if let request = StoreRequest(effect), let answer = StoreRequestHandler(store: store).respond(to: request) {
+                if case .store(let request) = effect,
+                    let answer = StoreRequestHandler(store: store).respond(to: request)
+                {
                     feed.yield(.input(index, answer))
                 }
             }

@@ -110,7 +110,7 @@ struct NamespaceRestore {
 
     /// The namespace's policy in the backup, if the server stores it in the same way.
     private func sharedPolicy(_ backup: Store) async throws -> NamespacePolicy {
-        guard let policy = try backup.policy(of: namespace) else {
+        guard let policy = try backup.policies.current(of: namespace) else {
             throw Failure("the backup has no namespace '\(namespace)'", code: 4)
         }
         let views = try await client.namespaces().namespaces.filter { $0.name == namespace }

@@ -79,7 +79,7 @@ struct Acknowledger {
             case .ask(let log, let through, let level):
                 request(log, through: through, level: level, links: links, &out)
             case .measure(let log):
-                if measuring.insert(log).inserted { out.emit(.measure(nil, log, 0)) }
+                if measuring.insert(log).inserted { out.request(.findCommit(nil, log, 0)) }
             case .answer(let number, let reached):
                 out.count(reached.isMet ? .ackMet : .ackLate)
                 out.emit(.acknowledged(number, reached))

@@ -51,7 +51,7 @@ struct ReplicaWitness {
         if let run = runs[log], run.holds(want.through) {
             if !isDraining { acknowledge(run, of: log, &out) }
         } else if measuring.insert(log).inserted {
-            out.emit(.measure(link.id, log, want.through))
+            out.request(.findCommit(link.id, log, want.through))
         }
     }
 

@@ -33,7 +33,7 @@ struct DamageWatch {
         let isDue: Bool = lastRewrite.map { now.since($0) >= rewriteInterval } ?? true
         if isDue, !absent.contains(where: \.isCentral) {
             lastRewrite = now
-            out.emit(.rewriteUnproven(exceptOf: Set(absent.map(\.site))))
+            out.request(.rewriteUnproven(exceptOf: Set(absent.map(\.site))))
         }
         return false
     }

@@ -23,7 +23,7 @@ struct ReportGossip {
     /// Asks the store for its counts if they are due, and returns whether it did.
     mutating func requestCounts(now: Instant, _ out: inout Output) -> Bool {
         guard book.isLookDue(now: now) else { return false }
-        out.emit(.look)
+        out.request(.countHoldings)
         return true
     }
 

@@ -70,7 +70,7 @@ struct RightsBroker {
             present: present.compactMap { node in names.serial(of: node).map { (node, $0) } })
         guard succession != search.succession else { return }
         search.succession = succession
-        out.emit(.succession(succession))
+        out.request(.setSuccession(succession))
     }
 
     private static func node(named name: UInt64, in links: LinkTable) -> NodeID? {

@@ -72,7 +72,7 @@ struct Partitions {
             out.reject(id, peer: peer, .otherPartition)
         } else {
             if theirs.serves(site: ours.site) { return false }
-            out.emit(.keep(id, peer.encoded))
+            out.request(.saveCertificate(id, peer.encoded))
             // The referral follows on this connection.
             enrolment.listen(on: id, to: peer, now: now, &out)
         }
@@ -89,7 +89,7 @@ struct Partitions {
     /// Ends the connection, and has the certificates verified, which makes their servers members.
     static func follow(referral certificates: [[UInt8]], on id: LinkID, _ out: inout Output) {
         out.emit(.close(id, reason: .otherPartition))
-        for certificate in certificates { out.emit(.keep(id, certificate)) }
+        for certificate in certificates { out.request(.saveCertificate(id, certificate)) }
     }
 
     // MARK: Choosing links

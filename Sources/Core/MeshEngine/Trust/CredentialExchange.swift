@@ -56,7 +56,7 @@ struct CredentialExchange {
     /// Only as many certificates are verified as were requested.
     mutating func receive(certificate bytes: [UInt8], on id: LinkID, _ out: inout Output) {
         guard states[id]?.certificates.came() == true else { return out.count(.certificateUnasked) }
-        out.emit(.keep(id, bytes))
+        out.request(.saveCertificate(id, bytes))
     }
 
     /// - Parameter certificate: nil if it was invalid.
@@ -69,7 +69,7 @@ struct CredentialExchange {
         guard states[id]?.certificates.asked(limit: limits.certificatesWanted) == true else {
             return out.count(.certificateOverLimit)
         }
-        out.emit(.show(id, node))
+        out.request(.findCertificates(id, node))
     }
 
     /// Answers a peer's request with what the store has found.
@@ -83,7 +83,7 @@ struct CredentialExchange {
             return out.count(.revocationOverLimit)
         }
         states[id]?.revocationsReceived += 1
-        out.emit(.heed(id, bytes))
+        out.request(.verifyRevocation(id, bytes))
     }
 
     mutating func receive(secret bytes: [UInt8], on id: LinkID, _ out: inout Output) {

@@ -41,7 +41,7 @@ struct Enrolment {
         }
         if connections.count < connectionsMax {
             connections[id] = now
-            out.emit(.show(id, peer.node))
+            out.request(.findCertificates(id, peer.node))
         } else {
             out.emit(.close(id, reason: .notApproved))
         }
@@ -72,7 +72,7 @@ struct Enrolment {
             Partitions.follow(referral: certificates, on: id, &out)
         case .certificate(let bytes) where !own.isApproved: out.emit(.enrol(bytes))
         // This server's ticket was cancelled before its approval.
-        case .revocation(let bytes) where !own.isApproved: out.emit(.heed(id, bytes))
+        case .revocation(let bytes) where !own.isApproved: out.request(.verifyRevocation(id, bytes))
         default: out.count(.messageLate)
         }
     }

@@ -42,7 +42,7 @@ struct KeyEscrow {
             usage[link.id]?.deposits ?? 0 < KeyKeeping.perLinkMax
         else { return out.count(.depositRefused) }
         usage[link.id, default: (0, 0)].deposits += 1
-        out.emit(.keepKey(link.id, link.node, key))
+        out.request(.escrowKey(link.id, link.node, key))
     }
 
     /// Takes a peer's receipt for this server's key, and has the peer's address stored.
@@ -59,7 +59,7 @@ struct KeyEscrow {
             return out.count(.keyWantedOverLimit)
         }
         usage[link.id, default: (0, 0)].lookups += 1
-        out.emit(.findKey(link.id, link.node, name))
+        out.request(.findEscrowedKey(link.id, link.node, name))
     }
 
     mutating func unlock(_ node: NodeID, host: String, now: Instant) {

@@ -58,7 +58,9 @@ struct Roster {
         guard case .after(let holder) = claimTicket(peer, &out) else { return false }
         out.count(.linkTicketUsed)
         // An operator needs the stored certificate to revoke it.
-        if !wasKnown, tickets.doubles[peer.node] != nil { out.emit(.keep(id, peer.encoded)) }
+        if !wasKnown, tickets.doubles[peer.node] != nil {
+            out.request(.saveCertificate(id, peer.encoded))
+        }
         // The first holder's certificate is the proof.
         out.send(.certificate(holder.encoded), to: id)
         out.reject(id, peer: peer, .ticketUsed)
@@ -132,9 +134,9 @@ struct Roster {
         if state == .away { out.count(.memberAway) }
         if state == .left, presence?.status == .left {
             departed.insert(node)
-            out.emit(.depart(node, presence?.encoded))
+            out.request(.saveDeparture(node, presence?.encoded))
         } else if departed.remove(node) != nil {
-            out.emit(.depart(node, nil))
+            out.request(.saveDeparture(node, nil))
         }
     }
 

@@ -207,7 +207,6 @@ package final class SiteSimulation {
             drop(line, "\(reason)")
             post(server, .linkDown(id, reason: reason))
         case .dial(let address): dial(server, address)
-        case .heed: break
         case .datagram(let address, let bytes):
             count(server, bytes.count + 42)
             guard let target = resolve(address), !isLost() else { return }
@@ -215,15 +214,16 @@ package final class SiteSimulation {
                 self.post(target, .datagram(bytes, from: "h\(server.index)"))
             }
         case .beacon: beacon(server)
-        case .compare(let id, let session, _):
+        case .store(.compare(let id, let session, _)):
             schedule(after: .milliseconds(1)) { self.post(server, .compared(id, session, .failed)) }
         case .ingest(let id, let ticket): ingest(server, id, ticket: ticket)
-        case .keep(let id, let bytes): post(server, .certificate(id, certificates[bytes]))
-        case .show(let id, let node): post(server, .shown(id, shown[node].map { [$0] } ?? []))
-        case .read, .remember, .depart, .correctClock, .note, .adopt, .enrol, .handedOver, .keeper,
-            .fleetApplied,
-            .keepKey, .findKey, .measure, .acknowledged, .transfer, .rightsSought, .look,
-            .rewriteUnproven, .keepReports, .succession:
+        case .store(.saveCertificate(let id, let bytes)):
+            post(server, .certificate(id, certificates[bytes]))
+        case .store(.findCertificates(let id, let node)):
+            post(server, .shown(id, shown[node].map { [$0] } ?? []))
+        // These servers have no store, no keys to change and no clients.
+        case .store, .correctClock, .note, .adopt, .enrol, .handedOver, .keeper, .fleetApplied,
+            .acknowledged, .transfer, .rightsSought:
             break
         }
     }

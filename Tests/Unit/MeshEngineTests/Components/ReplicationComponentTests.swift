@@ -109,7 +109,10 @@ import Testing
         #expect(f.effects().isEmpty)
         sender.receive(credit: message.encoded.count, on: link.id)
         sender.readNext(for: link, &f.out)
-        #expect(f.effects().contains { if case .read(link.id, _) = $0 { true } else { false } })
+        #expect(
+            f.effects().contains {
+                if case .store(.readStream(link.id, _)) = $0 { true } else { false }
+            })
     }
 
     @Test mutating func `retry a parked message when its dependency arrives`() throws {

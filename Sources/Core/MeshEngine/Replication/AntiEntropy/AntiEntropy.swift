@@ -142,7 +142,7 @@ struct AntiEntropy {
             mayShare: { own.allows(.read, $0) && peer.replicates($0) })
         session.sites = peer.certificate.readableSites
         session.withoutDescent = state.descentPauses.scopes(at: now)
-        out.emit(.compare(link.id, session, turn))
+        out.request(.compare(link.id, session, turn))
     }
 
     /// Takes a turn of the initiator.
@@ -162,7 +162,7 @@ struct AntiEntropy {
         answer bytes: [UInt8], on id: LinkID, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
         switch states[id]?.initiator?.answered(now: now) {
-        case .answer(let session): out.emit(.compare(id, session, try Self.decode(bytes)))
+        case .answer(let session): out.request(.compare(id, session, try Self.decode(bytes)))
         case .late: out.count(.syncLate)
         case .unasked, nil: throw .violation(.turnUnasked, .syncRefused)
         }
@@ -219,7 +219,7 @@ struct AntiEntropy {
     ) -> Action? {
         switch arrival {
         case .begins(let turn): return .respond(to: turn)
-        case .goesOn(let session, let turn): out.emit(.compare(link.id, session, turn))
+        case .goesOn(let session, let turn): out.request(.compare(link.id, session, turn))
         case .refused(let reason):
             out.count(.syncRefused)
             out.close(link, reason)

@@ -146,7 +146,7 @@ struct CommitSender {
         }
         if let next, next.refused > 0 { out.count(.streamNotGranted, UInt64(next.refused)) }
         guard let stream = next?.stream else { return }
-        out.emit(.read(link.id, link.isSameSite ? stream.forNeighbour : stream))
+        out.request(.readStream(link.id, link.isSameSite ? stream.forNeighbour : stream))
     }
 
     mutating func didRead(rest: StreamRequest?, for id: LinkID) {

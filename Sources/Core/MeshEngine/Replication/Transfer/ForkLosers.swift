@@ -67,7 +67,9 @@ struct ForkLosers {
     }
 
     mutating func readNext(for link: Link, _ out: inout Output) {
-        if let page = offers[link.id]?.next(of: link.node) { out.emit(.read(link.id, page)) }
+        if let page = offers[link.id]?.next(of: link.node) {
+            out.request(.readStream(link.id, page))
+        }
     }
 
     mutating func didRead(rest: StreamRequest?, for id: LinkID) { offers[id]?.read(rest: rest) }

@@ -1,45 +1,39 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-package import MeshEngine
 package import MeshReplication
 
+/// Work that blocks on the disk. Where a case names an `Input`, the host responds with that.
 package enum StoreRequest: Sendable {
+    /// Takes an anti-entropy session one turn further, or begins it without a turn: `compared`.
     case compare(LinkID, SyncSession, SyncTurn?)
+    /// Reads the next commits of a stream for a peer: `chunk`.
     case readStream(LinkID, StreamRequest)
+    /// Verifies a certificate before it saves it: `certificate`.
     case saveCertificate(LinkID, [UInt8])
+    /// Reads a node's certificates for a peer: `shown`.
     case findCertificates(LinkID, NodeID)
+    /// Verifies a peer's revocation, and saves it if it is valid: `heeded`.
     case verifyRevocation(LinkID, [UInt8])
+    /// The next start dials the node there.
     case saveAddress(NodeID, Address)
+    /// Saves the signed presence with which a node has left; nil if it is back.
     case saveDeparture(NodeID, [UInt8]?)
+    /// Names the server that inherits the counter rights of the site's former servers.
     case setSuccession(RightsSuccession)
+    /// Saves a peer's storage key: `keptKey`.
     case escrowKey(LinkID, NodeID, Bytes32)
+    /// Reads a peer's storage key by its hash: `foundKey`.
     case findEscrowedKey(LinkID, NodeID, Digest)
+    /// Finds the complete commit with a sequence number, or the log's last for 0: `measured`.
     case findCommit(LinkID?, LogName, UInt64)
+    /// Counts the records of each scope: `looked`.
     case countHoldings
+    /// Rewrites the live records whose signatures no linked server has any more. It leaves those of
+    /// which the unreachable servers of these sites may know more.
     case rewriteUnproven(exceptOf: Set<String>)
+    /// Saves the peers' latest reports, and how far the centre has confirmed each log.
     case saveReports([(node: NodeID, report: [UInt8], age: Duration)], delivered: [LogName: UInt64])
-
-    package init?(_ effect: Effect) {
-        switch effect {
-        case .compare(let id, let session, let turn): self = .compare(id, session, turn)
-        case .read(let id, let request): self = .readStream(id, request)
-        case .keep(let id, let bytes): self = .saveCertificate(id, bytes)
-        case .show(let id, let node): self = .findCertificates(id, node)
-        case .heed(let id, let bytes): self = .verifyRevocation(id, bytes)
-        case .remember(let node, let address): self = .saveAddress(node, address)
-        case .depart(let node, let words): self = .saveDeparture(node, words)
-        case .succession(let succession): self = .setSuccession(succession)
-        case .keepKey(let id, let node, let key): self = .escrowKey(id, node, key)
-        case .findKey(let id, let node, let name): self = .findEscrowedKey(id, node, name)
-        case .measure(let id, let log, let place): self = .findCommit(id, log, place)
-        case .look: self = .countHoldings
-        case .rewriteUnproven(let sites): self = .rewriteUnproven(exceptOf: sites)
-        case .keepReports(let reports, let delivered):
-            self = .saveReports(reports, delivered: delivered)
-        default: return nil
-        }
-    }
 
     /// The link whose peer caused the request. Requests of one link are performed in order.
     package var link: LinkID? {
