@@ -37,6 +37,8 @@ struct ActionRunner {
         case .oneWay(let site, isOutward: false): network.conditions.cutInward.insert(site)
         case .cable(let name, isOut: true): on(name, network.unplug)
         case .cable(let name, isOut: false): on(name, network.plugIn)
+        case .block(let first, let second, let isBlocked):
+            on(first) { one in on(second) { network.setBlocked(isBlocked, between: one, and: $0) } }
         case .loss(let probability): network.conditions.loss = probability
         case .bandwidth(let kilobits): network.conditions.bytesPerSecond = kilobits * 125
 
@@ -60,13 +62,14 @@ struct ActionRunner {
         case .retire(let name): on(name, machines.retireClone)
         case .rename(let name): on(name, machines.rename)
         case .replace(let name): on(name, machines.replace)
-        case .leave(let name): on(name, machines.beginLeaving)
+        case .leave(let name):
+            on(name) { node in servers.whenDiskResponds(at: node) { machines.beginLeaving(node) } }
 
         case .disk(let name, let fault): on(name) { $0.disk.set(fault) }
         case .rot(let name, let key): on(name) { disks.corruptDatabase(of: $0, key: key) }
         case .rotBeside(let name, let file): on(name) { disks.corrupt(file, of: $0) }
         case .rotCommits(let name): on(name, disks.corruptCommits)
-        case .scrub(let name): on(name, disks.scrub)
+        case .scrub(let name): on(name, scrub)
 
         case .lie(let name, let lie): on(name) { adversary.tell(lie, from: $0) }
         case .define(let name, let namespace, let way):
@@ -88,11 +91,15 @@ struct ActionRunner {
             if node.isPaused { servers.resume(node) }
             servers.start(node)
             // A real server's periodic scrub finds the corruption that no read has found.
-            if node.isCorrupt { disks.scrub(node) }
+            if node.isCorrupt { scrub(node) }
             if history.hasLostData(node) { log.mark(.refilled) }
         }
         meshOperator.importRevocationsAgain()
         network.deliverHeldSegments()
+    }
+
+    private func scrub(_ node: SimulatedNode) {
+        servers.whenDiskResponds(at: node) { disks.scrub(node) }
     }
 
     private func mix(until end: Instant) {

@@ -25,8 +25,8 @@ struct Cluster {
 
     /// Closes every store and releases the disks.
     ///
-    /// Pending events and the two ends of a link form reference cycles, which would otherwise keep
-    /// every disk of every run in memory.
+    /// The two ends of a link form a reference cycle that keeps its machines in memory, so their
+    /// disks are wiped.
     func tearDown() {
         servers.tearDown(fleet.nodes)
         scheduler.cancelAll()

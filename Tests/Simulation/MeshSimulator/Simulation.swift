@@ -101,6 +101,7 @@ package final class Simulation {
             case .lostSyncedWrites: history.recordLoss(at: node)
             case .sentHolding(let bytes): acks.record(encodedHolding: bytes, from: node)
             case .handoffDecided(let decision): machines.finishLeaving(node, with: decision)
+            case .directoryChanged: break
             }
         }
     }

@@ -63,6 +63,9 @@ struct Convergence {
 
     private func disagreement() throws -> String? {
         let members: [SimulatedNode] = fleet.members
+        if let stalled = members.first(where: { $0.server?.stall.isBlocking == true }) {
+            return "\(stalled.name) takes its disk for stalled"
+        }
         if let difference = try Digests.difference(among: members) { return difference }
         for node in members {
             let table = node.engine?.membership.members ?? []

@@ -18,6 +18,8 @@ package enum DiskFault: String, CaseIterable, Sendable {
     case lying
     /// It takes a hundred times as long.
     case slow
+    /// No call returns until the fault ends.
+    case hung
 }
 
 /// A file beside the database, by how its name ends.

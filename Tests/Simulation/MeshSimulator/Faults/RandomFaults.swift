@@ -49,7 +49,7 @@ struct RandomFaults {
     private func inject(at node: SimulatedNode, for duration: Duration) {
         let name: String = node.name
         func later(_ action: Scenario.Action) { schedule(action, after: duration) }
-        switch scheduler.draw(below: 34) {
+        switch scheduler.draw(below: 36) {
         case 0, 1:
             perform(.wan(site: node.site, isCut: true))
             later(.wan(site: node.site, isCut: false))
@@ -102,6 +102,10 @@ struct RandomFaults {
         case 29: if scheduler.chance(0.5) { perform(.leave(name)) }
         case 30, 31: restartRepeatedly(name)
         case 32: perform(.rotBeside(name, scheduler.pick(SideFile.allCases)))
+        case 33, 34:
+            guard let other = fleet.neighbour(of: node) else { return }
+            perform(.block(name, other.name, isBlocked: true))
+            later(.block(name, other.name, isBlocked: false))
         default: network.conditions.loss = scheduler.pick(Self.lossRates)
         }
     }

@@ -37,6 +37,7 @@ final class SimulatedDisk: Sendable {
         var writesLeft: Int?
         var isDead = false
         var fault: DiskFault?
+        var hasRefusedWrite = false
         var changes = 0
         /// How many changes there were where the disk said, and lied, that they last.
         var promises: [Int] = []
@@ -99,6 +100,9 @@ final class SimulatedDisk: Sendable {
     }
 
     /// What is wrong with the disk.
+    /// Whether the fault `failing` has ever struck.
+    var hasRefusedWrite: Bool { state.withLock { $0.hasRefusedWrite } }
+
     var fault: DiskFault? { state.withLock { $0.fault } }
 
     /// Damages a file somewhere: one bit, which a rebuild corrects, or two bits, or a whole sector.
@@ -362,12 +366,9 @@ final class SimulatedDisk: Sendable {
             if left <= 0 { state.isDead = true }
             state.writesLeft = left - 1
         }
-        if state.isDead { return false }
-        if state.fault == .failing {
-            state.fault = nil
-            return false
-        }
-        return true
+        guard state.isDead || state.fault == .failing else { return true }
+        if !state.isDead { (state.fault, state.hasRefusedWrite) = (nil, true) }
+        return false
     }
 }
 

@@ -4,6 +4,7 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
 internal import MeshRules
+internal import MeshRuntime
 internal import MeshSQLite
 internal import MeshStore
 internal import MeshTrust
@@ -17,22 +18,6 @@ final class SimulatedNode {
     struct SavedProcess {
         let start: StoredStart
         let wall: UInt64
-    }
-
-    /// Collects the store's notifications until `Servers` passes them to the engine.
-    final class Outbox: Sendable {
-        private let inputs = Mutex<[Input]>([])
-        /// Whether the store has reported a failure of its disk.
-        let hasFailed = Mutex(false)
-
-        func add(_ input: Input) { inputs.withLock { $0.append(input) } }
-
-        func take() -> [Input] {
-            inputs.withLock { inputs in
-                defer { inputs = [] }
-                return inputs
-            }
-        }
     }
 
     /// Memory that survives a process but not a power cut.
@@ -60,10 +45,7 @@ final class SimulatedNode {
     /// Whether its database has been corrupted. A repair does not reset this.
     var isCorrupt: Bool = false
 
-    var engine: Engine?
-    var store: Store? { didSet { if store == nil { storage = nil } } }
-    private(set) var storage: RecoveringStore?
-    let outbox = Outbox()
+    var server: ServerProcess?
     /// Changes whenever a process starts or ends, so that events for an earlier one are dropped.
     var process: Int = 0
     var isPaused: Bool = false
@@ -81,7 +63,9 @@ final class SimulatedNode {
 
     var id: NodeID { identity.certificate.node }
     var site: String { identity.certificate.ticket.site }
-    var isUp: Bool { engine != nil }
+    var isUp: Bool { server != nil }
+    var engine: Engine? { server?.driver.engine }
+    var store: Store? { server?.store }
     var host: String { "h\(index)" }
     var address: Address { SimulatedTrust.address(host) }
 
@@ -95,7 +79,7 @@ final class SimulatedNode {
     /// - Parameter memory: The state of a process that continues from a snapshot of its machine.
     func openStore(
         seed: UInt64, memory: SavedProcess? = nil, notify: (StorageEvent) -> Void
-    ) throws(StoreError) {
+    ) throws(StoreError) -> RecoveringStore {
         let entropy = Mutex(SeededGenerator(seed: seed))
         let clock = clock
         var host = SQLiteHost { clock.wall }
@@ -121,16 +105,7 @@ final class SimulatedNode {
                     memory: memory?.start, lineageLives: lineageLives)
             }
         } catch { throw StoreError(error) }
-        let store = storage.store
-        store.beat(at: memory?.wall ?? clock.wall)
-        var observers = Store.Observers()
-        let outbox = outbox
-        observers.committed = { outbox.add(.committed($0)) }
-        observers.revoked = { outbox.add(.revoked($0)) }
-        observers.damaged = { outbox.add(.syncNow) }
-        observers.failed = { _ in outbox.hasFailed.withLock { $0 = true } }
-        outbox.hasFailed.withLock { $0 = false }
-        store.observe(observers)
-        (self.store, self.storage) = (store, storage)
+        storage.store.beat(at: memory?.wall ?? clock.wall)
+        return storage
     }
 }

@@ -10,6 +10,8 @@ struct NetworkConditions {
     var cutInward: Set<String> = []
     /// The indices of machines that reach no other, even within their site.
     var unplugged: Set<Int> = []
+    /// Pairs of machines between which nothing passes.
+    var blocked: Set<Set<Int>> = []
     /// The probability that a datagram is lost, or that a segment needs a retransmission.
     var loss: Double = 0
     /// The probability that a datagram arrives twice.
@@ -23,6 +25,7 @@ struct NetworkConditions {
 
     func allows(from: SimulatedNode, to: SimulatedNode) -> Bool {
         if unplugged.contains(from.index) || unplugged.contains(to.index) { return false }
+        if !blocked.isEmpty, blocked.contains([from.index, to.index]) { return false }
         if from.site == to.site { return true }
         return cutSites.isDisjoint(with: [from.site, to.site]) && !cutOutward.contains(from.site)
             && !cutInward.contains(to.site)

@@ -89,6 +89,16 @@ final class SimulatedNetwork {
         deliverHeldSegments()
     }
 
+    /// Makes a firewall drop everything between two machines, which still reach all others.
+    func setBlocked(_ isBlocked: Bool, between one: SimulatedNode, and other: SimulatedNode) {
+        if isBlocked {
+            conditions.blocked.insert([one.index, other.index])
+        } else {
+            conditions.blocked.remove([one.index, other.index])
+            deliverHeldSegments()
+        }
+    }
+
     func reconnect(site: String) {
         conditions.cutSites.remove(site)
         conditions.cutOutward.remove(site)
@@ -186,8 +196,10 @@ final class SimulatedNetwork {
         return end
     }
 
+    /// Closes a link for the runtime, which tells its engine itself.
     func close(_ link: LinkID, at node: SimulatedNode, reason: String) {
-        if let end = endpoints[node.index]?[link.number] { close(end, reason: reason) }
+        guard let end = endpoints[node.index]?[link.number] else { return }
+        close(end, reason: reason, notifies: false)
     }
 
     func closeLinks(of node: SimulatedNode, reason: String) {
@@ -209,7 +221,7 @@ final class SimulatedNetwork {
     }
 
     /// The remote end learns of the close after everything that was sent before it.
-    private func close(_ end: Endpoint, reason: String) {
+    private func close(_ end: Endpoint, reason: String, notifies: Bool = true) {
         guard !end.isClosed else { return }
         end.isClosed = true
         endpoints[end.node.index]?[end.id.number] = nil
@@ -218,6 +230,7 @@ final class SimulatedNetwork {
         if let remainder = end.multiplexer?.remainder, let peer = end.remote?.node.id {
             retained[end.node.index, default: RetainedBlocks()].keep(remainder, of: peer)
         }
+        guard notifies else { return }
         if end.isEstablished {
             deliver(.linkDown(end.id, reason: .transport(reason)), end.node)
         } else if let address = end.dialled {
@@ -252,9 +265,13 @@ final class SimulatedNetwork {
     // MARK: Sending on links
 
     func send(_ message: LinkMessage, on link: LinkID, from node: SimulatedNode) {
+        send(encoded: message.encoded, on: link, from: node)
+    }
+
+    func send(encoded message: [UInt8], on link: LinkID, from node: SimulatedNode) {
         guard let end = endpoints[node.index]?[link.number] else { return }
-        guard end.multiplexer != nil else { return encrypt(message.encoded, at: end) }
-        end.multiplexer?.send(message.encoded)
+        guard end.multiplexer != nil else { return encrypt(message, at: end) }
+        end.multiplexer?.send(message)
         pump(end)
     }
 

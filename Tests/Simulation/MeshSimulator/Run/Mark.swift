@@ -111,6 +111,8 @@ package enum Mark: String, CaseIterable, Sendable {
     case conditionFailed = "condition-failed"
     /// The engine waited for a slow disk.
     case diskSlow = "disk-slow"
+    /// A server noticed that its disk hangs.
+    case diskStalled = "disk-stalled"
     /// Limited bandwidth delayed a segment between two sites.
     case linkSlow = "link-slow"
     /// A copy of a server acknowledged a write while the server was up too.

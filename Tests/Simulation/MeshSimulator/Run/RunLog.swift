@@ -47,9 +47,9 @@ final class RunLog {
     /// A long run calls this daily, so that the limit on steps applies to each day.
     func resetSteps() { steps = 0 }
 
-    func traceStep(node: Int, effectCount: Int) {
+    func traceStep(node: Int) {
         steps += 1
-        traceHash = (traceHash ^ (UInt64(node) << 32 | UInt64(effectCount))) &* Self.fnvPrime
+        traceHash = (traceHash ^ UInt64(node) << 32) &* Self.fnvPrime
     }
 
     func trace(_ bytes: some Sequence<UInt8>) {

@@ -65,6 +65,8 @@ package struct Scenario: Sendable {
         case define(String, namespace: String, way: Int)
         /// A machine's cable is pulled out, or put in again.
         case cable(String, isOut: Bool)
+        /// Nothing passes between two machines, or it does again.
+        case block(String, String, isBlocked: Bool)
         /// The wall clock jumps.
         case clock(String, by: Duration)
         /// The wall clocks of everyone but this node, which is off meanwhile, go on by years.
@@ -220,6 +222,8 @@ package struct Scenario: Sendable {
         case ("cable", 2):
             guard rest[0] == "out" || rest[0] == "in" else { return nil }
             return .cable(rest[1], isOut: rest[0] == "out")
+        case ("block", 2): return .block(rest[0], rest[1], isBlocked: true)
+        case ("unblock", 2): return .block(rest[0], rest[1], isBlocked: false)
         case ("clock", 2): return time(rest[1]).map { .clock(rest[0], by: $0) }
         case ("sleep", 2):
             guard rest[1].hasSuffix("y"), let years = Int(rest[1].dropLast()) else { return nil }

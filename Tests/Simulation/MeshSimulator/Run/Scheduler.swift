@@ -8,7 +8,7 @@ internal import MeshCore
 /// does afterwards.
 final class Scheduler {
     /// The monotonic clock, which all machines share.
-    private(set) var now = Instant(nanoseconds: 0)
+    let clock = MonotonicClock()
     var random: SeededGenerator
     private var events = EventQueue()
     private var wallClocks: [WallClock] = []
@@ -16,6 +16,8 @@ final class Scheduler {
     init(seed: UInt64) { random = SeededGenerator(seed: seed) }
 
     // MARK: Time
+
+    var now: Instant { clock.now }
 
     /// Makes a clock that advances with virtual time.
     func makeWallClock(at milliseconds: Int64) -> WallClock {
@@ -46,7 +48,7 @@ final class Scheduler {
     private func advance(to time: Instant) {
         guard time > now else { return }
         let milliseconds: Int64 = time.nanoseconds / 1_000_000 - now.nanoseconds / 1_000_000
-        now = time
+        clock.advance(to: time)
         guard milliseconds > 0 else { return }
         for clock in wallClocks { clock.advance(by: .milliseconds(milliseconds)) }
     }

@@ -3,14 +3,15 @@
 internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
+internal import MeshRuntime
 internal import MeshStore
 
-/// The background work of each simulated process: what `RetentionWorker` does in a real server.
+/// Hosts the erasure job and the purger of each simulated process.
 struct RetentionWorkers {
     private struct Worker {
         let process: Int
+        var erasures: ErasureJob
         var purger: Purger
-        var erasureCount = 0
     }
 
     private var workers: [Int: Worker] = [:]
@@ -22,29 +23,25 @@ struct RetentionWorkers {
         at node: SimulatedNode, of servers: Servers, now: Instant, notify: () throws -> Void
     ) throws {
         guard let store = node.store else { return }
-        var worker =
+        var worker: Worker =
             workers[node.index].flatMap { $0.process == node.process ? $0 : nil }
-            ?? Worker(process: node.process, purger: Purger(store))
-        let erasureCount = store.purging.erasures.values.reduce(0) { $0 + $1.ids.count }
-        if erasureCount != worker.erasureCount { try Self.erase(in: store, notify: notify) }
-        worker.erasureCount = erasureCount
+            ?? Worker(
+                process: node.process, erasures: ErasureJob(store: store), purger: Purger(store))
+        if worker.erasures.begin(outcome: .scrubbed, now: now) {
+            // Only a connected consumer hears of an erasure, and a clock jump ends its connection.
+            try notify()
+            while let step = try worker.erasures.nextStep(pause: {}) {
+                switch step {
+                case .awaitConsumers: try notify()
+                // A simulated server has no query index, and the oracle reads only its rows.
+                case .updateIndex, .scrubFiles, .announce: break
+                }
+            }
+        }
         if worker.purger.isDue, let evidence = node.engine?.purgeEvidence(now: now) {
             try worker.purger.run(evidence) {}
         }
         workers[node.index] = worker
         servers.settle(store, at: node)
-    }
-
-    private static func erase(in store: Store, notify: () throws -> Void) throws {
-        let eraser = Eraser(store)
-        let pending = try eraser.pending()
-        if pending.isEmpty { return }
-        // Only a connected consumer hears of an erasure, and a clock jump ends its connection.
-        try notify()
-        for (scope, erasures) in pending { try eraser.removeRows(of: scope, erasures) {} }
-        let end = store.lastPosition
-        try notify()
-        try store.purges.forgetNotices(through: end)
-        for (scope, erasures) in pending { try eraser.confirm(erasures, of: scope) }
     }
 }

@@ -10,10 +10,9 @@ internal import MeshRuntime
 internal import MeshSQLite
 internal import MeshStore
 internal import MeshTrust
-internal import Synchronization
 
-/// Runs the server processes: it drives each engine and store in virtual time, as `MeshNode` does
-/// in real time, and restarts a process whose disk has failed, as a supervisor does.
+/// Runs each server's `NodeRuntime` in virtual time, and restarts a process whose disk has failed,
+/// as a supervisor does.
 ///
 /// No other component starts or stops a server, or gives an input to its engine.
 final class Servers {
@@ -28,6 +27,7 @@ final class Servers {
         /// The server has sent this encoded replica acknowledgement.
         case sentHolding([UInt8])
         case handoffDecided(HandOver)
+        case directoryChanged(DirectoryChange)
     }
 
     typealias Response = Result<[Receipt], StoreError>
@@ -39,16 +39,8 @@ final class Servers {
         let died: () -> Void
     }
 
-    private final class Runtime {
-        /// Inputs that wait while the process is paused or the engine is in a step.
-        var inbox: [Input] = []
-        var isStepping: Bool = false
-        /// When the store will have finished its queue.
-        var storeFree = Instant(nanoseconds: 0)
-        var rightsSearches: [UInt64: (CounterRights.Holder?) -> Void] = [:]
-        /// The process that a restored snapshot continues at the next start.
-        var saved: SimulatedNode.SavedProcess?
-    }
+    /// How long a client lets a write wait for other servers.
+    private static let clientTimeout: Duration = .seconds(5)
 
     var observer: (Event, SimulatedNode) -> Void = { _, _ in }
 
@@ -56,18 +48,12 @@ final class Servers {
     private let log: RunLog
     private let network: SimulatedNetwork
     private let monitor: ServerMonitor
-    private var runtimes: [Runtime] = []
-    private var lastAckNumber: UInt64 = 0
-    private var ackWaiters: [UInt64: (Acknowledgements.Reached) -> Void] = [:]
+    /// The process that a restored snapshot continues at the next start, by machine.
+    private var saved: [Int: SimulatedNode.SavedProcess] = [:]
 
     init(scheduler: Scheduler, log: RunLog, network: SimulatedNetwork, monitor: ServerMonitor) {
         (self.scheduler, self.log, self.network, self.monitor) = (scheduler, log, network, monitor)
         network.deliver = { [unowned self] input, node in post(input, to: node) }
-    }
-
-    private func runtime(of node: SimulatedNode) -> Runtime {
-        while runtimes.count <= node.index { runtimes.append(Runtime()) }
-        return runtimes[node.index]
     }
 
     /// Schedules an event that is dropped if the present process ends first.
@@ -83,50 +69,49 @@ final class Servers {
     /// - Parameter saved: The process that continues, if the machine is restored from a snapshot.
     func start(_ node: SimulatedNode, continuing saved: SimulatedNode.SavedProcess? = nil) {
         guard !node.isUp, !node.isRetired else { return }
-        let runtime: Runtime = runtime(of: node)
         network.powerOn(node)
+        if let saved { self.saved[node.index] = saved }
+        if node.disk.fault == .hung {
+            return scheduler.schedule(after: .seconds(1)) { self.start(node) }
+        }
         node.process += 1
         node.isPaused = false
-        (runtime.inbox, runtime.saved) = ([], saved ?? runtime.saved)
-        do throws(StoreError) {
-            try node.openStore(seed: scheduler.draw(), memory: runtime.saved) {
-                monitor.record($0, at: node)
-            }
-        } catch { return startFailed(node, with: error) }
-        runtime.saved = nil
-        guard let store = node.store else { return }
-        let (ticket, now) = (node.identity.certificate.ticket, scheduler.now)
-        let membership = Membership(
-            Membership.Identity(
-                key: node.identity.nodeKey, mesh: node.identity.root.meshID, site: ticket.site,
-                isCentral: ticket.isCentral),
-            incarnation: store.incarnation, port: 7374, seed: scheduler.draw(), now: now)
+        let server: ServerProcess
+        do throws(StoreError) { server = try launch(node) } catch {
+            return startFailed(node, with: error)
+        }
+        (node.server, self.saved[node.index]) = (server, nil)
+        let now: Instant = scheduler.now
         node.firstRequestTime =
             scheduler.chance(0.5) ? now : now.advanced(by: scheduler.jittered(.seconds(8), by: 0.9))
-        var tuning = EngineTuning()
-        tuning.rewriteInterval = .seconds(5)
-        node.engine = Engine(
-            own: node.identity.certificate, membership: membership,
-            seeds: node.identity.seeds.compactMap { Address($0) }, tuning: tuning,
-            seed: scheduler.draw(), now: now)
-        runtime.storeFree = now
-        monitor.recordStart(of: node, generation: store.author.life)
-        let revocations = (try? store.revocations.all()) ?? []
+        monitor.recordStart(of: node, generation: server.store.author.life)
         observer(.started, node)
         schedule(after: .milliseconds(scheduler.draw(below: 1000)), on: node) {
             self.observer(.consumersReconnect, node)
         }
-        post(.revoked(revocations), to: node)
-        post(.known(KnownNode.all(in: store)), to: node)
-        post(.keepsLosers(of: (try? store.logs.nodesWithLosers()) ?? []), to: node)
-        tick(node, process: node.process)
+        // The start itself writes, so the disk may have failed.
+        guard !endIfDiskFailed(node) else { return }
+        drain(node)
+        tickRepeatedly(node, process: node.process)
+    }
+
+    private func launch(_ node: SimulatedNode) throws(StoreError) -> ServerProcess {
+        let storage = try node.openStore(seed: scheduler.draw(), memory: saved[node.index]) {
+            monitor.record($0, at: node)
+        }
+        do { return try ServerProcess(storage, scheduler: scheduler) } catch {
+            storage.store.close()
+            throw error.cause
+        }
     }
 
     private func startFailed(_ node: SimulatedNode, with error: StoreError) {
         if node.disk.isDead {
             cutPower(node)
             log.mark(.diedRecovering)
-        } else if error.isIOError || (node.disk.fault == .full && error.mayBeLackOfSpace) {
+        } else if node.hasFault(explaining: error), error.isIOError {
+            log.mark(.diskFailed)
+        } else if node.disk.fault == .full, error.mayBeLackOfSpace {
             log.mark(.diskFailed)
         } else {
             return log.fail("\(node.name) does not start: \(error)")
@@ -134,9 +119,11 @@ final class Servers {
         scheduler.schedule(after: .seconds(2)) { self.start(node) }
     }
 
-    /// Shuts the process down cleanly.
+    /// Shuts the process down cleanly. One whose disk hangs cannot finish, and is killed.
     func stop(_ node: SimulatedNode) {
-        guard node.isUp else { return }
+        guard let server = node.server else { return }
+        if node.disk.fault == .hung { return kill(node) }
+        server.driver.stop()
         for link in network.links(of: node) { network.send(.goodbye, on: link, from: node) }
         endProcess(node)
         if node.disk.isDead {
@@ -189,12 +176,11 @@ final class Servers {
             node.disk.freeze()
             endProcess(node)
         }
-        (runtimes, ackWaiters) = ([], [:])
     }
 
     private func endProcess(_ node: SimulatedNode) {
-        node.store?.close()
-        (node.store, node.engine) = (nil, nil)
+        node.server?.end()
+        node.server = nil
         node.process += 1
     }
 
@@ -226,8 +212,12 @@ final class Servers {
             crash(node)
             return true
         }
-        let hasFailed: Bool = node.outbox.hasFailed.withLock { $0 }
-        guard hasFailed || node.storage?.needsRestart == true else { return false }
+        guard let server = node.server else { return true }
+        if let error = server.mailbox.diskFailure {
+            storeFailed(at: node, with: error)
+            return true
+        }
+        guard server.storage.needsRestart else { return false }
         restart(node)
         return true
     }
@@ -241,113 +231,114 @@ final class Servers {
     // MARK: Engine
 
     func post(_ input: Input, to node: SimulatedNode) {
-        guard node.isUp else { return }
-        runtime(of: node).inbox.append(input)
+        node.server?.mailbox.post(input)
         drain(node)
     }
 
-    private func tick(_ node: SimulatedNode, process: Int) {
-        guard node.process == process, node.isUp else { return }
-        if !node.isPaused {
-            node.store?.beat(at: node.clock.wall)
-            post(.tick(wall: node.clock.wall), to: node)
+    /// Lets a running process see the present time.
+    func tick(_ node: SimulatedNode) {
+        guard !node.isPaused, let server = node.server else { return }
+        let before: DiskCondition = server.stall.condition
+        let unblocked = server.stall.tick(isHung: node.disk.fault == .hung, at: scheduler.now)
+        if server.stall.condition != before {
+            log.mark(.diskStalled)
+            server.store.suspend(with: before == .working ? .unavailable("the disk hangs") : nil)
+            var host = HostState()
+            host.diskCondition = server.stall.condition
+            server.mailbox.post(.host(host))
         }
+        server.runtime.tick(wall: node.clock.wall)
+        drain(node)
+        for work in unblocked where node.server === server { work() }
+    }
+
+    private func tickRepeatedly(_ node: SimulatedNode, process: Int) {
+        guard node.process == process, node.isUp else { return }
+        tick(node)
         monitor.checkAfterTick(node, at: scheduler.now)
         scheduler.schedule(after: scheduler.jittered(.milliseconds(200), by: 0.1)) {
-            self.tick(node, process: process)
+            self.tickRepeatedly(node, process: process)
         }
     }
 
     /// An effect may post an input, which then waits for the present step to end.
     private func drain(_ node: SimulatedNode) {
-        let runtime: Runtime = runtime(of: node)
-        guard !runtime.isStepping, !node.isPaused else { return }
-        runtime.isStepping = true
-        defer { runtime.isStepping = false }
-        while !runtime.inbox.isEmpty, node.isUp, log.failure == nil {
-            let input: Input = runtime.inbox.removeFirst()
-            let effects: [Effect] = node.engine?.step(input, at: scheduler.now) ?? []
+        guard let server = node.server, !server.isStepping else { return }
+        server.isStepping = true
+        defer { server.isStepping = false }
+        let host = SimulatedHost(node: node, network: network, log: log, observer: observer)
+        dispatch(server.mailbox.takeMail(), of: server, at: node)
+        while node.server === server, !node.isPaused, log.failure == nil,
+            let input = server.mailbox.nextInput()
+        {
+            monitor.record(storeAnswer: input, at: node)
+            log.traceStep(node: node.index)
+            server.driver.step(input, on: host)
             if let fault = LivenessChecker.fault(of: node, after: input) { log.fail(fault) }
-            log.traceStep(node: node.index, effectCount: effects.count)
-            for effect in effects where node.isUp { perform(effect, at: node) }
+            dispatch(server.mailbox.takeMail(), of: server, at: node)
         }
     }
 
-    private func perform(_ effect: Effect, at node: SimulatedNode) {
-        switch effect {
-        case .send(let link, let message):
-            log.trace(message.encoded.prefix(64))
-            if case .holding(let bytes) = message { observer(.sentHolding(bytes), node) }
-            network.send(message, on: link, from: node)
-        case .close(let link, let reason):
-            if reason == .silence { log.mark(.linkLost) }
-            network.close(link, at: node, reason: "\(reason)")
-        case .dial(let address):
-            log.trace(address.description.utf8)
-            network.dial(address, from: node)
-        case .datagram(let address, let bytes):
-            log.trace(bytes.prefix(32))
-            network.send(datagram: bytes, from: node, to: address)
-        case .beacon(let counter): network.sendBeacon(from: node, counter: counter)
-        case .correctClock(let duration):
-            node.store?.correctClock(by: duration.nanoseconds / 1_000_000)
-            log.mark(.clockCorrected)
-        case .adopt, .enrol, .keeper, .fleetApplied:
-            preconditionFailure("no scenario changes the secret, approves or seals a server")
-        case .handedOver(let answer): observer(.handoffDecided(answer), node)
-        case .acknowledged(let number, let reached):
-            guard let waiter = ackWaiters.removeValue(forKey: number) else {
-                return log.fail("\(node.name): a write was acknowledged twice, or was never to be")
-            }
+    private func dispatch(_ mail: Mailbox.Mail, of server: ServerProcess, at node: SimulatedNode) {
+        for timer in mail.timers { arm(timer, after: timer.delay, at: node) }
+        for work in mail.storeWork { enqueue(work, of: server, at: node) }
+        for (operation, error) in mail.failures where !node.mayFailOperation(with: error) {
+            log.fail("\(node.name) cannot \(operation): \(error)")
+        }
+        for (number, reached) in mail.acknowledgements {
             log.say("\(node.name) acknowledges \(number) as on \(reached.holders.count) disks")
-            waiter(reached)
-        case .transfer(let link, let wish): transferRights(wish, on: link, at: node)
-        case .rightsSought(let number, let holder):
-            runtime(of: node).rightsSearches.removeValue(forKey: number)?(holder)
-        case .note(let notice, _): log.say("\(node.name): \(notice)")
-        case .compare, .ingest, .read, .keep, .show, .heed, .remember, .depart, .keepKey,
-            .findKey, .measure, .look, .rewriteUnproven, .keepReports, .succession:
-            if let work = StoreWork(effect) { enqueue(work, at: node) }
+            server.ackWaiters.removeValue(forKey: number)?(reached)
+        }
+        if !mail.responses.isEmpty { respond(mail.responses, from: server, at: node) }
+    }
+
+    private func arm(_ timer: Mailbox.Timer, after delay: Duration, at node: SimulatedNode) {
+        schedule(after: delay, on: node) {
+            guard node.server?.mailbox.isActive(timer) == true else { return }
+            if let interval = timer.interval { self.arm(timer, after: interval, at: node) }
+            self.post(timer.input, to: node)
         }
     }
 
     // MARK: Store
 
-    private func enqueue(_ work: StoreWork, at node: SimulatedNode) {
-        let (runtime, process) = (runtime(of: node), node.process)
+    private func enqueue(
+        _ work: @escaping () -> Void, of server: ServerProcess, at node: SimulatedNode
+    ) {
         let factor: Int = node.disk.fault == .slow ? 100 : 1
         if factor > 1 { log.mark(.diskSlow) }
         let duration: Duration = .microseconds((200 + scheduler.draw(below: 2000)) * factor)
-        runtime.storeFree = max(scheduler.now, runtime.storeFree).advanced(by: duration)
-        scheduler.schedule(at: runtime.storeFree) {
-            if node.process == process { self.perform(work, at: node) }
+        server.storeFree = max(scheduler.now, server.storeFree).advanced(by: duration)
+        schedule(after: server.storeFree.since(scheduler.now), on: node) {
+            self.whenDiskResponds(at: node) {
+                work()
+                if let store = node.store { self.settle(store, at: node) }
+            }
         }
     }
 
-    private func perform(_ work: StoreWork, at node: SimulatedNode) {
-        guard let store = node.store else { return }
-        let answer: Input?
-        if case .ingest(let link, let ticket) = work {
-            let result = waitForStore { store.ingest([ticket.received], done: $0) }
-            let outcome = (try? result?.get())?.first ?? StoreWork.unavailable
-            answer = .ingested(link, ticket, outcome)
+    /// Runs work on a running server's store: at once, or when its disk no longer hangs.
+    func whenDiskResponds(at node: SimulatedNode, _ work: @escaping () -> Void) {
+        guard let server = node.server else { return }
+        if node.disk.fault == .hung || server.stall.isBlocking {
+            server.stall.block(work)
         } else {
-            answer = work.perform(on: store)
+            work()
         }
-        if let answer { monitor.record(storeAnswer: answer, at: node) }
-        let process: Int = node.process
-        settle(store, at: node)
-        if let answer, node.process == process { post(answer, to: node) }
     }
 
     /// Passes a store's changes to its engine. Whoever changes a store directly calls this next.
     func settle(_ store: Store, at node: SimulatedNode) {
+        if noteChanges(of: store, at: node) { drain(node) }
+    }
+
+    /// Returns whether the process has survived the changes.
+    private func noteChanges(of store: Store, at node: SimulatedNode) -> Bool {
         store.settle()
-        if endIfDiskFailed(node) { return }
-        let inputs: [Input] = node.outbox.take()
+        if endIfDiskFailed(node) { return false }
         monitor.recordCounters(of: store, at: node)
         observer(.storeChanged, node)
-        for input in inputs { post(input, to: node) }
+        return node.store === store
     }
 
     // MARK: Requests
@@ -360,92 +351,86 @@ final class Servers {
     }
 
     /// All calls but the first arrive while the store is busy, so they share one transaction.
+    ///
+    /// A call that reaches a hung disk before the server has noticed gets no response.
     func submit(_ calls: [Call], to node: SimulatedNode) {
-        let requests: [WriteRequest] = calls.map(\.request)
-        guard let store = node.store, let first = requests.first else { return }
-        let (process, transactions) = (node.process, store.writtenCount)
-        let responses = Mutex<[Int: Response]>([:])
-        store.write(first) { response in
-            responses.withLock { $0[0] = response }
-            for (index, request) in requests.enumerated().dropFirst() {
-                store.write(request) { response in responses.withLock { $0[index] = response } }
-            }
+        guard let server = node.server, !calls.isEmpty,
+            node.disk.fault != .hung || server.store.suspension != nil
+        else { return }
+        let requests: [(number: Int, request: WriteRequest)] = calls.map { call in
+            let number: Int = server.nextCallNumber()
+            server.calls[number] = call
+            return (number, call.request)
         }
-        store.settle()
-        if endIfDiskFailed(node) { return }
+        let (store, mailbox, writes) = (server.store, server.mailbox, server.runtime.writes)
+        let transactions: Int = store.writtenCount
+        let inputs: [Input] = mailbox.intercept {
+            writes.write(requests[0].request, within: Self.clientTimeout) { response in
+                mailbox.add { $0.responses.append((requests[0].number, response)) }
+                for (number, request) in requests.dropFirst() {
+                    writes.write(request, within: Self.clientTimeout) { response in
+                        mailbox.add { $0.responses.append((number, response)) }
+                    }
+                }
+            }
+            store.settle()
+        }
+        guard noteChanges(of: store, at: node) else { return }
         if calls.count > 2, store.writtenCount == transactions + 2 { log.mark(.groupCommit) }
-        monitor.recordCounters(of: store, at: node)
-        observer(.storeChanged, node)
-        let commits: [Input] = node.outbox.take()
-        monitor.record(localCommits: commits)
+        monitor.record(localCommits: inputs)
+        var mail: Mailbox.Mail = mailbox.takeMail()
+        respond(exchange(&mail.responses, with: []), from: server, at: node, thenPosting: inputs)
+        dispatch(mail, of: server, at: node)
+    }
+
+    /// A process may die between a commit and its response, before the engine has heard of either.
+    private func respond(
+        _ responses: [(call: Int, response: Response)], from server: ServerProcess,
+        at node: SimulatedNode, thenPosting inputs: [Input] = []
+    ) {
+        let process: Int = node.process
+        let answered: [(Call, Response)] = responses.compactMap { number, response in
+            server.calls.removeValue(forKey: number).map { ($0, response) }
+        }
         scheduler.schedule(after: .microseconds(100 + scheduler.draw(below: 3000))) {
-            for (index, call) in calls.enumerated() {
-                if node.process != process {
+            for (call, response) in answered {
+                if node.process == process {
+                    call.responded(response)
+                } else {
                     self.log.mark(.diedUnacknowledged)
                     call.died()
-                } else if let response = responses.withLock({ $0[index] }) {
-                    call.responded(response)
                 }
             }
-            for input in commits where node.process == process { self.post(input, to: node) }
+            for input in inputs where node.process == process { self.post(input, to: node) }
         }
     }
 
-    /// Waits up to five seconds for other servers to acknowledge a log.
+    /// Waits for other servers to acknowledge a write.
     func awaitReplicas(
-        of name: LogName, through: UInt64, level: AckLevel, at node: SimulatedNode,
+        of dot: Dot, in scope: Scope, level: AckLevel, at node: SimulatedNode,
         then waiter: @escaping (Acknowledgements.Reached) -> Void
     ) {
-        lastAckNumber += 1
-        ackWaiters[lastAckNumber] = waiter
-        let want = Acknowledgements.Want(
-            number: lastAckNumber, log: name, through: through, level: level,
-            until: scheduler.now.advanced(by: .seconds(5)))
         schedule(after: .microseconds(scheduler.draw(below: 2000)), on: node) {
-            self.post(.acknowledge(want), to: node)
-        }
-    }
-
-    /// Writes to a bounded counter, and fetches the rights that it lacks from neighbours.
-    func writeBounded(
-        _ request: WriteRequest, at node: SimulatedNode, tries: Int = 16,
-        then responded: @escaping (Response) -> Void
-    ) {
-        write(request, at: node) { [self] response in
-            guard case .failure(.floor(let shortage)) = response else { return responded(response) }
-            let number: UInt64 = scheduler.draw()
-            runtime(of: node).rightsSearches[number] = { holder in
-                guard holder != nil, tries > 1 else { return responded(response) }
-                self.writeBounded(request, at: node, tries: tries - 1, then: responded)
+            guard let server = node.server else { return }
+            let (number, mailbox) = (server.nextCallNumber(), server.mailbox)
+            server.ackWaiters[number] = waiter
+            server.runtime.writes.acknowledge(dot, in: scope, level, within: Self.clientTimeout) {
+                reached in mailbox.add { $0.acknowledgements.append((number, reached)) }
             }
-            post(
-                .seekRights(.init(number: number, shortage.lacking, holders: shortage.holders)),
-                to: node)
-            for times in 1...3 {
-                schedule(after: RightsSearch.patience * times, on: node) {
-                    self.post(.patienceEnded, to: node)
-                }
-            }
-        }
-    }
-
-    private func transferRights(_ wish: RightsWish, on link: LinkID, at node: SimulatedNode) {
-        let process: Int = node.process
-        schedule(after: .microseconds(200 + scheduler.draw(below: 3000)), on: node) {
-            guard let store = node.store else { return }
-            _ = waitForStore { done in store.transfer(wish) { done(true) } }
-            self.settle(store, at: node)
-            if node.process == process { self.post(.transferred(link), to: node) }
+            self.drain(node)
         }
     }
 
     /// A failure of the disk is no error here, because the operator imports the revocation again.
     func importRevocation(_ revocation: Revocation, at node: SimulatedNode) {
-        guard let store = node.store else { return }
-        guard case .success? = waitForStore({ store.revocations.add(revocation, done: $0) }) else {
-            if node.disk.fault == .full || endIfDiskFailed(node) { return }
-            return log.fail("\(node.name) does not take a revocation")
+        whenDiskResponds(at: node) { [self] in
+            guard let store = node.store else { return }
+            guard case .success? = waitForStore({ store.revocations.add(revocation, done: $0) })
+            else {
+                if node.disk.fault == .full || endIfDiskFailed(node) { return }
+                return log.fail("\(node.name) does not take a revocation")
+            }
+            settle(store, at: node)
         }
-        settle(store, at: node)
     }
 }

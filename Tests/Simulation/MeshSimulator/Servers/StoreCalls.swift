@@ -20,7 +20,12 @@ func waitForStore<T: Sendable>(_ submit: (@escaping @Sendable (T) -> Void) -> Vo
 extension SimulatedNode {
     /// Whether an injected fault can have caused an error of this node's store.
     func hasFault(explaining error: any Error) -> Bool {
-        disk.isDead || isCorrupt || (error as? StoreError)?.isIOError == true
+        disk.isDead || isCorrupt || (disk.hasRefusedWrite && StoreError(error).isIOError)
+    }
+
+    /// Whether a fault explains the failure of an operation after which the server carries on.
+    func mayFailOperation(with error: any Error) -> Bool {
+        hasFault(explaining: error) || StoreError(error) == .diskFull || store?.suspension != nil
     }
 
     /// Reads from the store for a caller that can do without the result.

@@ -116,7 +116,7 @@ final class Clients {
         acks.record(ids, in: name, through: end.through, commit: end.commit)
         guard scheduler.draw(below: 4) == 0 else { return }
         let level: AckLevel = scheduler.pick([.site(2), .central])
-        servers.awaitReplicas(of: name, through: dot.sequence, level: level, at: node) { [acks] in
+        servers.awaitReplicas(of: dot, in: name.scope, level: level, at: node) { [acks] in
             acks.check($0, of: name, through: dot.sequence, level: level, at: node)
         }
     }

@@ -33,7 +33,7 @@ struct CounterClients {
             let write = Write(.increment(amount, hasFloor: true), try RecordKey(Self.boundedKey))
             let request: WriteRequest = request(write, named: "sale", under: policy, at: node)
             history.sales.recordRequest(amount, at: node.site)
-            servers.writeBounded(request, at: node) { response in
+            servers.write(request, at: node) { response in
                 switch response {
                 case .success:
                     history.sales.recordResponse(amount, at: node.site, isApplied: true)

@@ -36,7 +36,7 @@ struct Visitors {
                 let message = CommitsMessage(
                     scope: Apps.notes, author: author, after: 0, through: 1, commits: [commit])
                 try store.certificates.add(visitor.certificate)
-                store.ingest([ReceivedCommits(message)]) { _ in }
+                _ = try waitForStore { store.ingest([ReceivedCommits(message)], done: $0) }?.get()
                 history.oracle.acknowledge(id)
             }
             servers.settle(store, at: node)

@@ -4,7 +4,6 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
 internal import MeshRules
-internal import MeshRuntime
 internal import MeshSQLite
 internal import MeshStore
 internal import MeshTrust
@@ -85,12 +84,7 @@ final class ShopChain {
     ///
     /// A real server does its housekeeping every second. Here it is done once, at the end.
     func switchOff(_ node: SimulatedNode) throws {
-        try node.storage?.maintain(isIdle: true)
-        if let store = node.store,
-            let unsaved = node.engine?.takeUnsaved(now: cluster.scheduler.now, isStopping: true)
-        {
-            _ = StoreWork(unsaved)?.perform(on: store)
-        }
+        try node.server?.storage.maintain(isIdle: true)
         cluster.servers.stop(node)
         node.machine.lose()
     }
@@ -100,7 +94,6 @@ final class ShopChain {
         try switchOff(node)
         whileOff()
         cluster.servers.start(node)
-        cluster.servers.post(.recalledDelivery(try store(of: node).storedDelivery()), to: node)
     }
 
     // MARK: Time
@@ -128,10 +121,7 @@ final class ShopChain {
             let offset = wrongClock.flatMap { $0.node === node ? $0.offset : nil } ?? 0
             node.clock.set(to: UInt64(Int64(trueTime) + offset))
         }
-        for node in cluster.fleet.nodes {
-            node.store?.beat(at: node.clock.wall)
-            cluster.servers.post(.tick(wall: node.clock.wall), to: node)
-        }
+        for node in cluster.fleet.nodes { cluster.servers.tick(node) }
     }
 
     func run(for duration: Duration) throws {

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshLink
+internal import MeshRuntime
+
+/// Performs the runtime's effects on the simulated network, and adds them to the trace.
+struct SimulatedHost: NodeHost {
+    let node: SimulatedNode
+    let network: SimulatedNetwork
+    let log: RunLog
+    let observer: (Servers.Event, SimulatedNode) -> Void
+
+    func send(_ messages: [[UInt8]], on link: LinkID) {
+        for bytes in messages {
+            log.trace(bytes.prefix(64))
+            if bytes.first == Self.holdingTag {
+                observer(.sentHolding(Array(bytes.dropFirst())), node)
+            }
+            network.send(encoded: bytes, on: link, from: node)
+        }
+    }
+
+    func close(_ link: LinkID, reason: CloseReason) {
+        if reason == .silence { log.mark(.linkLost) }
+        network.close(link, at: node, reason: "\(reason)")
+    }
+
+    func dial(_ address: Address) {
+        log.trace(address.description.utf8)
+        network.dial(address, from: node)
+    }
+
+    func send(datagram: [UInt8], to address: Address) {
+        log.trace(datagram.prefix(32))
+        network.send(datagram: datagram, from: node, to: address)
+    }
+
+    func sendBeacon(counter: UInt64) { network.sendBeacon(from: node, counter: counter) }
+
+    func save(_ change: DirectoryChange) { observer(.directoryChanged(change), node) }
+
+    func report(_ event: RuntimeEvent) {
+        switch event {
+        case .notice(let notice, _): log.say("\(node.name): \(notice)")
+        case .clockCorrected: log.mark(.clockCorrected)
+        case .handOverDecided(let decision): observer(.handoffDecided(decision), node)
+        }
+    }
+
+    private static let holdingTag: UInt8? = LinkMessage.holding([]).encoded.first
+}
