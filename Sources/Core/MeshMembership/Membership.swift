@@ -371,13 +371,12 @@ package struct Membership: Sendable {
             effects += Gossip.correction(about: member, for: sender, table: table)
             return reviewRemote(node, now: now)
         }
-        let isNew: Bool = presence.version > member.version || member.presence == nil
-        if isNew {
-            guard presence.isAuthentic(in: identity.mesh) else {
-                return counters.add(.presenceForged)
-            }
-            adopt(presence, of: member, from: sender, now: now)
+        // Only the presence that is stored has been verified, not every one with its version.
+        guard presence == member.presence || presence.isAuthentic(in: identity.mesh) else {
+            return counters.add(.presenceForged)
         }
+        let isNew: Bool = presence.version > member.version || member.presence == nil
+        if isNew { adopt(presence, of: member, from: sender, now: now) }
         // A member does not know at which address others reach it.
         if sender != node, let address, member.host == nil {
             table.move(node, to: address.host)

@@ -156,6 +156,21 @@ import Testing
         }
     }
 
+    @Test(arguments: [Presence.Status.left, .stopped])
+    func `reject a forged presence that repeats the known version`(status: Presence.Status) {
+        var site = VirtualSite(seed: 5)
+        site.add(3)
+        site.linkAll()
+        site.run(.seconds(3))
+        let forged = Presence(
+            key: site.hosts[2].key, mesh: TestMesh.bytes(1, 1),
+            version: site.hosts[2].machine.presence.version, status: status, wan: .untried,
+            priority: 0, port: 1)
+        site.hosts[0].machine.hear(.presence(forged, address: nil), from: site.id(1), site.now)
+        #expect(site.state(of: 2, at: 0) == .alive)
+        #expect(site.hosts[0].machine.counters[.presenceForged] == 1)
+    }
+
     @Test func `take a member's words from itself alone, also at the end of all counting`() throws {
         var site = VirtualSite(seed: 5)
         site.add(3)
