@@ -29,9 +29,9 @@ extension BodyLimit {
             Certificate.byteCountMax, PolicyDocument.byteCountMax))
     /// The value of a record.
     static let record = Self(bytes: Record.bodyBytesMax)
-    /// Text may stand escaped, and base64 is longer than its bytes.
+    /// JSON escapes and Base64 make a batch longer than its records.
     static let batch = Self(bytes: 4 * CommitHeader.recordBytesMax)
-    /// A part of what is published. More than a client's share of memory could never be read.
+    /// One request of a publication. A body above a client's share of memory could never be read.
     static let publication = Self(
         bytes: min(ReleaseResource.bodyBytesMax, APILimits.bodyBytes / 2))
 }

@@ -102,7 +102,8 @@ struct Setting: Sendable {
 
     static func flag(of key: String) -> String { key.replacing(".", with: "-") }
 
-    /// In the order in which they are applied. `data` is first, because other paths depend on it.
+    /// In the order in which they are applied. `DataGroup` must be first, because `data` replaces
+    /// all of `mesh` and `api`.
     static let groups: [any SettingGroup.Type] = [
         DataGroup.self, StoreGroup.self, NetworkGroup.self, ContentGroup.self, HTTPGroup.self,
         LogGroup.self,

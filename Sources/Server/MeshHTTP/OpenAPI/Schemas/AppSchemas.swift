@@ -16,7 +16,7 @@ enum AppSchemas {
     static let servers: Schema = {
         let server: Schema = .object(
             [
-                "server": .text("The name of the token."),
+                "server": .text("The server's name."),
                 "state": ["type": "string", "enum": ["alive", "suspect", "away"]],
                 "urls": .texts("The URLs of the server's API."),
                 "here": .flag("Whether this is the responding server."),
