@@ -90,7 +90,7 @@ package struct Engine {
         route(input, now)
         for effect in membership.takeEffects() { perform(effect, now) }
         let effects: [Effect] = out.takeEffects()
-        // Many components send and ingest, so the two observers of that are served here.
+        // Keep-alive tracks every send, and the gateway every ingest, whichever part emitted it.
         for effect in effects {
             if case .send(let id, let message) = effect { keepAlive.sent(message, on: id) }
             if case .ingest = effect { gateway.ingestSubmitted() }
@@ -480,7 +480,7 @@ package struct Engine {
         if selfCheck.host.diskCondition != .working { gateway.storeFailed(now: now) }
         let expected = GatewayRole.Expectations(
             centres: centres.upstream, reports: reportGossip, lag: selfCheck.lag,
-            ledger: receivesConfirmations ? delivery.ledger : nil, now: now)
+            ledger: receivesConfirmations ? delivery.ledger : nil)
         gateway.check(
             expected, links: links, keepAlive: keepAlive, membership: &membership,
             plan: dialler.plan, reports: reports,

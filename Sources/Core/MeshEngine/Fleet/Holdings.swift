@@ -4,14 +4,14 @@ package import MeshCore
 
 /// How much a store holds, and what is wrong with it.
 package struct Holdings: Sendable {
-    /// How many records of each scope are known, the superseded among them.
+    /// The number of records in each scope, including superseded ones.
     package var known: [Scope: UInt64] = [:]
-    /// Places whose records have rotted, and wait to be fetched again.
-    package var damaged = 0
-    /// How often rot was met since the start.
-    package var damageMet = 0
-    /// Whether the last write failed for want of room.
-    package var isDiskFull = false
+    /// The number of corrupt records that have not been fetched again.
+    package var damaged: Int = 0
+    /// How often corruption was found since the start.
+    package var damageMet: Int = 0
+    /// Whether the last write failed for lack of space.
+    package var isDiskFull: Bool = false
 
     /// Holds nothing.
     package init() {}

@@ -94,23 +94,21 @@ struct GatewayRole {
 
     /// What this server expects from the WAN, apart from releases.
     struct Expectations {
-        private(set) var demands: Set<Demand>
-        let centreCount: Int
+        /// The central servers that serve this site.
+        let centres: [Certificate]
+        let reports: ReportGossip
+        let lag: LagWatch
+        /// Nil if no confirmations can reach this server.
+        let ledger: DeliveryLedger?
 
-        /// - Parameters:
-        ///   - centres: the central servers that serve this site.
-        ///   - ledger: nil if no confirmations can reach this server.
-        init(
-            centres: [Certificate], reports: ReportGossip, lag: LagWatch, ledger: DeliveryLedger?,
-            now: Instant
-        ) {
-            centreCount = centres.count
-            demands = Set(lag.missing.keys.map(Demand.download))
+        /// This scans the ledger.
+        func demands(now: Instant) -> Set<Demand> {
+            var demands = Set<Demand>(lag.missing.keys.map(Demand.download))
             if reports.areStale(centres, now: now) { demands.insert(.centreReport) }
             // No other route helps if the centre cannot write, and trials would give it a link from
             // every server of the fleet.
-            guard let ledger, !reports.areUnwritable(centres, now: now) else { return }
-            demands.formUnion(ledger.logs(waiting: transitTime, now: now).map(Demand.upload))
+            guard let ledger, !reports.areUnwritable(centres, now: now) else { return demands }
+            return demands.union(ledger.logs(waiting: transitTime, now: now).map(Demand.upload))
         }
     }
 
@@ -133,9 +131,10 @@ struct GatewayRole {
         // A server whose own store fails receives nothing, whatever the gateway does.
         if isWorking, membership.isRelieved { observation.gateway = membership.gateway }
         observation.hasOtherCentre =
-            isWorking && hasUplink && !membership.isRelieved && expected.centreCount > 1
+            isWorking && hasUplink && !membership.isRelieved && expected.centres.count > 1
         if observation.gateway != nil || observation.hasOtherCentre || monitor.isActive {
-            observation.demands = expected.demands.union(releases.keys.map(Demand.release))
+            observation.demands = expected.demands(now: now).union(
+                releases.keys.map(Demand.release))
             if observation.gateway.map(isResponsive) == false { observation.demands.insert(.route) }
             observation.isIndirect = membership.isWide && links.link(to: membership.gateway) == nil
         }

@@ -92,6 +92,8 @@ struct Replicator {
             if sender.receive(backfill: log, range, on: link, own: own, &out) { pump(link, &out) }
         case .have(let log, let through) where own.allows(.read, log.scope):
             broadcast.receive(have: log, through: through, on: id, now: now, &out)
+        // This server must not request a scope that it may not read.
+        case .have: break
         case .prune: broadcast.receivePrune(on: link, &out)
         case .graft: broadcast.receiveGraft(on: id)
         case .syncPlease: antiEntropy.requestRound(id)

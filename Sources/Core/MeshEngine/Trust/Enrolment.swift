@@ -82,7 +82,8 @@ struct Enrolment {
     mutating func closed(_ id: LinkID) { connections[id] = nil }
 
     func closeExpired(now: Instant, _ out: inout Output) {
-        for (id, since) in connections where now.since(since) > timeout {
+        for (id, since) in connections.sorted(by: { $0.key < $1.key })
+        where now.since(since) > timeout {
             out.emit(.close(id, reason: .notApproved))
         }
     }

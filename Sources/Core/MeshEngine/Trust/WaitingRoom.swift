@@ -3,27 +3,25 @@
 package import MeshCore
 package import MeshTrust
 
-/// A box whose certificate waits for an operator's word.
+/// A server that waits for an operator's approval.
 package struct WaitingBox: Sendable {
-    /// Its certificate: verified, and not approved.
+    /// The certificate is verified, but not approved.
     package let certificate: Certificate
-    /// Where it called from.
+    /// The address from which it last connected.
     package internal(set) var remote: String
-    /// When it called first.
+    /// When it first connected.
     package let since: Instant
-    /// When it called last.
+    /// When it last connected.
     package internal(set) var lastHeard: Instant
 }
 
-/// The boxes that called here and wait for an operator's word: the article `TrustDocuments`.
+/// The servers that have connected here and wait for approval. See `TrustDocuments`.
 ///
-/// Whoever copied a ticket can make as many identities as he likes, so few of one ticket are shown.
+/// A copied ticket yields any number of identities, so only a few of each ticket are listed.
 struct WaitingRoom {
-    /// Most that are shown.
     static let max = 64
-    /// Most of one ticket.
     static let perTicketMax = 4
-    /// One that has not called for so long is not shown any more.
+    /// A server that has not connected for this long is no longer listed.
     static let patience = Duration.seconds(600)
 
     enum Entrance {
@@ -32,7 +30,6 @@ struct WaitingRoom {
 
     private(set) var boxes: [NodeID: WaitingBox] = [:]
 
-    /// A box has called.
     mutating func enter(_ card: Certificate, _ remote: String, now: Instant) -> Entrance {
         if boxes[card.node] != nil {
             boxes[card.node]?.lastHeard = now
@@ -47,10 +44,9 @@ struct WaitingRoom {
         return .isNew
     }
 
-    /// A box waits no longer.
     mutating func leave(_ node: NodeID) { boxes[node] = nil }
 
-    /// Who called within the patience, the first to call first.
+    /// The servers in the order of their first connection.
     func waiting(_ now: Instant) -> [WaitingBox] {
         boxes.values.filter { now.since($0.lastHeard) < Self.patience }
             .sorted { ($0.since, $0.certificate.node) < ($1.since, $1.certificate.node) }

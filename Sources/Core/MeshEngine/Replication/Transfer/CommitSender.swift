@@ -133,8 +133,9 @@ struct CommitSender {
 
     /// Has the store read one chunk of the next stream that has credit and that the peer may read.
     mutating func readNext(for link: Link, _ out: inout Output) {
-        guard let state = states[link.id], !state.outbox.isEmpty else { return }
-        if !state.window.hasCredit {
+        guard !isDrained(link.id), let withdrawn = states[link.id]?.withdrawn else { return }
+        // A copy of the state must not outlive this block, or the outbox would be copied below.
+        if let state = states[link.id], !state.window.hasCredit {
             guard state.window.hasReserve, states[link.id]?.outbox.prefer(state.hasCredit) == true
             else { return }
         }
@@ -142,7 +143,7 @@ struct CommitSender {
             guard let scope = request.scope, !link.certificate.allows(.read, scope) else {
                 return false
             }
-            return !state.withdrawn.keys.contains { $0.scope == scope }
+            return !withdrawn.keys.contains { $0.scope == scope }
         }
         if let next, next.refused > 0 { out.count(.streamNotGranted, UInt64(next.refused)) }
         guard let stream = next?.stream else { return }
