@@ -136,7 +136,8 @@ targets += [
     storage.library("MeshSQLite", list(store, ["MeshIdentity"], grdb, sqlite)),
     storage.library("MeshPostgres", list(store, ["CLibPQ"])),
     storage.library("MeshIndex", list(store, ["CICU", "MeshQuery"], grdb, sqlite)),
-    storage.library("MeshContentStore", list(crypto, ["MeshContent", "MeshStore"])),
+    storage.library(
+        "MeshContentStore", list(crypto, ["MeshContent", "MeshIdentity", "MeshStore"])),
     storage.library("MeshSchema4", list(store, ["MeshContent", "MeshSQLite"], grdb)),
 ]
 
@@ -207,7 +208,8 @@ targets += [
 
 let simulation = Layer(folder: "Tests/Simulation")
 let support = Layer(folder: "Tests/Support")
-let node: Needs = list(store, protocols, ["MeshEngine", "MeshContent", "MeshSQLite", "MeshRuntime"])
+let node: Needs = list(
+    store, protocols, ["MeshEngine", "MeshContent", "MeshSQLite", "MeshRuntime"])
 targets += [
     simulation.library("MeshOracle"),
     simulation.library("MeshSimulator", list(node, ["MeshOracle"], sqlite)),

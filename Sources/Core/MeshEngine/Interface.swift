@@ -222,7 +222,7 @@ package enum Effect: Sendable {
     /// The host saves the seeds, and the receipt for the fleet changes that were applied.
     case fleetApplied(FleetReceipt, SeedSelection)
 
-    /// A write that waits for counter rights may be retried. The holder is nil if none is left to ask.
+    /// A write that waits for counter rights may be retried, unless no holder is left to ask.
     case rightsSought(UInt64, from: CounterRights.Holder?)
     /// A write has its acknowledgements, or its timeout has passed.
     case acknowledged(UInt64, Acknowledgements.Reached)

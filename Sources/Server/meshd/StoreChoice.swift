@@ -52,7 +52,7 @@ enum StoreChoice {
             case .postgres(let settings):
                 try DirectoryCheck.check(
                     mesh, backend: PostgresBackend(settings), readsKeys: readsKeys)
-                try PostgresBackend.check(settings, in: mesh.directory)
+                try PostgresBackend.check(settings, in: mesh.directory, readsKeys: readsKeys)
         #endif
         }
     }

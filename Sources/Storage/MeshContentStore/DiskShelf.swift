@@ -69,7 +69,7 @@ package final class DiskShelf: ContentShelf {
     /// - Parameter report: receives the failures that no method returns.
     package init(
         root: String, reserve: UInt64 = 256 << 20,
-        report: @escaping (String, any Error) -> Void = { _, _ in }
+        report: @escaping (String, any Error) -> Void
     ) throws(StoreError) {
         (self.root, self.reserve, folders) = (root, reserve, ShelfFolders(report: report))
         try Self.makeFolder(root)

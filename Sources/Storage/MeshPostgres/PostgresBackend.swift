@@ -22,8 +22,13 @@ package struct PostgresBackend: StorageBackend {
     }
 
     /// Connects and verifies, without writing, that the directory's node can use the store.
-    package static func check(_ settings: PostgresSettings, in directory: DataDirectory) throws {
-        let node: NodeID? = directory.isJoined ? try directory.identity().certificate.node : nil
+    ///
+    /// - Parameter readsKeys: false if only the service manager can supply the node's keys.
+    package static func check(
+        _ settings: PostgresSettings, in directory: DataDirectory, readsKeys: Bool
+    ) throws {
+        let node: NodeID? =
+            readsKeys && directory.isJoined ? try directory.identity().certificate.node : nil
         try PostgresFailure.translating {
             try Transaction.run(.read, on: ConnectionPool(settings, size: 1)) { transaction in
                 guard try Schema.version(in: transaction) > 0, let node else { return }

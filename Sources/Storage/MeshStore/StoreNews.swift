@@ -48,6 +48,11 @@ extension Store {
         do { try await work() } catch { observers.operationFailed(operation, error) }
     }
 
+    /// Reports the failure of an operation on a file beside the store.
+    package func report(operation: String, error: any Error) {
+        observers.operationFailed(operation, error)
+    }
+
     /// Reports the failure of a job whose result nobody waits for.
     package func report<Value>(_ result: Result<Value, StoreError>, of operation: String) {
         attempt(operation) { try result.get() }

@@ -260,7 +260,9 @@ private let all: [String: NamespacePolicy] = ["orders": .orders, "prices": .pric
                 #expect(try await other.reconcile(with: thief) != nil)
             }
             // A thief that has heard of its own end takes no more writes.
-            if thieves.contains(where: { $0.isRevoked($0.identity.certificate) }) { break }
+            if thieves.contains(where: { $0.revocations.isRevoked($0.identity.certificate) }) {
+                break
+            }
         }
         for (left, right) in [(0, 1), (1, 2), (0, 2), (0, 1), (1, 2)] {
             #expect(try await stores[left].reconcile(with: stores[right]) != nil)

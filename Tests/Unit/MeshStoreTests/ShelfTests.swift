@@ -201,3 +201,9 @@ import Testing
         try FileManager.default.removeItem(atPath: victim)
     }
 }
+
+extension DiskShelf {
+    fileprivate convenience init(root: String, reserve: UInt64) throws {
+        try self.init(root: root, reserve: reserve) { Issue.record("cannot \($0): \($1)") }
+    }
+}

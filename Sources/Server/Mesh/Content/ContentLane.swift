@@ -74,7 +74,8 @@ final class ContentLane: Sendable {
         worker = Mutex(
             try ContentWorker(
                 server: RolloutMember(store.fleet.certificate), settings: settings,
-                records: records, logger: logger, clock: around.now))
+                records: records, logger: logger, clock: around.now,
+                report: store.report(operation:error:)))
     }
 
     /// The release that each channel serves now.

@@ -46,9 +46,11 @@ struct ContentWorker {
 
     init(
         server: RolloutMember, settings: ContentSettings, records: ContentRecordReader,
-        logger: Logger, clock: @escaping @Sendable () -> Instant
+        logger: Logger, clock: @escaping @Sendable () -> Instant,
+        report: @escaping (_ operation: String, any Error) -> Void
     ) throws {
-        let shelf = try DiskShelf(root: settings.directory, reserve: settings.reserve)
+        let shelf = try DiskShelf(
+            root: settings.directory, reserve: settings.reserve, report: report)
         self.shelf = shelf
         self.settings = settings
         self.records = records

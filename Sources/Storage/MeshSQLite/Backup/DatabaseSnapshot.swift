@@ -30,8 +30,9 @@ struct DatabaseSnapshot: BackupSource {
             throw error
         }
         // Tells a restored server that it still lacks records after a rebuild.
-        let journal = files.disk.contents(of: files.journal).map {
-            SnapshotFile(name: name + DatabaseFiles.journalSuffix, bytes: Array($0))
+        let journal: SnapshotFile? = try files.disk.open(files.journal).map {
+            SnapshotFile(
+                name: name + DatabaseFiles.journalSuffix, bytes: try $0.read($0.size, at: 0))
         }
         return [database, SnapshotFile(name: name + "-notes", bytes: notes), journal]
             .compactMap(\.self)

@@ -120,6 +120,9 @@ struct LocalDisk: DatabaseDisk {
         let descriptor = Glibc.open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw StoreError.system("open", folder) }
         defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw StoreError.system("sync", folder) }
+        // EINVAL comes from a file system that does not sync folders.
+        guard fsync(descriptor) == 0 || errno == EINVAL else {
+            throw StoreError.system("sync", folder)
+        }
     }
 }

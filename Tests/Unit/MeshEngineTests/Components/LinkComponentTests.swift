@@ -41,7 +41,8 @@ import Testing
         let link = f.link()
         var keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
         func check() -> UInt64? {
-            keepAlive.check(link, membership: &f.membership, entropy: &f.entropy, now: f.now, &f.out)
+            keepAlive.check(
+                link, membership: &f.membership, entropy: &f.entropy, now: f.now, &f.out)
         }
         keepAlive.add(link, now: f.now)
         f.advance(.seconds(1))
@@ -62,7 +63,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func `dial the centre unless the gateway does`(isRelieved: Bool) throws {
-        let (centre, address) = (f.link(site: "hq"), try #require(Address("centre:7374")))
+        let (centre, address) = (f.link(site: "hq"), "centre:7374" as Address)
         f.admit(centre)
         _ = f.links.remove(centre.id)
         var dialler = dialler()
@@ -77,10 +78,12 @@ import Testing
     @Test func `announce an uplink until the store fails`() {
         _ = f.link(site: "hq")
         var gateway = GatewayRole()
-        gateway.announce(links: f.links, membership: &f.membership, plan: dialler().plan, now: f.now)
+        gateway.announce(
+            links: f.links, membership: &f.membership, plan: dialler().plan, now: f.now)
         #expect(f.membership.presence.wan == .linked)
         gateway.storeFailed(now: f.now)
-        gateway.announce(links: f.links, membership: &f.membership, plan: dialler().plan, now: f.now)
+        gateway.announce(
+            links: f.links, membership: &f.membership, plan: dialler().plan, now: f.now)
         #expect(f.membership.presence.wan == .broken)
     }
 
@@ -99,8 +102,9 @@ import Testing
     func `refer a site to other central servers while draining`(isDraining: Bool) {
         let centre = f.mesh.identity("a", site: "hq", central: true).certificate
         var enrolment = Enrolment(own: centre, limits: EngineLimits(), tuning: f.tuning)
-        let isReferred = Partitions(own: centre).referIfMisplaced(
-            LinkID(1), peer: f.own, isDraining: isDraining, enrolment: &enrolment, now: f.now, &f.out)
+        let isReferred = MeshEngine.Partitions(own: centre).referIfMisplaced(
+            LinkID(1), peer: f.own, isDraining: isDraining, enrolment: &enrolment, now: f.now,
+            &f.out)
         #expect(isReferred == isDraining)
         #expect(f.effects().closed == (isDraining ? [LinkID(1)] : []))
     }
