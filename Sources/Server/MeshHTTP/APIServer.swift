@@ -105,7 +105,9 @@ public struct APIServer: Sendable {
         self.node = node
         var configuration = configuration
         // Whoever has found the server by DNS-SD may call it by the name that he was given.
-        if configuration.isAnnounced { configuration.hosts.append(ServiceOffer.host(of: node.certificate)) }
+        if configuration.isAnnounced {
+            configuration.hosts.append(ServiceOffer.host(of: node.certificate))
+        }
         self.configuration = configuration
         self.logger = logger
         timeouts = ClientTimeoutLog(logger: logger)

@@ -26,7 +26,8 @@ public struct ChangeService: Sendable {
             namespaces: namespaces, site: site, prefix: prefix, access: .local)
         return try await store.readers.perform {
             let start = try reader(filter, since: cursor)
-            return MeshChanges(readers: store.readers, reader: start, wakes: follows ? try subscribe() : nil)
+            return MeshChanges(
+                readers: store.readers, reader: start, wakes: follows ? try subscribe() : nil)
         }
     }
 

@@ -92,8 +92,10 @@ package struct ErasureService: Sendable {
         guard let erasure = all.first(where: { $0.id == id }) else {
             throw Problem(.notFound, "no erasure has this ID (run: meshctl erasures)")
         }
-        return try await ErasureHolders(surveyor, partitions: partitions).progress(of: all.filter { $0.scope == erasure.scope })
-            .view(of: erasure, listsServers: true)
+        return try await ErasureHolders(surveyor, partitions: partitions).progress(
+            of: all.filter { $0.scope == erasure.scope }
+        )
+        .view(of: erasure, listsServers: true)
     }
 
     private func all() throws -> [Erasure] {

@@ -34,7 +34,11 @@ public struct FleetService: Sendable {
     package var monitor: HealthMonitor { surveyor.monitor }
 
     private func survey() async throws -> HealthSurvey {
-        if let sharedSurvey { try await sharedSurvey.value } else { try await HealthSurvey(surveyor) }
+        if let sharedSurvey {
+            try await sharedSurvey.value
+        } else {
+            try await HealthSurvey(surveyor)
+        }
     }
 
     /// The node's replication state and health issues. The node must be running.
@@ -134,7 +138,9 @@ public struct FleetService: Sendable {
 
     /// Diagnoses a server, a scope, a namespace or a dialled address.
     package func why(_ subject: String) async throws -> WhyView {
-        try await WhyService(store: store, engine: surveyor.fleet.engine, survey: try await HealthSurvey(surveyor)).why(subject)
+        try await WhyService(
+            store: store, engine: surveyor.fleet.engine, survey: try await HealthSurvey(surveyor)
+        ).why(subject)
     }
 
     /// Looks up a server by `NAME`, `SITE/NAME` or at least 8 digits of its identity.

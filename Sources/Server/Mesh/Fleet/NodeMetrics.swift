@@ -84,7 +84,8 @@ private struct NodeMetrics {
             Metric(
                 "build_info", .gauge, help: "The version of meshd.",
                 samples: [.init(1, ("version", meshVersion))]),
-            .gauge("uptime_seconds", "Seconds since the start.", value: surveyor.clock.uptime.seconds),
+            .gauge(
+                "uptime_seconds", "Seconds since the start.", value: surveyor.clock.uptime.seconds),
             .gauge("ready", "1 if /readyz returns 200.", value: isReady ? 1 : 0),
             Metric(
                 "events_total", .counter, help: "Dropped, refused and late messages and requests.",

@@ -14,7 +14,10 @@ final class SharedSurvey: Sendable {
         get async throws {
             let running = task.withLock { [surveyor] task in
                 let running =
-                    task ?? Task(executorPreference: surveyor.fleet.store.readers) { try await HealthSurvey(surveyor) }
+                    task
+                    ?? Task(executorPreference: surveyor.fleet.store.readers) {
+                        try await HealthSurvey(surveyor)
+                    }
                 task = running
                 return running
             }

@@ -94,7 +94,9 @@ struct NodeRunner: Sendable {
             parts.connections, store: store, engine: parts.engine, content: parts.content,
             partitions: parts.partitions, discovery: discovery, configuration: configuration,
             counters: parts.counters, logger: logger)
-        let (file, identity) = (AddressFile(configuration.directory, logger: logger), parts.identity)
+        let (file, identity) = (
+            AddressFile(configuration.directory, logger: logger), parts.identity
+        )
         let port = LinkPort(
             group: parts.group, identity: store.identity.ofLinks,
             callbacks: links.callbacks { identity.receive(root: $0) }, packs: configuration.packs,

@@ -39,7 +39,8 @@ struct Ticker: Sendable {
         if idleTicks == 0 { engine.publishMembership() }
         let uptime: Duration = clock.uptime
         changes.beat(at: Int(uptime.components.seconds))
-        loop.scheduleTask(in: uptime < Self.startup.period ? Self.startup.interval : Self.interval) {
+        loop.scheduleTask(in: uptime < Self.startup.period ? Self.startup.interval : Self.interval)
+        {
             tick(on: loop, idleTicks: idleTicks + 1, end: end)
         }
     }

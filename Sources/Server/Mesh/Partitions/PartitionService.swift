@@ -38,7 +38,9 @@ package struct PartitionService: Sendable {
     package var map: PartitionMap { state.view.withLock { $0.map } }
 
     /// Whether this is a central server that needs other partitions to see every site.
-    package var isDivided: Bool { store.fleet.certificate.ticket.isCentral && map.isDivided(from: home) }
+    package var isDivided: Bool {
+        store.fleet.certificate.ticket.isCentral && map.isDivided(from: home)
+    }
 
     /// Takes the engine's view.
     ///

@@ -32,7 +32,8 @@ struct QueryErrors {
     /// Suggests a command that adds the missing fields and keeps the existing ones.
     private func advice(on missing: Query.Missing) -> String {
         let name = missing.namespace
-        let known = store.attempt("read an index definition") { try index.definition(of: name) } ?? nil
+        let known =
+            store.attempt("read an index definition") { try index.definition(of: name) } ?? nil
         let samples = store.attempt("sample records") { try self.samples(of: name) } ?? []
         let advised = IndexAdvice.definition(adding: missing, to: known, samples: samples)
         let lacking = missing.fields.map(\.description)

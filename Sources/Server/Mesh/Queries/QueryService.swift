@@ -57,7 +57,8 @@ public struct QueryService: Sendable {
         do {
             try queryEngine.index.prepare(for: query)
             return LiveQuery(
-                first: try queryEngine.liveResult(of: query), wakes: wakes, store: store, queryEngine: queryEngine,
+                first: try queryEngine.liveResult(of: query), wakes: wakes, store: store,
+                queryEngine: queryEngine,
                 query: query, access: access)
         } catch { throw explain(error) }
     }

@@ -113,7 +113,8 @@ package struct SQLStatements: Sendable {
     private func run<Sink: RowSink & Sendable>(
         _ job: Job, into empty: Sink
     ) async throws -> (Sink, [FieldWarning]) {
-        let namespaces = try Indexes(store: store, queryEngine: queryEngine).all(as: job.reader).map(\.namespace)
+        let namespaces = try Indexes(store: store, queryEngine: queryEngine).all(as: job.reader)
+            .map(\.namespace)
             .filter { try !ScopeResolver(store: store).isWithdrawn($0) }
         let index = queryEngine.index
         do {

@@ -54,7 +54,8 @@ package struct FleetRegistry: Sendable {
         let expected = FleetReceipt(state, site: ticket.site)
         let receipt = try store.fleet.receipt(of: server.certificate)
         let isOld = isTooOld(server)
-        let isVisible = store.fleet.certificate.allows(.read, FleetChanges.receiptScope(of: ticket.site))
+        let isVisible = store.fleet.certificate.allows(
+            .read, FleetChanges.receiptScope(of: ticket.site))
         func status(_ version: KeyPath<FleetReceipt, Digest>) -> FleetChangesView.Status {
             if expected[keyPath: version] == .zero { return .applied }
             if isOld { return .unsupported }

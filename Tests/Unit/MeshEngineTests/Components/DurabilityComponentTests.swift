@@ -39,11 +39,13 @@ import Testing
         var witness = ReplicaWitness(identity: f.membership.identity)
         try witness.receive(
             request: WantMessage(message.log, through: 1, .receiver).encoded, on: link,
-            isRevoked: false, isDraining: isDraining, links: f.links, membership: f.membership, &f.out)
+            isRevoked: false, isDraining: isDraining, links: f.links, membership: f.membership,
+            &f.out)
         #expect(f.messages(to: link).isEmpty)
         var outcome = IngestOutcome()
         (outcome.frontier, outcome.hasAdvanced, outcome.commit) = (1, true, .zero)
-        witness.stored(message, outcome: outcome, isFromAuthor: true, isDraining: isDraining, &f.out)
+        witness.stored(
+            message, outcome: outcome, isFromAuthor: true, isDraining: isDraining, &f.out)
         #expect(f.messages(to: link).count == (isDraining ? 0 : 1))
     }
 
@@ -54,7 +56,8 @@ import Testing
         var delivery = DeliveryTracker()
         delivery.extend(log, to: 3, own: f.own, now: f.now)
         let confirmed = delivery.receive(
-            [log: 3], on: sender, seen: HeardLogs(limit: 1), links: f.links, isLargeSite: false, &f.out)
+            [log: 3], on: sender, seen: HeardLogs(limit: 1), links: f.links, isLargeSite: false,
+            &f.out)
         #expect(confirmed == (site == "hq" ? [log] : []))
         #expect(f.messages(to: neighbour) == (site == "hq" ? [.delivered([log: 3])] : []))
     }
@@ -70,7 +73,9 @@ import Testing
         f.links.setDeparting(link.id, peerDeparts)
         departure.provenInSync(with: try #require(f.links[link.id]), own: f.own, &f.out)
         departure.tick(links: f.links, now: f.now, &f.out)
-        let results = f.effects().compactMap { if case .handedOver(let end) = $0 { end } else { nil } }
+        let results = f.effects().compactMap {
+            if case .handedOver(let end) = $0 { end } else { nil }
+        }
         #expect(results == [peerDeparts ? .refused : .to(link.node)])
     }
 }

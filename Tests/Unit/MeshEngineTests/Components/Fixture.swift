@@ -30,7 +30,8 @@ final class Fixture {
         links = LinkTable(own: own, limits: EngineLimits())
         let identity = Membership.Identity(
             key: Bench.key, mesh: Bench.mesh, site: "s1", isCentral: false)
-        membership = Membership(identity, incarnation: Incarnation(1), port: 7374, seed: 1, now: now)
+        membership = Membership(
+            identity, incarnation: Incarnation(1), port: 7374, seed: 1, now: now)
     }
 
     func origin(dialled: Bool = false) -> LinkOrigin {

@@ -54,7 +54,9 @@ import Testing
                 membership: f.membership, now: f.now, &f.out)
             return f.effects().sent.map(\.id)
         }
-        #expect(throws: PeerFault.forgery(.reports)) { try receive(signedFor: TestMesh.bytes(1, 2)) }
+        #expect(throws: PeerFault.forgery(.reports)) {
+            try receive(signedFor: TestMesh.bytes(1, 2))
+        }
         #expect(try receive(signedFor: Bench.mesh) == [other.id])
         #expect(try receive(signedFor: Bench.mesh) == [])
     }

@@ -32,7 +32,9 @@ import Testing
         let first = f.mesh.identity("a").certificate
         let second = f.mesh.identity("a", serial: first.ticket.serial).certificate
         var roster = Roster(own: f.own, limits: EngineLimits())
-        let rejected = [first, second].map { roster.rejectIfTicketUsed(LinkID(1), peer: $0, &f.out) }
+        let rejected = [first, second].map {
+            roster.rejectIfTicketUsed(LinkID(1), peer: $0, &f.out)
+        }
         #expect(rejected == [false, true])
         #expect(roster.doubles.map(\.second) == [second])
     }
@@ -40,7 +42,8 @@ import Testing
     @Test func `list an unapproved server, and close its connection after the timeout`() {
         let peer = f.mesh.identity("a", needsApproval: true).certificate
         var enrolment = Enrolment(own: f.own, limits: EngineLimits(), tuning: f.tuning)
-        _ = enrolment.takeIfUnapproved(LinkID(1), peer: peer, origin: f.origin(), now: f.now, &f.out)
+        _ = enrolment.takeIfUnapproved(
+            LinkID(1), peer: peer, origin: f.origin(), now: f.now, &f.out)
         enrolment.closeExpired(now: f.now, &f.out)
         #expect(f.effects().closed.isEmpty)
         #expect(enrolment.waitingRoom.waiting(f.now).map(\.certificate) == [peer])
@@ -64,6 +67,7 @@ import Testing
         escrow.found(key, for: link, now: f.now, &f.out)
         escrow.unlock(link.node, host: "h", now: f.now)
         for _ in 0..<2 { escrow.found(key, for: link, now: f.now, &f.out) }
-        #expect(f.messages(to: link) == [.noKey(.operatorsWord), .key(key), .noKey(.operatorsWord)])
+        #expect(
+            f.messages(to: link) == [.noKey(.operatorsWord), .key(key), .noKey(.operatorsWord)])
     }
 }
