@@ -28,7 +28,7 @@ struct EngineHandle: Sendable {
 
     func publishMembership() { _ = send(.publishMembership) }
 
-    /// The engine's state after every input that was posted before. It is empty once the node stops.
+    /// The engine's state after every input posted so far. It is empty once the node stops.
     func snapshot() async -> NodeSnapshot { await query(Item.snapshot, or: NodeSnapshot()) }
 
     func neighbours() async -> Neighbours { await query(Item.neighbours, or: Neighbours()) }
