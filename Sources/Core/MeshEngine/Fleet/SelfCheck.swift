@@ -73,8 +73,7 @@ struct SelfCheck {
 
     /// - Parameter unsent: this site's records that the centre has not confirmed, if that is known.
     mutating func content(
-        unsent: [Scope: PendingRecords]?, centre: @autoclosure () -> CentreReach, clock: HostClock,
-        plan: DialPlan,
+        unsent: [Scope: PendingRecords]?, centre: CentreReach, clock: HostClock, plan: DialPlan,
         links: LinkTable, membership: Membership, now: Instant
     ) -> ServerReport.Content {
         let (own, targets) = (links.own, plan.known)
@@ -95,7 +94,7 @@ struct SelfCheck {
         // A server that leaves the WAN to its gateway does not learn that a seed answers again.
         if targets.contains(where: { $0.rung == .seed && $0.failures >= Engine.seedFailuresMax }),
             membership.gateway == own.node,
-            centre().needsSeed(isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)
+            centre.needsSeed(isCentral: own.ticket.isCentral, isLinked: !links.isEmpty)
         {
             troubles.append(.seedSilent)
         }
