@@ -77,6 +77,7 @@ struct DiskFaults {
             log.mark(file == .wal ? .rotInLog : .rotInNotes)
             // Corrupt notes excuse neither a lost record nor a failed start.
             if file == .wal { recordCorruption(of: node, at: offset) }
+            if file == .notes { node.hasCorruptNotes = true }
         }
         if wasUp { servers.start(node) }
     }
