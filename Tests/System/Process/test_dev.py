@@ -67,7 +67,7 @@ class DevMesh(unittest.TestCase):
 
     def test_reports_a_directory_that_it_cannot_list(self):
         (self.sandbox.path / "loop").symlink_to("loop")
-        result = self.sandbox.run("meshd", "--dev", "--data=loop", "--http-listen=127.0.0.1:0", check=False)
+        result = self.sandbox.run("meshd", "--dev", "--data=loop", check=False)
         self.assertEqual(result.returncode, 1)
         self.assertIn("cannot list", result.stderr)
 
