@@ -57,7 +57,8 @@ struct EngineScript {
             case .close(let id, _):
                 links.removeAll { $0 == id }
                 give(.linkDown(id, reason: .transport("closed")))
-            case .compare, .ingest, .read, .keep, .show, .heed:
+            case .ingest, .store(.compare), .store(.readStream), .store(.saveCertificate),
+                .store(.findCertificates), .store(.verifyRevocation):
                 asked.append(effect)
             case .handedOver:
                 precondition(isLeaving, "nobody asked whether this node may leave")
@@ -233,18 +234,18 @@ struct EngineScript {
         guard !asked.isEmpty else { return }
         // In order for each link, as the lane of the store does it.
         switch asked.removeFirst() {
-        case .compare(let id, let session, let turn): compare(id, session, turn)
+        case .store(.compare(let id, let session, let turn)): compare(id, session, turn)
         case .ingest(let id, let ticket): give(.ingested(id, ticket, outcome(of: ticket.message)))
-        case .read(let id, let request):
+        case .store(.readStream(let id, let request)):
             give(.chunk(id, [commits()], rest: byte() & 1 == 1 ? request : nil))
-        case .keep(let id, let bytes):
+        case .store(.saveCertificate(let id, let bytes)):
             give(.certificate(id, try? Certificate(decoding: bytes, root: Self.root)))
-        case .show(let id, let node):
+        case .store(.findCertificates(let id, let node)):
             give(
                 .shown(
                     id,
                     Self.people.map(\.certificate).filter { $0.node == node }.map(\.encoded)))
-        case .heed(let id, _): give(.heeded(id, isGood: byte() & 1 == 1))
+        case .store(.verifyRevocation(let id, _)): give(.heeded(id, isGood: byte() & 1 == 1))
         default: break
         }
     }
