@@ -4,6 +4,7 @@ import ArgumentParser
 import Foundation
 import Glibc
 import MeshClient
+internal import MeshIdentity
 import MeshProcess
 import MeshSetup
 
@@ -123,7 +124,7 @@ struct Failure: Error {
             guard let file = error.filePath ?? error.url?.path else { return nil }
             let isMissing = [.fileNoSuchFile, .fileReadNoSuchFile].contains(error.code)
             self.init(
-                "\(file) \(isMissing ? "is missing" : "cannot be used: \(error.localizedDescription)")"
+                "\(file) \(isMissing ? "is missing" : "cannot be used: \(causeOfFileError(error))")"
             )
         default: return nil
         }

@@ -343,7 +343,7 @@ package struct DataDirectory: Sendable {
         }
         let files: [String]
         do { files = try FileManager.default.contentsOfDirectory(atPath: path) } catch {
-            throw DirectoryError.unusable("\(path) cannot be listed: \(error.localizedDescription)")
+            throw DirectoryError.unusable("\(path) cannot be listed: \(causeOfFileError(error))")
         }
         for name in files {
             let descriptor = open(file(name), O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Foundation
+internal import MeshIdentity
 
 /// Creates a data directory, or closes an existing one to other users.
 ///
@@ -10,7 +11,7 @@ package func makePrivate(_ path: String) throws {
     do {
         try FileManager.default.createDirectory(
             atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
-    } catch { throw SetupError("cannot create \(path): \(error.localizedDescription)") }
+    } catch { throw SetupError("cannot create \(path): \(causeOfFileError(error))") }
     var status = stat()
     guard access(path, R_OK | W_OK | X_OK) == 0, stat(path, &status) == 0 else {
         throw SetupError("cannot write to \(path)", errno: errno)

@@ -69,7 +69,7 @@ class DevMesh(unittest.TestCase):
         (self.sandbox.path / "loop").symlink_to("loop")
         result = self.sandbox.run("meshd", "--dev", "--data=loop", check=False)
         self.assertEqual(result.returncode, 1)
-        self.assertIn("cannot list", result.stderr)
+        self.assertRegex(result.stderr, "cannot list .*loop: Too many levels of symbolic links")
 
     def test_never_takes_commands_meant_for_another_server(self):
         real = Mesh(self.sandbox).join("real")

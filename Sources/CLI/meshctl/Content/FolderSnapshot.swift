@@ -2,6 +2,7 @@
 
 import Foundation
 import Glibc
+internal import MeshIdentity
 
 /// The files of a directory with their sizes and times, to detect changes while it is published.
 struct FolderSnapshot {
@@ -50,7 +51,7 @@ struct FolderSnapshot {
                 names = try FileManager.default.contentsOfDirectory(
                     atPath: folder.isEmpty ? root : "\(root)/\(folder)")
             } catch {
-                throw Failure("cannot read \(root)/\(folder): \(error.localizedDescription)")
+                throw Failure("cannot read \(root)/\(folder): \(causeOfFileError(error))")
             }
             for name in names {
                 let path = folder.isEmpty ? name : "\(folder)/\(name)"

@@ -2,6 +2,7 @@
 
 import Foundation
 import Glibc
+internal import MeshIdentity
 
 extension Failure {
     /// The failure of the last system call.
@@ -97,7 +98,7 @@ extension FileManager {
     func names(in path: String) throws -> [String] {
         if access(path, F_OK) != 0, errno == ENOENT { return [] }
         do { return try contentsOfDirectory(atPath: path) } catch {
-            throw Failure("cannot list \(path): \(error.localizedDescription)")
+            throw Failure("cannot list \(path): \(causeOfFileError(error))")
         }
     }
 

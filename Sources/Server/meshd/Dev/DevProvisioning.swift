@@ -3,6 +3,7 @@
 import Foundation
 import MeshCore
 import MeshCrypto
+internal import MeshIdentity
 import MeshReplication
 import MeshRules
 import MeshSQLite
@@ -54,7 +55,7 @@ struct DevProvisioning {
         } catch CocoaError.fileReadNoSuchFile {
             return true
         } catch {
-            throw SetupError("cannot list \(directory.path): \(error.localizedDescription)")
+            throw SetupError("cannot list \(directory.path): \(causeOfFileError(error))")
         }
     }
 
