@@ -30,6 +30,8 @@ public final class MeshNode: Sendable {
     package let partitions: PartitionService
     package let activity: ActivityService
     package let knownSites: KnownSites
+    package let disk: DiskAccess
+    package let control: NodeControl
     private let parts: NodeParts
 
     /// Opens the data directory of a joined node, with its records in `backend`.
@@ -56,6 +58,11 @@ public final class MeshNode: Sendable {
         siteDirectory = SiteDirectory(store: store, engine: engine)
         erasures = ErasureService(store: store, surveyor: parts.surveyor, partitions: partitions)
         knownSites = KnownSites(store: store, partitions: partitions)
+        disk = DiskAccess(store: store, monitor: parts.disk)
+        let departure = Departure(
+            storage: parts.storage, directory: configuration.directory, engine: engine,
+            partitions: partitions, state: parts.departureState, lifecycle: parts.lifecycle)
+        control = NodeControl(engine: engine, readiness: parts.readiness, departure: departure)
     }
 
     /// Runs the node until the task is cancelled or the disk fails.
@@ -83,51 +90,14 @@ public final class MeshNode: Sendable {
 
     package var configuration: MeshConfiguration { parts.configuration }
     package var meshName: String { parts.store.identity.root.name }
-    package var isDiscovering: Bool { configuration.discovery }
 
     /// This node's certificate, with its current groups.
     package var certificate: Certificate { parts.store.fleet.certificate }
-
-    /// The threads on which service calls may wait for the database.
-    package var readers: any TaskExecutor { parts.store.readers }
-
-    /// How long the disk has not responded; zero if it does.
-    package var diskStallDuration: Duration { parts.disk.watch.stallDuration }
-
-    /// The error for any change while the disk is stalled or read-only.
-    package var diskRefusal: MeshError? { parts.store.suspension.map { MeshError($0) } }
-
-    /// The requests that may be waiting for the disk.
-    package var diskWaiters: DiskWaiters { parts.disk.waiters }
-
-    /// Runs service calls from memory alone, as an event loop must.
-    ///
-    /// - Parameter calls: must have no side effects, because they may be repeated.
-    /// - Returns: nil if the calls need the database. Repeat them on `readers`.
-    package func withoutBlocking<Value>(_ calls: () throws -> Value) throws -> Value? {
-        try CacheOnly.attempt(calls)
-    }
-
-    /// Why applications had better use another server; nil if this one is ready.
-    package func obstacle() async -> String? { await parts.readiness.obstacle() }
-
-    package func neighbours() async -> Neighbours { await parts.engine.neighbours() }
-
-    /// Starts an anti-entropy round with every peer.
-    package func syncNow() { parts.engine.post(.syncNow) }
 
     package func count(_ event: NodeEvent) { parts.counters.count(event) }
 
     /// Creates a DNS-SD responder for this server's API.
     package func makeServiceOffer() -> ServiceOffer {
         ServiceOffer(own: certificate, interfaces: configuration.interfaces, clock: parts.clock)
-    }
-
-    /// Takes this node out of the mesh for good, after which `run` returns. See `Departure`.
-    package func leave(isForced: Bool) async throws(MeshError) -> String? {
-        try await Departure(
-            storage: parts.storage, directory: configuration.directory, engine: parts.engine,
-            partitions: partitions, state: parts.departureState, lifecycle: parts.lifecycle
-        ).leave(isForced: isForced)
     }
 }

@@ -13,7 +13,9 @@ struct APIHandler: RequestHandler {
         case operators, apps, content, monitors
     }
 
-    let node: MeshNode
+    let disk: DiskAccess
+    let content: ContentService
+    let activity: ActivityService
     let gate: Gatekeeper
     let audience: Audience
     let configuration: APIConfiguration
@@ -22,7 +24,7 @@ struct APIHandler: RequestHandler {
     let resources: Resources
 
     func admit(_ request: Request, mayBlock: Bool) -> Admission? {
-        mayBlock ? admit(request) : try? node.withoutBlocking { admit(request) }
+        mayBlock ? admit(request) : try? disk.withoutBlocking { admit(request) }
     }
 
     private func admit(_ request: Request) -> Admission {
@@ -115,14 +117,15 @@ struct APIHandler: RequestHandler {
             Acceptance(
                 limit: match.route.body.limit, memory: Claim(on: limits.bodies, for: access.owner),
                 isUrgent: match.route.permission == .anybody
-            ) { [node, resources] request in
+            ) { [disk, activity, resources] request in
                 let call = Call(request: request, names: match.names, access: access)
                 let answer =
                     try PartitionRouter(resources: resources).answer(call, to: match.route)
-                    ?? node.withoutBlocking { try match.route.handler.run(resources, call) }
+                    ?? disk.withoutBlocking { try match.route.handler.run(resources, call) }
                     ?? .blocking { try match.route.handler.run(resources, call) }
-                let audited = Audit(call, to: match.route, on: node)?.observing(answer) ?? answer
-                return try DiskGate(node: node).guarding(audited, to: match.route)
+                let audited =
+                    Audit(call, to: match.route, in: activity)?.observing(answer) ?? answer
+                return try DiskGate(disk: disk).guarding(audited, to: match.route)
             })
     }
 
@@ -161,6 +164,6 @@ struct APIHandler: RequestHandler {
             }
             try countConnection(of: request)
         }
-        return try ContentFileResource(content: node.content).get(request)
+        return try ContentFileResource(content: content).get(request)
     }
 }

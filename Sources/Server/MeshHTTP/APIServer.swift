@@ -134,11 +134,13 @@ public struct APIServer: Sendable {
         }
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await serveSocket(ready: ready) }
-            let endpoints = AppEndpoints(node: node, configuration: configuration)
-            tasks.addTask(executorPreference: node.readers) { await endpoints.tell() }
+            let endpoints = AppEndpoints(
+                siteDirectory: node.siteDirectory, offer: node.makeServiceOffer(),
+                mesh: node.configuration, configuration: configuration)
+            tasks.addTask(executorPreference: node.disk.readers) { await endpoints.tell() }
             if let tls {
                 tasks.addTask { await remind(of: tls) }
-                tasks.addTask(executorPreference: node.readers) { await watchExpiry(of: tls) }
+                tasks.addTask(executorPreference: node.disk.readers) { await watchExpiry(of: tls) }
             }
             for (listen, face) in [
                 (configuration.listen, APIHandler.Audience.apps),
@@ -186,7 +188,7 @@ public struct APIServer: Sendable {
 
     private func serveSocket(ready: @escaping @Sendable () async -> Void) async throws {
         let path = configuration.adminSocket
-        if let refusal = node.diskRefusal {
+        if let refusal = node.disk.refusal {
             // The node restarts once the disk accepts writes, and creates the socket then.
             logger.log(.diskReadOnly, "Running without the admin socket: \(refusal)")
             return await ready()
@@ -216,13 +218,12 @@ public struct APIServer: Sendable {
         ready: @escaping @Sendable () async -> Void
     ) async throws {
         let resources = Resources(
-            node: node, configuration: configuration, feeds: limits.feeds, meter: meter,
-            sites: node.knownSites,
-            isLegacy: configuration.isLegacy)
+            node: node, configuration: configuration, feeds: limits.feeds, meter: meter)
         let handler = APIHandler(
-            node: node,
+            disk: node.disk, content: node.content, activity: node.activity,
             gate: Gatekeeper(
-                node: node, isAdminSocket: face == .operators, configuration: configuration),
+                tokens: node.trust.tokens, siteDirectory: node.siteDirectory,
+                isAdminSocket: face == .operators, configuration: configuration),
             audience: face, configuration: configuration, limits: limits, meter: meter,
             resources: resources)
         if face == .operators {
@@ -233,7 +234,7 @@ public struct APIServer: Sendable {
         var encryption: HTTPServer.Encryption?
         if let tls { encryption = { try tls.handler() } }
         let server = HTTPServer(
-            name: "meshd", handler: handler, executor: node.readers,
+            name: "meshd", handler: handler, executor: node.disk.readers,
             connections: face == .operators ? nil : limits.connections, encryption: encryption
         ) { [node, timeouts, listener = setting(face)] timeout in
             node.count(.httpClientTimedOut)

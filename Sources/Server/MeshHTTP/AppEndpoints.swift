@@ -10,16 +10,17 @@ struct AppEndpoints: Sendable {
     /// After so long it is looked whether the host has other addresses.
     private static let pause = Duration.seconds(60)
 
-    let node: MeshNode
+    let siteDirectory: SiteDirectory
+    let offer: ServiceOffer
+    let mesh: MeshConfiguration
     let configuration: APIConfiguration
 
     /// Tells the site, and apps on the segment, until the task is cancelled.
     func tell() async {
-        let offer = node.makeServiceOffer()
         while !Task.isCancelled {
             // On a full disk it is tried again; until then apps know the other servers.
-            try? await node.siteDirectory.publish(urls)
-            if configuration.isAnnounced, node.isDiscovering, let port = listen?.port {
+            try? await siteDirectory.publish(urls)
+            if configuration.isAnnounced, mesh.discovery, let port = listen?.port {
                 await offer.offer(
                     port: port, at: hosts.compactMap { IPAddress($0) },
                     isEncrypted: configuration.tls != nil)
@@ -35,7 +36,7 @@ struct AppEndpoints: Sendable {
     private var urls: [String] {
         let own = hosts.map { url($0, listen?.port ?? 0) }
         // Whoever says the shared address takes part in holding it.
-        let shared = node.configuration.siteAddress.map { url($0, listen?.port ?? 0) }
+        let shared = mesh.siteAddress.map { url($0, listen?.port ?? 0) }
         return (configuration.urls.isEmpty ? own : configuration.urls) + (shared.map { [$0] } ?? [])
     }
 
@@ -46,7 +47,7 @@ struct AppEndpoints: Sendable {
         }
         let devices = ((try? System.enumerateDevices()) ?? []).compactMap(\.address)
         return devices.filter { host == "::" || $0.protocol == .inet }.compactMap(\.ipAddress)
-            .filter { Self.isReachable($0) && $0 != node.configuration.siteAddress }
+            .filter { Self.isReachable($0) && $0 != mesh.siteAddress }
     }
 
     /// Whether other hosts can use an address as it stands.

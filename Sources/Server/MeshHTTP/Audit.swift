@@ -14,12 +14,12 @@ struct Audit: Sendable {
     private let call: Call
 
     /// Nil if the request is not logged.
-    init?(_ call: Call, to route: Route, on node: MeshNode) {
+    init?(_ call: Call, to route: Route, in activity: ActivityService) {
         guard route.method != .GET, !call.access.isAdmin,
             call.access.operatorRight != nil || call.request.headers.has(Self.header),
             !route.traits.contains(.unaudited)
         else { return nil }
-        (activity, self.call) = (node.activity, call)
+        (self.activity, self.call) = (activity, call)
     }
 
     /// The same answer, which is logged once it has succeeded.

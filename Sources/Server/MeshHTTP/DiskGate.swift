@@ -8,7 +8,7 @@ internal import MeshHTTPServer
 ///
 /// It covers the answers that use a reader thread. The store answers the writes in its queue.
 struct DiskGate: Sendable {
-    let node: MeshNode
+    let disk: DiskAccess
 
     func guarding(_ answer: Answer, to route: Route) throws -> Answer {
         switch answer {
@@ -17,16 +17,16 @@ struct DiskGate: Sendable {
         }
         // The probes run outside the reader threads, and report a failed disk themselves.
         if route.permission == .anybody { return answer }
-        if route.diskUse == .writes, let refusal: MeshError = node.diskRefusal { throw refusal }
+        if route.diskUse == .writes, let refusal: MeshError = disk.refusal { throw refusal }
         let kind: DiskWaiters.Kind = route.diskUse == .diagnostics ? .diagnostics : .data
         return .callback { reply in run(answer, as: kind, reply: reply) }
     }
 
     private func run(_ answer: Answer, as kind: DiskWaiters.Kind, reply: @escaping Answer.Reply) {
-        let waiters: DiskWaiters = node.diskWaiters
+        let waiters: DiskWaiters = disk.waiters
         let entered: DiskWaiters.Ticket? = waiters.enter(kind) { error in reply { throw error } }
         guard let ticket = entered else { return }
-        Task(executorPreference: node.readers) {
+        Task(executorPreference: disk.readers) {
             guard waiters.isWaiting(ticket) else {
                 waiters.leave(ticket)
                 return
@@ -44,6 +44,6 @@ struct DiskGate: Sendable {
     /// An unexpected error during a disk fault is that fault, as when an index cannot be written.
     private func explained(_ error: any Error) -> any Error {
         let isUnexpected: Bool = Problem(reporting: error).code == ErrorCode.internalError.rawValue
-        return isUnexpected ? node.diskRefusal ?? error : error
+        return isUnexpected ? disk.refusal ?? error : error
     }
 }

@@ -9,7 +9,8 @@ internal import NIOHTTP1
 
 /// Decides who a request is from, and turns away what a browser was tricked into sending.
 struct Gatekeeper: Sendable {
-    let node: MeshNode
+    let tokens: TokenRegistry
+    let siteDirectory: SiteDirectory
     let isAdminSocket: Bool
     let configuration: APIConfiguration
 
@@ -33,7 +34,7 @@ struct Gatekeeper: Sendable {
 
     /// Throws a `Problem` if the token cannot be checked yet, which counts as a failed attempt.
     private func lookUp(_ secret: String) throws -> AppToken? {
-        do { return try node.trust.tokens.token(withSecret: secret) } catch let error as MeshError {
+        do { return try tokens.token(withSecret: secret) } catch let error as MeshError {
             throw Problem(error.code, error.description)
         }
     }
@@ -105,7 +106,7 @@ struct Gatekeeper: Sendable {
         guard isExplicit || isOpen else { return nil }
         // Browsers leave a scheme's own port out.
         let whole = [origin, origin + (origin.hasPrefix("https:") ? ":443" : ":80")]
-        return try node.siteDirectory.urls().contains { whole.contains($0) } ? origin : nil
+        return try siteDirectory.urls().contains { whole.contains($0) } ? origin : nil
     }
 
     /// What tells a browser that a page of another origin may read the answer (CORS).

@@ -19,18 +19,29 @@ struct Resources: Sendable {
         ActivityResource.routes,
     ]
 
-    let node: MeshNode
+    private let node: MeshNode
     let configuration: APIConfiguration
-    let reports = ResponseCache()
+    let reports: ResponseCache
     /// Set while a polled report is built.
     var sharedFleet: FleetService?
     let feeds: Allowance
     let meter: RequestMeter
-    let sites: KnownSites
-    /// Whether `http.legacy` is set.
-    let isLegacy: Bool
 
-    var fleet: FleetResource { FleetResource(node: node, service: sharedFleet ?? node.fleet) }
+    init(node: MeshNode, configuration: APIConfiguration, feeds: Allowance, meter: RequestMeter) {
+        (self.node, self.configuration) = (node, configuration)
+        (self.feeds, self.meter) = (feeds, meter)
+        reports = ResponseCache(fleet: node.fleet, readers: node.disk.readers)
+    }
+
+    /// Whether `http.legacy` is set.
+    var isLegacy: Bool { configuration.isLegacy }
+    var sites: KnownSites { node.knownSites }
+    var ticket: Ticket { node.certificate.ticket }
+    var partitions: PartitionService { node.partitions }
+
+    var fleet: FleetResource {
+        FleetResource(control: node.control, service: sharedFleet ?? node.fleet)
+    }
     var namespaces: NamespaceResource { NamespaceResource(service: node.namespaces) }
     var backups: BackupResource { BackupResource(backups: node.backups) }
     var metrics: MetricsResource { MetricsResource(fleet: node.fleet, meter: meter) }
@@ -63,7 +74,11 @@ struct Resources: Sendable {
         ChannelResource(content: node.content, fleet: fleet.service, partitions: node.partitions)
     }
     var releases: ReleaseResource { ReleaseResource(content: node.content) }
-    var caller: CallerResource { CallerResource(node: node, configuration: configuration) }
+    var caller: CallerResource {
+        CallerResource(meshName: node.meshName, ticket: ticket, configuration: configuration)
+    }
     var activity: ActivityResource { ActivityResource(activity: node.activity) }
-    var servers: ServerResource { ServerResource(node: node) }
+    var servers: ServerResource {
+        ServerResource(siteDirectory: node.siteDirectory, control: node.control)
+    }
 }

@@ -44,14 +44,20 @@ final class ResponseCache: Sendable {
     }
 
     private let round = Mutex<Round?>(nil)
+    private let service: FleetService
+    private let readers: any TaskExecutor
+
+    init(fleet: FleetService, readers: any TaskExecutor) {
+        (service, self.readers) = (fleet, readers)
+    }
 
     /// - Parameter build: Runs on the node's reader threads.
     func response(
-        to call: Call, of node: MeshNode,
+        to call: Call,
         build: @escaping @Sendable (FleetService) async throws -> Response
     ) async throws -> Response {
         guard let text = call.request.parameter(Self.maxAge.name) else {
-            return try await build(node.fleet)
+            return try await build(service)
         }
         guard let seconds = Int(text), (0...Self.secondsMax).contains(seconds) else {
             throw Problem(.badQuery, "max_age must be 0 to \(Self.secondsMax), not '\(text)'")
@@ -60,12 +66,12 @@ final class ResponseCache: Sendable {
         let (entry, began) = round.withLock { round in
             var current =
                 round.flatMap { $0.isUsable(within: .seconds(seconds)) ? $0 : nil }
-                ?? Round(fleet: node.fleet.sharingOneSurvey())
+                ?? Round(fleet: service.sharingOneSurvey())
             let fleet = current.fleet
             let entry =
                 current.entries[key]
                 ?? Entry(
-                    response: Task(executorPreference: node.readers) { try await build(fleet) })
+                    response: Task(executorPreference: readers) { try await build(fleet) })
             if current.entries.count < Self.entriesMax { current.entries[key] = entry }
             round = current
             return (entry, current.began)
@@ -97,7 +103,7 @@ extension Route {
             disk: .diagnostics, parameters: parameters + [ResponseCache.maxAge],
             responses: responses,
             handler: .task { api, call in
-                try await api.reports.response(to: call, of: api.node) { fleet in
+                try await api.reports.response(to: call) { fleet in
                     var api: Resources = api
                     api.sharedFleet = fleet
                     return try await build(api, call)

@@ -67,8 +67,8 @@ struct ServerProcess {
         let service = NodeService(
             node: node, api: api, readiness: readiness, endRequests: try EndRequests.listen())
         let watch = Supervisor.watch {
-            _ = await node.neighbours()
-            return node.diskStallDuration
+            await node.control.pingEngine()
+            return node.disk.stallDuration
         }
         let reloading =
             Self.isReloadable

@@ -266,9 +266,9 @@ import Testing
             try await node.records.write(.put(json: #"{"cents":1}"#, for: "a", in: "orders"))
             // The read swallows its error, and the miss must be noticed all the same.
             let read = { (try? node.value(for: "a", in: "orders")) != nil }
-            #expect(try node.withoutBlocking(read) == nil)
+            #expect(try node.disk.withoutBlocking(read) == nil)
             #expect(read())
-            #expect(try node.withoutBlocking(read) == true)
+            #expect(try node.disk.withoutBlocking(read) == true)
         }
     }
 }

@@ -61,6 +61,7 @@ struct ContentArchiver {
 
     private func add(file source: String, as entry: ArchiveEntry) async throws {
         guard let file = FileHandle(forReadingAtPath: source) else { throw Self.unreadable(source) }
+        // A file that was only read loses nothing if closing it fails.
         defer { try? file.close() }
         try await archive.add(entry) { range in
             guard let data = try file.read(upToCount: range.count), data.count == range.count else {

@@ -12,16 +12,17 @@ internal import MeshTrust
 struct ErasureGathering: Sendable {
     let gathering: Gathering
 
-    private var node: MeshNode { gathering.forwarding.resources.node }
+    private var partitions: PartitionService { gathering.forwarding.resources.partitions }
+    private var erasures: ErasureService { gathering.forwarding.resources.erasures.service }
 
     /// The items of every partition that is responsible for their scope.
     private func items<View, Item>(
         of parts: [String: View], _ items: (View) -> [Item], scope: (Item) -> String
     ) -> [Item] {
-        let map = node.partitions.map
+        let map = partitions.map
         return parts.sorted { $0.key < $1.key }.flatMap { partition, view in
             items(view).filter { item in
-                guard let site = Scope(scope(item)).flatMap(node.erasures.soleSite) else {
+                guard let site = Scope(scope(item)).flatMap(erasures.soleSite) else {
                     return true
                 }
                 return map.share(of: site).owner == partition
@@ -64,8 +65,8 @@ struct ErasureGathering: Sendable {
     }
 
     func status() async throws -> Response {
-        let (call, forwarding, home) = (gathering.call, gathering.forwarding, node.partitions.home)
-        let (views, missing) = await node.partitions.gather { partition -> [ErasureView] in
+        let (call, forwarding, home) = (gathering.call, gathering.forwarding, partitions.home)
+        let (views, missing) = await partitions.gather { partition -> [ErasureView] in
             do {
                 let response =
                     partition == home
@@ -89,7 +90,7 @@ struct ErasureGathering: Sendable {
                 view.servers? += part.servers ?? []
             }
             // A partition that has not received the erasure yet has at least one server to do it.
-            if Scope(view.scope).flatMap(node.erasures.soleSite) == nil {
+            if Scope(view.scope).flatMap(erasures.soleSite) == nil {
                 view.holders &+= views.count - parts.count
             }
             return view

@@ -25,20 +25,20 @@ struct FleetFeed: Sendable {
     private let calls: [Call]
     private let start: FleetCursor
     private let follows: Bool
-    private var partitions: PartitionService { forwarding.resources.node.partitions }
+    private var partitions: PartitionService { forwarding.resources.partitions }
 
     /// Reads the database.
     init(_ call: Call, forwarding: Forwarding) throws {
-        let node = forwarding.resources.node
+        let resources: Resources = forwarding.resources
         let request = try call.request.json(
             FeedRequest.self,
             members: ["namespaces", "sites", "prefix", "follow", "start", "reset", "progress"])
-        let shares = node.partitions.map.shares
+        let shares = resources.partitions.map.shares
         let start = try FleetCursor(request.progress?.cursor, ranges: shares.map(\.range))
         calls = try shares.map { share in
             var part = call.request
             part.body = Array(try JSONEncoder().encode(start.request(request, for: share.range)))
-            try node.changes.validate(part.body, access: call.access)
+            try resources.changes.changes.validate(part.body, access: call.access)
             return Call(request: part, names: call.names, access: call.access, share: share.range)
         }
         (self.forwarding, self.shares, self.start) = (forwarding, shares, start)

@@ -31,7 +31,7 @@ struct Forwarding: Sendable {
     }
 
     let resources: Resources
-    private var partitions: PartitionService { resources.node.partitions }
+    private var partitions: PartitionService { resources.partitions }
 
     /// The response of one partition, which may be this one. It is never forwarded again.
     func response(to call: Call, from partition: String) async throws -> Response {

@@ -48,7 +48,7 @@ struct Gathering: Sendable {
 
     /// Asks this server first, so that a bad request fails as it does without partitions.
     func parts<View: Decodable & Sendable>(_ type: View.Type) async throws -> Parts<View> {
-        let partitions = forwarding.resources.node.partitions
+        let partitions = forwarding.resources.partitions
         let local: View = try await forwarding.local(call).decoded()
         let (values, missing) = await partitions.gather { partition in
             partition == partitions.home

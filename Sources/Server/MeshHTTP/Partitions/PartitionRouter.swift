@@ -13,12 +13,12 @@ struct PartitionRouter: Sendable {
     private static let selector = FieldName("Mesh-Partition")
 
     let resources: Resources
-    private var partitions: PartitionService { resources.node.partitions }
+    private var partitions: PartitionService { resources.partitions }
     private var forwarding: Forwarding { Forwarding(resources: resources) }
 
     /// - Returns: nil if this server answers alone. It reads no database before that is decided.
     func answer(_ call: Call, to route: Route) -> Answer? {
-        let ticket = resources.node.certificate.ticket
+        let ticket = resources.ticket
         guard ticket.isCentral, ticket.partition != nil || partitions.isDivided,
             !route.placement.isLocal
         else { return nil }
@@ -40,7 +40,7 @@ struct PartitionRouter: Sendable {
             return .later { try await toServer(call, route.placement) }
         case .revocation: return .later { try await revoke(call) }
         case .erasure:
-            return forward(call, toOwnerOf: resources.node.erasures.site(of: call.request.body))
+            return forward(call, toOwnerOf: resources.erasures.service.site(of: call.request.body))
         case .gathered(let merge) where site == nil:
             return .later { try await merge(Gathering(call: call, forwarding: forwarding)) }
         case .local, .gathered, .feed: return nil
@@ -68,7 +68,7 @@ struct PartitionRouter: Sendable {
     }
 
     private func forward(_ call: Call, toOwnerOf site: String?) -> Answer? {
-        let ticket = resources.node.certificate.ticket
+        let ticket = resources.ticket
         guard let site, site != ticket.site, site != ticket.appSite else { return nil }
         let share = partitions.map.share(of: site)
         guard share.owner != partitions.home else { return nil }
@@ -139,7 +139,7 @@ struct PartitionRouter: Sendable {
 
     /// The partition that planned a revocation has the lists of commits that it names.
     private func revoke(_ call: Call) async throws -> Response {
-        if let id = resources.node.trust.revocations.subject(of: call.request.body),
+        if let id = resources.revocations.revocations.subject(of: call.request.body),
             // A revocation must take effect even if that partition cannot be found or reached. This
             // server then applies it, and reports any failure of its own.
             let server = try? await partitions.directory.locate(id), !server.isCentral,
@@ -156,7 +156,7 @@ struct PartitionRouter: Sendable {
         let namespaces = route.path.variables.last == .namespace ? [call.name] : call.namespaces
         guard try namespaces.isEmpty || namespaces.contains(where: partitions.directory.isPerSite)
         else { return response }
-        let range = resources.node.certificate.ticket.servedRange ?? .all
+        let range = resources.ticket.servedRange ?? .all
         response.markPartial(
             missing: partitions.map.shares.filter { $0.owner != partitions.home }
                 .map(\.range.description),

@@ -9,13 +9,13 @@ internal import NIOHTTP1
 
 /// `/v1/whoami`.
 struct CallerResource: Sendable {
-    let node: MeshNode
+    let meshName: String
+    let ticket: Ticket
     let configuration: APIConfiguration
 
     func get(_ call: Call) throws -> Response {
-        let ticket = node.certificate.ticket
         var view = CallerView(
-            kind: call.access.owner, mesh: node.meshName, site: ticket.site, node: ticket.node,
+            kind: call.access.owner, mesh: meshName, site: ticket.site, node: ticket.node,
             role: ticket.isCentral ? "central" : "edge")
         if case .token(let token) = call.access {
             view.kind = "token"

@@ -10,7 +10,7 @@ internal import NIOHTTP1
 
 /// The operator's view of this server, its peers and their sites.
 struct FleetResource: Sendable {
-    let node: MeshNode
+    let control: NodeControl
     let service: FleetService
 
     func status() async throws -> Response { try .json(try await service.statusView()) }
@@ -51,7 +51,7 @@ struct FleetResource: Sendable {
     }
 
     func sync() -> Response {
-        node.syncNow()
+        control.syncNow()
         return Response(status: .accepted)
     }
 
@@ -59,7 +59,7 @@ struct FleetResource: Sendable {
     func leave(_ call: Call) async throws -> Response {
         let isForced = call.request.parameter("force") == "true"
         let heir: String?
-        do { heir = try await node.leave(isForced: isForced) } catch {
+        do { heir = try await control.leave(isForced: isForced) } catch {
             throw Problem(.notHandedOver, "\(error)")
         }
         return try .json(LeaveView(heir: heir))
@@ -115,7 +115,7 @@ extension FleetResource {
             summary: "List the centre's partitions.",
             permission: .readsMesh, placement: .local,
             responses: [.ok(PartitionSchemas.partitions)],
-            build: { api, _ in try .json(try await api.node.partitions.directory.list()) }),
+            build: { api, _ in try .json(try await api.partitions.directory.list()) }),
         .polled(
             "/v1/status",
             summary: "Get the state and health of this server.",

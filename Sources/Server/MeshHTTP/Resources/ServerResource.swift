@@ -15,7 +15,8 @@ struct ServerResource: Sendable {
     private static let clientTag = String(
         Blake2b.hash(PackageResources.client_js).description.prefix(32))
 
-    let node: MeshNode
+    let siteDirectory: SiteDirectory
+    let control: NodeControl
 
     func browserClient(_ call: Call) throws -> Response {
         var headers: Fields = [.cacheControl: "no-cache", .eTag: "\"\(Self.clientTag)\""]
@@ -26,14 +27,14 @@ struct ServerResource: Sendable {
         return Response(status: .ok, headers: headers, body: .bytes(Self.clientScript))
     }
 
-    func list() async throws -> Response { try .json(try await node.siteDirectory.servers()) }
+    func list() async throws -> Response { try .json(try await siteDirectory.servers()) }
 
     /// A server that fails this probe should be restarted.
     func liveness() async -> Response {
         let (results, result) = AsyncStream.makeStream(of: Bool.self)
         // Unstructured, because a stuck engine would never let a child task finish.
         Task {
-            _ = await node.neighbours()
+            await control.pingEngine()
             result.yield(true)
         }
         let timer = Task {
@@ -46,7 +47,7 @@ struct ServerResource: Sendable {
     }
 
     /// Applications should use another server while this probe fails.
-    func readiness() async -> Response { Self.probe(failure: await node.obstacle()) }
+    func readiness() async -> Response { Self.probe(failure: await control.obstacle()) }
 
     private static func probe(failure: String?) -> Response {
         var response = Response.plain((failure ?? "ok") + "\n")

@@ -117,7 +117,7 @@ extension RevocationResource {
             handler: .task { api, call in
                 try api.revocations.plan(
                     try await api.fleet.server(call), call,
-                    peers: try await api.node.fleet.peers().peers)
+                    peers: try await api.fleet.service.peers().peers)
             }),
         Route(
             .POST, "/v1/revocations",

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshEngine
+
+/// What a supervisor or an operator can ask of the node as a whole.
+package struct NodeControl: Sendable {
+    let engine: EngineHandle
+    let readiness: ReadinessCheck
+    let departure: Departure
+
+    /// Returns once the engine has responded, so never if it is stuck.
+    package func pingEngine() async { _ = await engine.neighbours() }
+
+    /// Why applications had better use another server; nil if this one is ready.
+    package func obstacle() async -> String? { await readiness.obstacle() }
+
+    /// Starts an anti-entropy round with every peer.
+    package func syncNow() { engine.post(.syncNow) }
+
+    /// Takes this node out of the mesh for good, after which `MeshNode.run` returns.
+    package func leave(isForced: Bool) async throws(MeshError) -> String? {
+        try await departure.leave(isForced: isForced)
+    }
+}

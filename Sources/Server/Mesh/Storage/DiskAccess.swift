@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshEngine
+internal import MeshStore
+
+/// Tells the API where a service call may wait for the disk, and whether the disk works.
+package struct DiskAccess: Sendable {
+    let store: Store
+    let monitor: DiskMonitor
+
+    /// The threads on which service calls may wait for the database.
+    package var readers: any TaskExecutor { store.readers }
+
+    /// How long the disk has not responded; zero if it does.
+    package var stallDuration: Duration { monitor.watch.stallDuration }
+
+    /// The error for any change while the disk is stalled or read-only.
+    package var refusal: MeshError? { store.suspension.map { MeshError($0) } }
+
+    /// The requests that may be waiting for the disk.
+    package var waiters: DiskWaiters { monitor.waiters }
+
+    /// Runs service calls from memory alone, as an event loop must.
+    ///
+    /// - Parameter calls: must have no side effects, because they may be repeated.
+    /// - Returns: nil if the calls need the database. Repeat them on `readers`.
+    package func withoutBlocking<Value>(_ calls: () throws -> Value) throws -> Value? {
+        try CacheOnly.attempt(calls)
+    }
+}
