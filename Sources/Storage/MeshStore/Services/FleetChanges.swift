@@ -3,7 +3,7 @@
 internal import MeshContent
 package import MeshCore
 package import MeshReplication
-internal import MeshRules
+package import MeshRules
 package import MeshTrust
 internal import Synchronization
 
@@ -41,7 +41,8 @@ package struct FleetChanges: Sendable {
         return true
     }
 
-    private func request(for change: FleetChange) throws -> WriteRequest {
+    /// The write that stores a verified change.
+    package func request(for change: FleetChange) throws -> WriteRequest {
         let write = Write(
             .put, try RecordKey("\(change.id)"), contentType: FleetChange.contentType,
             body: change.encoded)
@@ -119,13 +120,18 @@ package struct FleetChanges: Sendable {
     ///
     /// - Returns: false if it was already stored.
     package func record(_ receipt: FleetReceipt) async throws -> Bool {
+        guard let request = try request(recording: receipt) else { return false }
+        _ = try await store.write(request)
+        return true
+    }
+
+    /// The write of this server's receipt; nil if it is already stored.
+    package func request(recording receipt: FleetReceipt) throws -> WriteRequest? {
         let own = store.identity.certificate
-        if try self.receipt(of: own) == receipt { return false }
+        if try self.receipt(of: own) == receipt { return nil }
         let write = Write(
             .put, try FleetReceipt.key(of: own.node), contentType: FleetReceipt.contentType,
             body: receipt.encoded)
-        _ = try await store.write(
-            WriteRequest(scope: Self.receiptScope(of: store.site), writes: [write]))
-        return true
+        return WriteRequest(scope: Self.receiptScope(of: store.site), writes: [write])
     }
 }
