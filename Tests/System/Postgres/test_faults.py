@@ -65,7 +65,7 @@ class Faults(StoreTest):
         put(hq, "menu/soup", 1)
         self.assertEqual(hq.http("GET", "/v1/records/menu/soup").status, 200)
         self.expect(shop, "orders", [])
-        self.database.stop()
+        self.database.stop_between_commits()
         try:
             self.assert_unavailable(hq.http("PUT", "/v1/records/menu/tea", 2))
             eventually(lambda: hq.http("GET", "/v1/records/menu/soup").status == 503, "the cached value to go")

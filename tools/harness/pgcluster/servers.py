@@ -3,6 +3,7 @@
 
 import os
 import signal
+import subprocess
 from pathlib import Path
 from typing import Protocol
 
@@ -37,8 +38,19 @@ class Database(Postgres):
 
     def sql(self, statement: str, database: str = NAME) -> str:
         """Run SQL as the superuser. Returns one line per row, with | between the columns."""
-        target = ["-h", self.folder, "-p", self.port, "-U", USER, "-d", database]
-        return self.sandbox.run("/usr/bin/psql", "-XAtq", *target, "-c", statement).stdout.strip()
+        return self.sandbox.run(*self._psql(database), "-c", statement).stdout.strip()
+
+    def _psql(self, database: str = NAME) -> list[str]:
+        return ["/usr/bin/psql", "-XAtq", "-h", str(self.folder), "-p", str(self.port), "-U", USER, "-d", database]
+
+    def stop_between_commits(self) -> None:
+        """Crash while no server has a COMMIT in flight. A server restarts if it misses the response to one."""
+        with subprocess.Popen(self._psql(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
+            assert session.stdin and session.stdout
+            # Every writing transaction begins with an update of this table.
+            print("BEGIN; LOCK holdfast.store IN EXCLUSIVE MODE; SELECT 'locked';", file=session.stdin, flush=True)
+            assert session.stdout.readline() == "locked\n"
+            self.stop()
 
     def configure(self, setting: str, value: str) -> None:
         self.sql(f"ALTER SYSTEM SET {setting} = '{value}'")
