@@ -93,7 +93,9 @@ struct EngineScript {
                 isLeaving = true
                 give(.handOver(scopes: [Self.scope], isForced: isForced))
             case 3:
-                give(.heard(person().certificate.node, Incarnation(number()), address: Self.seed))
+                give(
+                    .beaconReceived(
+                        person().certificate.node, Incarnation(number()), address: Self.seed))
             case 4: give(.dialFailed(address: Self.seed, DialFailure(.unreachable, "")))
             case 5: give(.known(Self.people.dropFirst().map { KnownNode($0.certificate) }))
             case 6: if !isLeaving { give(.stay) }
@@ -242,10 +244,11 @@ struct EngineScript {
             give(.certificate(id, try? Certificate(decoding: bytes, root: Self.root)))
         case .store(.findCertificates(let id, let node)):
             give(
-                .shown(
+                .certificatesFound(
                     id,
                     Self.people.map(\.certificate).filter { $0.node == node }.map(\.encoded)))
-        case .store(.verifyRevocation(let id, _)): give(.heeded(id, isGood: byte() & 1 == 1))
+        case .store(.verifyRevocation(let id, _)):
+            give(.revocationVerified(id, isValid: byte() & 1 == 1))
         default: break
         }
     }

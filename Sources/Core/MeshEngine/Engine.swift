@@ -106,7 +106,7 @@ package struct Engine {
         case .message(let id, let bytes): receive(bytes, on: id, now)
         case .progress(let id): if let link = links[id] { bytesMoved(on: link, now) }
         case .datagram(let bytes, let host): membership.receive(bytes, from: host, now: now)
-        case .heard(let node, let incarnation, let address):
+        case .beaconReceived(let node, let incarnation, let address):
             receive(beacon: .init(address: address, incarnation: incarnation, at: now), of: node)
         case .dialFailed(let address, let failure):
             dialler.failed(
@@ -122,26 +122,27 @@ package struct Engine {
         case .syncNow: for id in links.ids { replicator.requestRound(id) }
         case .keepsLosers(let authors): replicator.restoreLosers(of: authors)
         case .acknowledge(let want): acknowledger.wait(for: want, links: links, now: now, &out)
-        case .measured(nil, let log, let end): acknowledger.measured(log, end: end)
-        case .measured(.some, let log, let end):
+        case .commitFound(nil, let log, let end): acknowledger.measured(log, end: end)
+        case .commitFound(.some, let log, let end):
             witness.measured(log, end: end, isDraining: departure.isDraining, &out)
         case .seekRights(let want): rights.seek(want, links: links, now: now, &out)
         case .transferred(let id): rights.requestDecided(on: id)
-        case .patienceEnded: expireWrites(now)
+        case .writeTimerFired: expireWrites(now)
         case .recalledDelivery(let logs): delivery.restore(logs, now: now)
 
         case .known(let nodes): for node in nodes { restore(node, now) }
         case .certificate(let id, let certificate): verified(certificate, on: id, now)
-        case .shown(let id, let list) where links[id] != nil: credentials.found(list, for: id, &out)
-        case .shown(let id, let list): enrolment.found(list, for: id, &out)
+        case .certificatesFound(let id, let list) where links[id] != nil:
+            credentials.found(list, for: id, &out)
+        case .certificatesFound(let id, let list): enrolment.found(list, for: id, &out)
         case .revoked(let revocations): for revocation in revocations { apply(revocation, now) }
-        case .heeded(let id, let isValid):
+        case .revocationVerified(let id, let isValid):
             if !isValid { links.punish(id, for: .forgery(.revocations), now: now, &out) }
         case .fleet(let changes): apply(changes, now)
         case .sealed(let seal): escrow.setOwnKey(seal, links: links, &out)
-        case .keptKey(let id, let name):
+        case .keyEscrowed(let id, let name):
             if let name, links[id] != nil { out.send(.deposited(name), to: id) }
-        case .foundKey(let id, let key):
+        case .escrowedKeyFound(let id, let key):
             if let link = links[id] { escrow.found(key, for: link, now: now, &out) }
         case .unlock(let node, let host): escrow.unlock(node, host: host, now: now)
 
@@ -154,13 +155,13 @@ package struct Engine {
         case .stay: departure.stay(links: links, &out)
         case .leave: membership.declare(status: .left, now: now)
 
-        case .heardTwin:
+        case .duplicateBeaconReceived:
             // Until the duplicate has heard a beacon too, its reports overwrite this server's.
             if !hasTwin(now) { beacons.hurry(now: now) }
             selfCheck.receiveDuplicateBeacon(now: now)
         case .host(let state): selfCheck.host = state
         case .certificateExpiry(let time): selfCheck.certificateExpiry = time
-        case .looked(let holdings): counted(holdings, now)
+        case .holdingsCounted(let holdings): counted(holdings, now)
         case .downloading(let releases): gateway.downloading(releases, now: now)
         }
     }
@@ -197,7 +198,7 @@ package struct Engine {
         case .delivered(let positions):
             let confirmed: [LogName] = delivery.receive(
                 positions, on: link, seen: replicator.broadcast.seen, links: links,
-                isLargeSite: membership.isWide, &out)
+                isLargeSite: membership.isLargeSite, &out)
             gateway.centreConfirmed(confirmed, now: now)
 
         case .ping(let number):
@@ -288,7 +289,7 @@ package struct Engine {
 
     private mutating func committed(_ message: CommitsMessage, _ now: Instant) {
         acknowledger.committed(message)
-        replicator.committed(message, links: links, isLargeSite: membership.isWide, &out)
+        replicator.committed(message, links: links, isLargeSite: membership.isLargeSite, &out)
         delivery.extend(message.log, to: message.through, own: links.own, now: now)
     }
 
@@ -305,7 +306,7 @@ package struct Engine {
         if outcome.isNews { rights.storedNews(of: message.log, links: links, &out) }
         delivery.stored(message.log, outcome, from: id, links: links, now: now)
         let isSettled: Bool = replicator.settle(
-            ticket, outcome: outcome, from: id, links: links, isLargeSite: membership.isWide,
+            ticket, outcome: outcome, from: id, links: links, isLargeSite: membership.isLargeSite,
             credentials: &credentials, now: now, &out)
         guard isSettled else { return }
         if outcome.isForged { links.punish(id, for: .forgery(.records), now: now, &out) }

@@ -20,92 +20,99 @@ package struct LinkID: Hashable, Comparable, Sendable {
     package static func < (lhs: LinkID, rhs: LinkID) -> Bool { lhs.number < rhs.number }
 }
 
-/// What happens to a node.
+/// Everything that the engine reacts to.
 package enum Input: Sendable {
-    /// A link stands; the peer has proven who it is.
+    /// Time has passed. `wall` is the system clock, in milliseconds since 1970.
+    case tick(wall: UInt64)
+
+    // MARK: From the network
+
+    /// A handshake has completed, and the peer is authenticated.
     case linkUp(LinkID, LinkMachine.Peer, LinkOrigin)
-    /// A link is gone.
     case linkDown(LinkID, reason: CloseReason)
-    /// A peer said something.
     case message(LinkID, [UInt8])
-    /// Part of a message arrived, or the peer acknowledged part of one.
+    /// Part of a message has arrived, or the peer has acknowledged part of one.
     case progress(LinkID)
+    /// A datagram has arrived. Its source has no port.
+    case datagram([UInt8], from: String)
+    /// An authentic beacon of another node has arrived.
+    case beaconReceived(NodeID, Incarnation, address: Address)
+    /// Another process has sent a beacon under this node's key.
+    case duplicateBeaconReceived
+    case dialFailed(address: Address, DialFailure)
+    /// This host has gained an interface or an address.
+    case networkChanged
+    /// Addresses learnt by gossip are dialled only within these networks.
+    case mayDial([IPNetwork])
+
+    // MARK: From the store, at the start or after a transaction
+
     /// This node's own commits are durable.
     case committed([CommitsMessage])
-    /// What a peer sent has been judged.
-    case ingested(LinkID, IngestTicket, IngestOutcome)
-    /// A comparison was taken one turn further.
-    case compared(LinkID, SyncSession, ComparisonResult)
-    /// Part of a stream was read.
-    case chunk(LinkID, [CommitsMessage], rest: StreamRequest?)
-    /// A certificate was verified and kept, or refused.
-    case certificate(LinkID, Certificate?)
-    /// Nodes were revoked: known before the start, or since.
     case revoked([Revocation])
-    /// The signed changes of groups and seeds: at the start, and whenever there are more.
+    /// The state merges all signed changes of groups and seeds.
     case fleet(FleetState)
-    /// A revocation that a peer showed was judged.
-    case heeded(LinkID, isGood: Bool)
-    /// Nodes that were known before the start.
     case known([KnownNode])
-    /// Nodes for which commits that lost their place are kept: known before the start.
+    /// The store keeps commits of these nodes that have lost a fork.
     case keepsLosers(of: [NodeID])
-    /// A datagram came, from an address without its port.
-    case datagram([UInt8], from: String)
-    /// The certificates of a node that a peer wants were looked up, the newest last.
-    case shown(LinkID, [[UInt8]])
-    /// An authentic beacon of another node was heard.
-    case heard(NodeID, Incarnation, address: Address)
-    /// A dial came to nothing.
-    case dialFailed(address: Address, DialFailure)
-    /// A write of an app is durable here, and is to be acknowledged once others hold it too.
-    case acknowledge(Acknowledgements.Want)
-    /// A write of an app waits for rights to take from a counter.
-    case seekRights(RightsSearch.Want)
-    /// A peer was given such rights, or there were none to give.
+    /// The centre had confirmed this much of the site's logs before the start.
+    case recalledDelivery([StoredDelivery])
+    /// The records are encrypted with this key, which peers must hold in escrow.
+    case sealed(under: StorageSeal)
+
+    // MARK: Responses of the store
+
+    case ingested(LinkID, IngestTicket, IngestOutcome)
+    /// The store has computed one turn of an anti-entropy round.
+    case compared(LinkID, SyncSession, ComparisonResult)
+    /// The store has read part of a stream of commits.
+    case chunk(LinkID, [CommitsMessage], rest: StreamRequest?)
+    /// The certificate is verified and saved; nil if it was refused.
+    case certificate(LinkID, Certificate?)
+    /// The certificates are in order of age, the newest last.
+    case certificatesFound(LinkID, [[UInt8]])
+    case revocationVerified(LinkID, isValid: Bool)
+    /// The link is nil if this node itself has asked, and the run is nil if it is unknown.
+    case commitFound(LinkID?, LogName, HeldRun?)
+    case holdingsCounted(Holdings)
+    /// A peer's request for counter rights was granted, or there were none to give.
     case transferred(LinkID)
-    /// The patience of an app, or with a server that was asked for rights, has ended.
-    case patienceEnded
-    /// Where a log ends here was looked up, for a peer or (nil) for this node itself; nil where
-    /// nothing can be said.
-    case measured(LinkID?, LogName, HeldRun?)
-    /// A beacon was heard that another process sent under this node's key.
-    case heardTwin
-    /// How this host is; said whenever it was looked at.
+    /// The digest names the peer's key; nil if it could not be saved.
+    case keyEscrowed(LinkID, Digest?)
+    case escrowedKeyFound(LinkID, Bytes32?)
+
+    // MARK: From waiting writes
+
+    /// A write is durable here, and waits until other servers hold it too.
+    case acknowledge(Acknowledgements.Want)
+    /// A write waits for rights to subtract from a counter.
+    case seekRights(RightsSearch.Want)
+    /// A waiting write, or a request for rights, may have timed out.
+    case writeTimerFired
+
+    // MARK: From the host's services
+
     case host(HostState)
     /// The TLS certificate of the API expires at this time, in seconds since 1970.
     case certificateExpiry(UInt64)
-    /// How much is known here, and what is wrong with it.
-    case looked(Holdings)
     /// The bytes that have arrived of each release that may be downloaded now, by manifest.
     case downloading([Digest: UInt64])
-    /// How much of this site's logs the centre had confirmed before this process started.
-    case recalledDelivery([StoredDelivery])
-    /// An operator asks for a comparison with everyone.
+
+    // MARK: From an operator
+
+    /// Starts an anti-entropy round with every peer.
     case syncNow
-    /// An interface or an address of this host has come.
-    case networkChanged
-    /// Where an address that a peer tells may be, for this node to dial it.
-    case mayDial([IPNetwork])
-    /// An operator wants to take this node out of the mesh. From before this until it is answered
-    /// no app writes here. `scopes` is all of which something is held.
+    /// Looks for a peer that holds all of `scopes`, which are all that this node holds. The caller
+    /// refuses writes from before this input until the response.
     case handOver(scopes: [Scope], isForced: Bool)
     /// A central server of a partitioned mesh is about to leave, and serves no site until `stay`.
     case drain
-    /// It may go, but cannot, and stays.
+    /// Cancels a departure.
     case stay
-    /// This node is out of the mesh: all are told.
+    /// Announces that this node has left the mesh.
     case leave
-    /// The records of this node are sealed under a key, which others are to keep.
-    case sealed(under: StorageSeal)
-    /// A peer's key is on disk, by its name; nil where it could not be written.
-    case keptKey(LinkID, Digest?)
-    /// A peer's key was looked up; nil if none of that name is kept for it.
-    case foundKey(LinkID, Bytes32?)
-    /// An operator has a locked server's key handed out, to that host.
+    /// Releases a locked server's key to one host.
     case unlock(NodeID, host: String)
-    /// Time went by; the host's own clock shows so many milliseconds since 1970.
-    case tick(wall: UInt64)
 }
 
 /// What is kept of a node over a restart.

@@ -62,7 +62,9 @@ struct MemberTable: Sendable {
 
     func isSameSite(_ node: NodeID) -> Bool { members[node]?.site == site }
 
-    func isOverlayNeighbour(_ node: NodeID) -> Bool { !overlay.isWide || overlay.isNeighbour(node) }
+    func isOverlayNeighbour(_ node: NodeID) -> Bool {
+        !overlay.isLargeSite || overlay.isNeighbour(node)
+    }
 
     /// A member is visible to its own site and to the central servers that serve that site. A
     /// central server is visible to all.

@@ -82,7 +82,7 @@ package struct Membership: Sendable {
     package var roll: Roll { table.roll }
 
     /// Whether the site has too many members for a full mesh of links.
-    package var isWide: Bool { table.overlay.isWide }
+    package var isLargeSite: Bool { table.overlay.isLargeSite }
 
     /// The number of alive or suspect members of this site, including this node.
     package var siteSize: Int { table.overlay.count }

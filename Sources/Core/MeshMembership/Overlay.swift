@@ -38,7 +38,7 @@ struct Overlay: Sendable {
     var count: Int { positions.count }
 
     /// Whether the members are more than would all link with each other.
-    var isWide: Bool { count > MembershipSpecification.fullMeshMax }
+    var isLargeSite: Bool { count > MembershipSpecification.fullMeshMax }
 
     private func hashes(of node: NodeID) -> [UInt64] {
         if let known = positions[node] { return known }

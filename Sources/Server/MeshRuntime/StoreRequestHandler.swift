@@ -29,25 +29,27 @@ package struct StoreRequestHandler {
         case .saveCertificate(let link, let bytes): return .certificate(link, save(bytes))
         case .findCertificates(let link, let node):
             let found = store.attempt("read a certificate") { try store.certificates.all(of: node) }
-            return .shown(link, found?.map(\.encoded) ?? [])
-        case .verifyRevocation(let link, let bytes): return .heeded(link, isGood: revoke(bytes))
+            return .certificatesFound(link, found?.map(\.encoded) ?? [])
+        case .verifyRevocation(let link, let bytes):
+            return .revocationVerified(link, isValid: revoke(bytes))
         case .escrowKey(let link, let node, let key):
             let name: Digest? = store.attempt("save a peer's escrowed key") {
                 try store.deposits.keep(key, of: node)
                 return StorageSeal.name(of: key)
             }
-            return .keptKey(link, name)
+            return .keyEscrowed(link, name)
         case .findEscrowedKey(let link, let node, let name):
             let key = store.attempt("read a peer's escrowed key") {
                 try store.deposits.key(name, of: node)
             }
-            return .foundKey(link, key ?? nil)
+            return .escrowedKeyFound(link, key ?? nil)
         case .findCommit(let link, let log, let sequence):
             let run = store.attempt("read a log's position") {
                 try sequence == 0 ? store.logs.end(of: log) : store.logs.held(sequence, of: log)
             }
-            return .measured(link, log, run ?? nil)
-        case .countHoldings: return store.attempt("count the records", holdings).map(Input.looked)
+            return .commitFound(link, log, run ?? nil)
+        case .countHoldings:
+            return store.attempt("count the records", holdings).map(Input.holdingsCounted)
         case .saveAddress(let node, let address):
             store.attempt("save a peer's address") { try store.peers.remember(node, at: address) }
         case .saveDeparture(let node, let message):

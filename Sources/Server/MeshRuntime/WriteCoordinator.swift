@@ -41,7 +41,7 @@ package final class WriteCoordinator: Sendable {
         reply: @escaping @Sendable (Acknowledgements.Reached) -> Void
     ) {
         let deadline: Instant = scheduler.now.advanced(by: wait)
-        let timer = scheduler.post(.patienceEnded, after: wait, repeating: nil)
+        let timer = scheduler.post(.writeTimerFired, after: wait, repeating: nil)
         guard let number = acknowledgements.withLock({ $0.add(reply, timer: timer) }) else {
             return reply(onlyHere)
         }
@@ -91,7 +91,8 @@ package final class WriteCoordinator: Sendable {
         guard !shortage.holders.isEmpty else { return reply(false) }
         let interval: Duration = RightsSearch.patience + Self.timerMargin
         let timer = scheduler.post(
-            .patienceEnded, after: min(interval, deadline.since(scheduler.now)), repeating: interval
+            .writeTimerFired, after: min(interval, deadline.since(scheduler.now)),
+            repeating: interval
         )
         guard let number = rightsSearches.withLock({ $0.add(reply, timer: timer) }) else {
             return reply(false)

@@ -139,7 +139,7 @@ package final class Store: Sendable {
     /// The number by which neighbours know this process.
     package var incarnation: Incarnation { lease.start.incarnation }
 
-    /// What this process remembers of its beginning, as a machine that is put back does.
+    /// The state of this process, as a snapshot of its virtual machine would retain it.
     package var memory: StoredStart {
         StoredStart(
             node: author.node, life: author.life, incarnation: incarnation, epoch: epoch,

@@ -165,7 +165,7 @@ extension [Effect] {
         #expect(bench.give(.message(id, word(of: near))).acknowledged.isEmpty)
         let end = HeldRun(
             after: 0, through: 1, commit: mine.commits[0].header.id(in: Bench.mesh))
-        _ = bench.give(.measured(nil, mine.log, end))
+        _ = bench.give(.commitFound(nil, mine.log, end))
         #expect(bench.give(.message(id, word(of: near))).acknowledged.count == 1)
     }
 
@@ -192,7 +192,7 @@ extension [Effect] {
         let (id, _) = bench.link(own.certificate, dialled: false)
         let asked = bench.give(.message(id, ask(mine.log)))
         #expect(asked.measured == [mine.log])
-        #expect(bench.give(.measured(id, mine.log, nil)).holdings.isEmpty)
+        #expect(bench.give(.commitFound(id, mine.log, nil)).holdings.isEmpty)
         var outcome = IngestOutcome()
         (outcome.stored, outcome.frontier, outcome.hasAdvanced) = (1, 1, true)
         // Two machines wrote it: nothing is said.

@@ -34,7 +34,7 @@ import Testing
         #expect(bench.engine.peers.isEmpty)
         #expect(bench.engine.membership.member(box.node) == nil)
         #expect(bench.engine.waitingBoxes(bench.now).map(\.certificate) == [box])
-        let ends = bench.give(.shown(id, []))
+        let ends = bench.give(.certificatesFound(id, []))
         #expect(ends.closed == [id])
         #expect(ends.sent.isEmpty)
         // Whatever it says is late.
@@ -51,7 +51,7 @@ import Testing
     @Test func `is handed its approval by whoever holds it, and is a member with that`() {
         var bench = Bench(own)
         let (id, _) = bench.link(box, dialled: false)
-        let effects = bench.give(.shown(id, [approved.encoded]))
+        let effects = bench.give(.certificatesFound(id, [approved.encoded]))
         #expect(effects.sent.map(\.message) == [.certificate(approved.encoded)])
         #expect(effects.closed == [id])
         let (_, up) = bench.link(approved, dialled: false)
@@ -96,7 +96,7 @@ import Testing
         var bench = Bench(own)
         func call(_ card: Certificate) {
             let (id, _) = bench.link(card, dialled: false)
-            _ = bench.give(.shown(id, []))
+            _ = bench.give(.certificatesFound(id, []))
             _ = bench.give(.linkDown(id, reason: .transport("")))
         }
         for _ in 0..<20 {

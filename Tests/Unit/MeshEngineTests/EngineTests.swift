@@ -73,7 +73,7 @@ import Testing
     @Test func `ends a neighbour's dead link however often it asks, and dials where he is now`() {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: true)
-        _ = bench.give(.heard(peer.node, Incarnation(1), address: "new:7374"))
+        _ = bench.give(.beaconReceived(peer.node, Incarnation(1), address: "new:7374"))
         var effects: [Effect] = []
         for _ in 0..<35 {
             effects += bench.give(.networkChanged)
@@ -92,7 +92,7 @@ import Testing
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: true)
         for index in 0..<10 {
-            _ = bench.give(.heard(peer.node, Incarnation(1), address: "h\(index):7374"))
+            _ = bench.give(.beaconReceived(peer.node, Incarnation(1), address: "h\(index):7374"))
         }
         let ended = bench.give(.linkDown(id, reason: .transport("closed"))) + bench.wait(2)
         let most = EngineLimits().beaconsHeard
@@ -372,10 +372,11 @@ import Testing
 
     @Test func `dials no port of another service that a beacon names`() {
         var bench = Bench(own)
-        #expect(bench.give(.heard(peer.node, Incarnation(1), address: "h:22")).dialled.isEmpty)
+        #expect(
+            bench.give(.beaconReceived(peer.node, Incarnation(1), address: "h:22")).dialled.isEmpty)
         #expect(bench.wait(5).dialled.isEmpty)
         #expect(bench.engine.counters[.beaconPortRefused] == 1)
-        let heard = bench.give(.heard(peer.node, Incarnation(1), address: "h:7374"))
+        let heard = bench.give(.beaconReceived(peer.node, Incarnation(1), address: "h:7374"))
         #expect((heard + bench.wait(5)).dialled == ["h:7374"])
     }
 

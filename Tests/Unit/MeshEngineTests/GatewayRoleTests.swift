@@ -88,7 +88,7 @@ import Testing
         let (far, _) = bench.link(centre, dialled: false, wireVersion: 3)
         let report = centreReport { $0.known = [Scope(namespace: "_content", audience: .all): 1] }
         _ = bench.give(.message(near, LinkMessage.report(age: 0, report).encoded))
-        _ = bench.give(.looked(Holdings()))
+        _ = bench.give(.holdingsCounted(Holdings()))
         _ = bench.give(.linkDown(far, reason: .otherGateway))
         #expect(bench.engine.missing.isEmpty)
         #expect(wait(&bench, 16, on: near).dialled.contains("centre:7374"))

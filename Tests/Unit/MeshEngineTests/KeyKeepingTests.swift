@@ -87,7 +87,7 @@ private let name = StorageSeal.name(of: key)
             if case .store(.findEscrowedKey(id, card.node, name)) = $0 { true } else { false }
         }
         #expect(looks)
-        return bench.give(.foundKey(id, kept)).sent.map(\.message)
+        return bench.give(.escrowedKeyFound(id, kept)).sent.map(\.message)
     }
 
     @Test func `says that it keeps a key once that is on disk, and takes few over one link`() {
@@ -99,8 +99,8 @@ private let name = StorageSeal.name(of: key)
         }
         #expect(isKept)
         #expect(effects.sent.isEmpty)
-        #expect(bench.give(.keptKey(id, name)).sent.map(\.message) == [.deposited(name)])
-        #expect(bench.give(.keptKey(id, nil)).sent.isEmpty)
+        #expect(bench.give(.keyEscrowed(id, name)).sent.map(\.message) == [.deposited(name)])
+        #expect(bench.give(.keyEscrowed(id, nil)).sent.isEmpty)
         for _ in 0..<9 { _ = bench.give(.message(id, LinkMessage.deposit(key).encoded)) }
         #expect(bench.engine.counters[.depositRefused] == 10 - UInt64(KeyKeeping.perLinkMax))
         for _ in 0..<9 { _ = bench.give(.message(id, LinkMessage.wantKey(name).encoded)) }

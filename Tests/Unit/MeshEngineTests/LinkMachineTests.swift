@@ -27,7 +27,7 @@ private func outcome(
 }
 
 @Suite struct `The end that asks` {
-    private var asking = Asking(now: start)
+    private var asking = SyncInitiator(now: start)
     private var entropy = SeededGenerator(seed: 1)
 
     /// Brings a round to where the peer's end is awaited.
@@ -170,7 +170,7 @@ private func outcome(
 }
 
 @Suite struct `The end that answers` {
-    private var answering = Answering()
+    private var answering = SyncResponder()
     private let limits = EngineLimits()
 
     @Test mutating func `wants a summary first`() {

@@ -52,7 +52,7 @@ import Testing
     private func holdings(_ known: [Scope: UInt64]) -> Input {
         var holdings = Holdings()
         holdings.known = known
-        return .looked(holdings)
+        return .holdingsCounted(holdings)
     }
 
     private func standing(_ bench: Bench) -> ServerStanding {
@@ -101,7 +101,7 @@ import Testing
         _ = bench.wait(5)
         var full = Holdings()
         full.isDiskFull = true
-        let told = reports(bench.give(.looked(full)))
+        let told = reports(bench.give(.holdingsCounted(full)))
         #expect(told.first?.1.content.troubles == [.diskFull])
     }
 
@@ -143,7 +143,7 @@ import Testing
     @Test func `tell of a copy of their server as long as it is heard`() {
         var bench = Bench(own)
         let (_, _) = bench.link(centre, dialled: true)
-        _ = bench.give(.heardTwin)
+        _ = bench.give(.duplicateBeaconReceived)
         #expect(reports(bench.give(holdings([:]))).first?.1.content.troubles == [.copied])
         _ = bench.wait(61)
         #expect(reports(bench.give(holdings([:]))).first?.1.content.troubles == [])
@@ -156,9 +156,9 @@ import Testing
         }
         _ = bench.wait(60)
         while !sendsBeacon() {}
-        _ = bench.give(.heardTwin)
+        _ = bench.give(.duplicateBeaconReceived)
         #expect(sendsBeacon())
-        _ = bench.give(.heardTwin)
+        _ = bench.give(.duplicateBeaconReceived)
         #expect(!sendsBeacon())
     }
 

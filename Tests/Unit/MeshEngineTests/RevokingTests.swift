@@ -42,7 +42,7 @@ import Testing
         #expect(more.sent.map(\.message) == [.revocation(document.encoded)])
         #expect(more.closed == [again])
         #expect(bench.engine.peers.isEmpty)
-        let words = bench.give(.heard(peer.node, Incarnation(2), address: "h:7374"))
+        let words = bench.give(.beaconReceived(peer.node, Incarnation(2), address: "h:7374"))
         let dials = (words + bench.wait(120)).count {
             if case .dial = $0 { true } else { false }
         }
@@ -112,7 +112,9 @@ import Testing
         }
         #expect(looked == [1, 1, 0, 0, 0])
         #expect(bench.engine.counters[.revocationOverLimit] == 3)
-        let closed = (0..<3).flatMap { _ in bench.give(.heeded(id, isGood: false)).closed }
+        let closed = (0..<3).flatMap { _ in
+            bench.give(.revocationVerified(id, isValid: false)).closed
+        }
         #expect(closed == [id])
     }
 }

@@ -134,7 +134,7 @@ import Testing
     @Test func `are not dialled without end by the one that turns them away`() {
         var bench = Bench(own)
         _ = bench.link(first, dialled: false)
-        var effects = bench.give(.heard(second.node, Incarnation(1), address: "h:7374"))
+        var effects = bench.give(.beaconReceived(second.node, Incarnation(1), address: "h:7374"))
         var count = 0
         for tick in 0..<60 {
             for _ in effects.dialled {
@@ -143,7 +143,8 @@ import Testing
             }
             effects = bench.wait(2)
             if tick.isMultiple(of: 2) {
-                effects += bench.give(.heard(second.node, Incarnation(1), address: "h:7374"))
+                effects += bench.give(
+                    .beaconReceived(second.node, Incarnation(1), address: "h:7374"))
             }
         }
         #expect((1...20).contains(count))
@@ -176,7 +177,7 @@ import Testing
         func dials(_ isShown: Bool) -> Int {
             var bench = Bench(second)
             var count = 0
-            var effects = bench.give(.heard(own.node, Incarnation(1), address: "h:7374"))
+            var effects = bench.give(.beaconReceived(own.node, Incarnation(1), address: "h:7374"))
             for _ in 0..<30 {
                 for _ in effects.dialled {
                     count += 1

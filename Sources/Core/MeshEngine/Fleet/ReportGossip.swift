@@ -79,7 +79,7 @@ struct ReportGossip {
     ) -> Bool {
         if let report = book.speak(
             content, as: membership.identity, incarnation: membership.presence.version.incarnation,
-            isWide: membership.isWide, now: now)
+            isLargeSite: membership.isLargeSite, now: now)
         {
             flood(report, from: nil, links: links, membership: membership, now: now, &out)
         }

@@ -136,7 +136,8 @@ struct GatewayRole {
             observation.demands = expected.demands(now: now).union(
                 releases.keys.map(Demand.release))
             if observation.gateway.map(isResponsive) == false { observation.demands.insert(.route) }
-            observation.isIndirect = membership.isWide && links.link(to: membership.gateway) == nil
+            observation.isIndirect =
+                membership.isLargeSite && links.link(to: membership.gateway) == nil
         }
         var evidence: [NodeID: GatewayMonitor.Evidence] = [:]
         for node in monitor.bypassed.keys {
@@ -158,7 +159,7 @@ struct GatewayRole {
             return false
         }
         guard let id = links.link(to: node)?.id else {
-            return membership.isWide && links.unordered.contains(where: \.isSameSite)
+            return membership.isLargeSite && links.unordered.contains(where: \.isSameSite)
         }
         return !keepAlive.isOverdue(id, now: now) && keepAlive[id]?.roundTrip ?? .zero < transitTime
     }

@@ -76,7 +76,7 @@ struct Dialler {
         links: LinkTable, membership: Membership, isBusy: (LinkID) -> Bool, now: Instant,
         _ out: inout Output
     ) {
-        guard membership.isWide,
+        guard membership.isLargeSite,
             links.unordered.count(where: \.isSameSite) > MembershipSpecification.rings
         else { return }
         let surplus: [Link] = links.sorted { link in

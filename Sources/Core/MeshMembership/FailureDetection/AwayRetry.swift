@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// When a member that is away is tried: ever more seldom, and for ever.
+/// Retries an unreachable member indefinitely, with capped exponential backoff.
 struct AwayRetry: Sendable {
     private var next: Instant
     private var tries = 0

@@ -197,7 +197,7 @@ struct FailureDetector: Sendable {
             $0.state == .alive && $0.node != target && peers.canProbe($0)
         }
         // In a large site only the target's overlay neighbours have datagram keys for it.
-        if peers.table.overlay.isWide {
+        if peers.table.overlay.isLargeSite {
             let neighbours: Set<NodeID> = peers.table.overlay.neighbours(of: target)
             candidates.removeAll { !neighbours.contains($0) }
         }

@@ -22,7 +22,7 @@ struct Gossip: Sendable {
     /// - Returns: false if the queue is full.
     mutating func enqueue(_ rumour: Rumour, table: MemberTable) -> Bool {
         let isUrgent: Bool = rumour.isAccusation || rumour.subject == table.own.short
-        return table.overlay.isWide && !isUrgent ? true : queue.add(rumour)
+        return table.overlay.isLargeSite && !isUrgent ? true : queue.add(rumour)
     }
 
     mutating func forget(_ node: NodeID) { queue.remove(node.short) }

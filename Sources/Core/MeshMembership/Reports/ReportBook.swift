@@ -120,11 +120,11 @@ package struct ReportBook: Sendable {
     /// What this server should say now; nil where that would tell nobody anything new.
     package mutating func speak(
         _ content: ServerReport.Content, as identity: Membership.Identity, incarnation: UInt64,
-        isWide: Bool, now: Instant
+        isLargeSite: Bool, now: Instant
     ) -> ServerReport? {
         if let own {
             let said = own.report.content
-            let age = now.since(own.at) / (isWide ? ReportTuning.wideFactor : 1)
+            let age = now.since(own.at) / (isLargeSite ? ReportTuning.wideFactor : 1)
             let isDue =
                 said.troubles != content.troubles || age >= ReportTuning.quietInterval
                 || (age >= ReportTuning.busyInterval && !said.hasSameCounts(as: content))

@@ -4,7 +4,8 @@ package import MeshCore
 
 /// What became of a message of commits when the store had verified it.
 package struct IngestOutcome: Sendable {
-    /// Why it was refused; nil if it was stored.
+    /// Why the message, or one of its commits, was refused. Earlier commits may have been stored.
+    /// It is also nil after a gap, a wait or a duplicate, when nothing was stored.
     package var refusal: Refusal?
     /// The site of the author, where its certificate is known.
     package var authorSite: String?
@@ -34,8 +35,8 @@ package struct IngestOutcome: Sendable {
     package var isDuplicate = false
     /// What supersedes what was offered, or stands in its place, to be sent back.
     package var evidence: [StreamRequest] = []
-    /// Commits that lost their place to one of the same author, which is news here: for all, so
-    /// that their author writes again in another life what was acknowledged in them.
+    /// Commits newly found to have lost a fork. They are forwarded, so that their author can
+    /// rewrite them in a new generation.
     package var outvoted: [CommitsMessage] = []
     /// Whether the author was seen to have written two things in one place.
     package var isFork = false

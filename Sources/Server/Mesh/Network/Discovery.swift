@@ -121,7 +121,7 @@ final class Discovery: Sendable {
             // Another process with this server's key is a clone, or a restored disk.
             if beacon.incarnation != incarnation {
                 counters.count(.duplicateNode)
-                engine.post(.heardTwin)
+                engine.post(.duplicateBeaconReceived)
             }
             throw .own
         }
@@ -131,6 +131,6 @@ final class Discovery: Sendable {
                 reason: "its beacons arrive, but its address is outside this host's networks")
             throw .badSource
         }
-        engine.post(.heard(beacon.node, beacon.incarnation, address: address))
+        engine.post(.beaconReceived(beacon.node, beacon.incarnation, address: address))
     }
 }

@@ -47,7 +47,8 @@ struct LivenessChecker {
 
     /// In a wide site a server relies on others to probe most of its neighbours.
     private mutating func countGhosts(of node: SimulatedNode, among nodes: [SimulatedNode]) {
-        guard let membership = node.engine?.membership, !membership.isWide, !node.isPaused else {
+        guard let membership = node.engine?.membership, !membership.isLargeSite, !node.isPaused
+        else {
             return ghostTicks = [:]
         }
         let ghosts: [NodeID] = membership.members

@@ -220,7 +220,7 @@ package final class SiteSimulation {
         case .store(.saveCertificate(let id, let bytes)):
             post(server, .certificate(id, certificates[bytes]))
         case .store(.findCertificates(let id, let node)):
-            post(server, .shown(id, shown[node].map { [$0] } ?? []))
+            post(server, .certificatesFound(id, shown[node].map { [$0] } ?? []))
         // These servers have no store, no keys to change and no clients.
         case .store, .correctClock, .note, .adopt, .enrol, .handedOver, .keeper, .fleetApplied,
             .acknowledged, .transfer, .rightsSought:
@@ -273,7 +273,9 @@ package final class SiteSimulation {
         let node = server.identity.certificate.node
         for target in servers where target !== server && !isLost() {
             schedule(after: latency()) {
-                self.post(target, .heard(node, Incarnation(incarnation), address: server.address))
+                self.post(
+                    target, .beaconReceived(node, Incarnation(incarnation), address: server.address)
+                )
             }
         }
     }

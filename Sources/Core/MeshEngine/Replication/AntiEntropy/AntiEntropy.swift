@@ -38,9 +38,9 @@ struct AntiEntropy {
 
     private struct State {
         /// Exactly one of the two roles is set.
-        var initiator: Asking?
-        var responder: Answering?
-        var request: Wish = Wish()
+        var initiator: SyncInitiator?
+        var responder: SyncResponder?
+        var request: RoundRequest = RoundRequest()
         var coverage: Coverage = Coverage()
         var descentPauses: DescentPauses = DescentPauses()
         var pushed: PushedRuns = PushedRuns()
@@ -62,7 +62,8 @@ struct AntiEntropy {
     mutating func add(_ link: Link, now: Instant) {
         let isInitiator: Bool = link.origin.dialled != nil
         states[link.id] =
-            isInitiator ? State(initiator: Asking(now: now)) : State(responder: Answering())
+            isInitiator
+            ? State(initiator: SyncInitiator(now: now)) : State(responder: SyncResponder())
     }
 
     mutating func remove(_ id: LinkID) { states[id] = nil }
@@ -209,13 +210,13 @@ struct AntiEntropy {
         _ reply: SyncTurn, next session: SyncSession?, on link: Link, _ out: inout Output
     ) -> Action? {
         out.send(.syncAnswer(reply.encoded), to: link.id)
-        let queued: Answering.Arrival? = states[link.id]?.responder?.answered(
+        let queued: SyncResponder.Arrival? = states[link.id]?.responder?.answered(
             session, limits: limits)
         return respond(to: queued, on: link, &out)
     }
 
     private func respond(
-        to arrival: Answering.Arrival?, on link: Link, _ out: inout Output
+        to arrival: SyncResponder.Arrival?, on link: Link, _ out: inout Output
     ) -> Action? {
         switch arrival {
         case .begins(let turn): return .respond(to: turn)
@@ -228,7 +229,8 @@ struct AntiEntropy {
         return nil
     }
 
-    private func follow(_ next: Asking.Next?, on id: LinkID, _ out: inout Output) -> Action? {
+    private func follow(_ next: SyncInitiator.Next?, on id: LinkID, _ out: inout Output) -> Action?
+    {
         switch next {
         case .begin: return .initiate
         case .rest: return .rest
@@ -269,7 +271,7 @@ struct AntiEntropy {
 
     /// Call this whenever the store has processed all that the peer has sent.
     mutating func finishRound(on id: LinkID, _ out: inout Output) -> Action? {
-        let next: Asking.Next? = states[id]?.initiator?.judged(tuning)
+        let next: SyncInitiator.Next? = states[id]?.initiator?.judged(tuning)
         if next == .rest { out.count(.syncFruitless) }
         return follow(next, on: id, &out)
     }

@@ -3,12 +3,12 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// The comparisons that this end begins on a link, since it dialled it.
+/// The state machine for anti-entropy on a link that this server has dialled.
 ///
-/// A comparison is rounds that follow each other while they bring something. In a round this end
-/// asks turn by turn until nothing is left to ask; then each end sends what the other lacks and
-/// says when it has; the round is over once what came has been judged.
-struct Asking {
+/// In a round, the initiator sends turns until it knows the differences. Both ends then send what
+/// the other lacks. The round ends when the store has ingested it all. Rounds follow each other as
+/// one *comparison* for as long as they transfer anything.
+struct SyncInitiator {
     private enum Phase {
         /// No comparison goes on; the next begins then by itself.
         case resting(until: Instant)

@@ -2,8 +2,8 @@
 
 internal import MeshCore
 
-/// A comparison that is wanted since something is missing: soon, but one for many such messages.
-struct Wish {
+/// Coalesces the requests for an early round, which each gap in a log causes.
+struct RoundRequest {
     private var isOpen = false
     private var granted: Instant?
 

@@ -2,9 +2,9 @@
 
 internal import MeshReplication
 
-/// The comparisons that the peer begins on a link, since it dialled it: this end answers each turn
-/// once, in order, and each end once what it was asked for is sent.
-struct Answering {
+/// The state machine for anti-entropy on a link that the peer has dialled. It responds to each turn
+/// once and in order, and confirms the end of a round after it has sent the requested commits.
+struct SyncResponder {
     private enum Phase {
         /// No comparison goes on.
         case resting
