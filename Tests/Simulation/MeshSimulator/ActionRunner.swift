@@ -2,6 +2,7 @@
 
 internal import MeshCore
 internal import MeshOracle
+internal import MeshTrust
 
 /// Passes each action of a scenario to the component that performs it.
 struct ActionRunner {
@@ -14,6 +15,7 @@ struct ActionRunner {
     let workload: Workload
     let visitors: Visitors
     let meshOperator: MeshOperator
+    let trustOperator: TrustOperator
     let processes: ProcessFaults
     let machines: MachineFaults
     let disks: DiskFaults
@@ -76,6 +78,19 @@ struct ActionRunner {
             on(name) { meshOperator.define(namespace, as: Apps.definitions[way], at: $0) }
         case .revoke(let name, let witness):
             on(name) { node in on(witness) { meshOperator.revoke(node, through: $0) } }
+        case .secret(let name): on(name, trustOperator.changeSecret)
+        case .rotate(let name, excluding: nil):
+            on(name) { trustOperator.rotateKey(at: $0, excluding: nil) }
+        case .rotate(let name, let excluded?):
+            on(name) { node in on(excluded) { trustOperator.rotateKey(at: node, excluding: $0) } }
+        case .seed(let seed, let name):
+            on(name) { node in on(seed) { trustOperator.setSeed(to: $0, at: node) } }
+        case .join(let site): trustOperator.join(site: site)
+        case .approve(let waiting, let name):
+            on(name) { node in on(waiting) { trustOperator.approve($0, at: node) } }
+        case .encrypt(let name): on(name, trustOperator.encrypt)
+
+        case .expect(let name, let expectation): on(name) { check(expectation, at: $0) }
         case .mix(let duration): mix(until: scheduler.now.advanced(by: duration))
         }
     }
@@ -96,6 +111,13 @@ struct ActionRunner {
         }
         meshOperator.importRevocationsAgain()
         network.deliverHeldSegments()
+    }
+
+    private func check(_ expectation: Expectation, at node: SimulatedNode) {
+        let secret: MeshSecret = trustOperator.trust.secrets.newest
+        do { try expectation.check(node, in: fleet, secret: secret, at: scheduler.now) } catch {
+            log.fail("\(error)")
+        }
     }
 
     private func scrub(_ node: SimulatedNode) {

@@ -83,6 +83,9 @@ package final class Simulation {
                 scheduler: scheduler, fleet: fleet, clients: clients, counters: counters),
             visitors: Visitors(trust: trust, servers: servers, history: history),
             meshOperator: meshOperator,
+            trustOperator: TrustOperator(
+                scheduler: scheduler, log: log, trust: trust, fleet: fleet, servers: servers,
+                history: history),
             processes: ProcessFaults(
                 scheduler: scheduler, log: log, fleet: fleet, servers: servers),
             machines: machines,
@@ -101,7 +104,6 @@ package final class Simulation {
             case .lostSyncedWrites: history.recordLoss(at: node)
             case .sentHolding(let bytes): acks.record(encodedHolding: bytes, from: node)
             case .handoffDecided(let decision): machines.finishLeaving(node, with: decision)
-            case .directoryChanged: break
             }
         }
     }

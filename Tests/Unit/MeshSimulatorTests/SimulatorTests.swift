@@ -37,6 +37,8 @@ import Testing
         ("at 5s write s1-1 notes -1", "is not understood"),
         ("at 5s loss 1", "is not understood"),
         ("at 5s dance", "is not understood"),
+        ("at 5s expect s1-1 linked", "is not understood"),
+        ("at 5s expect s1-1 intact s1-2", "is not understood"),
     ])
     func `with a mistake is refused with its line`(text: String, reason: String) {
         let refusal = #expect(throws: Scenario.Malformed.self) {
@@ -58,6 +60,11 @@ import Testing
     private func run(_ text: String, seed: UInt64) throws -> Simulation.Report {
         try Sodium.start()
         return Simulation(try Scenario(name: "small", text: text), seed: seed).run()
+    }
+
+    @Test func `fails when an expectation does not hold`() throws {
+        let report = try run("sites 1 servers 2\nat 3s expect s1-1 unlinked s1-2", seed: 1)
+        #expect(report.failure?.contains("expected 'unlinked s1-2' at s1-1") == true)
     }
 
     @Test func `does the same twice under one seed, and something else under another`() throws {

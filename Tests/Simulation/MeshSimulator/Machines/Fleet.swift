@@ -12,6 +12,8 @@ final class Fleet {
     private(set) var nodes: [SimulatedNode] = []
     /// Every revocation that an operator has signed, whether or not a server has it.
     private(set) var revocations: [Revocation] = []
+    /// The servers whose tickets a rotation of the enrolment key has not retained.
+    private var excluded: Set<NodeID> = []
     private let scheduler: Scheduler
 
     init(scheduler: Scheduler) { self.scheduler = scheduler }
@@ -41,7 +43,11 @@ final class Fleet {
 
     func record(_ revocation: Revocation) { revocations.append(revocation) }
 
-    func isRevoked(_ node: SimulatedNode) -> Bool { revocations.contains { $0.node == node.id } }
+    func exclude(_ node: SimulatedNode) { excluded.insert(node.id) }
+
+    func isRevoked(_ node: SimulatedNode) -> Bool {
+        excluded.contains(node.id) || revocations.contains { $0.node == node.id }
+    }
 
     func node(named name: String) -> SimulatedNode? { nodes.first { $0.name == name } }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshCrypto
 internal import MeshEngine
 internal import MeshReplication
 internal import MeshRules
@@ -32,7 +33,13 @@ final class SimulatedNode {
 
     let index: Int
     let name: String
+    /// The identity in the data directory. A running process keeps the one that it started with.
     var identity: DataDirectory.Identity
+    /// The key that the server deposits with its peers. Rows stay in clear, because random nonces
+    /// would make the disks of two runs differ.
+    var storageKey: StorageSeal?
+    /// Where peers have confirmed that they hold `storageKey`.
+    var escrowAddresses: Set<Address> = []
     let disk = SimulatedDisk()
     let clock: WallClock
     let machine = Memory()
@@ -102,7 +109,7 @@ final class SimulatedNode {
                 notify(event)
             } makeStore: { records, notes in
                 try Store(
-                    records: records, notes: notes, identity: identity, lock: nil,
+                    records: records, notes: notes, identity: identity, lock: nil, seal: storageKey,
                     random: host.random, wallMilliseconds: { clock.wall }, machine: machine,
                     memory: memory?.start, lineageLives: lineageLives)
             }

@@ -9,10 +9,13 @@ internal import MeshTrust
 
 /// A mesh's keys, made from a seed.
 final class SimulatedTrust {
-    let root: RootDocument
-    private let enrol: SigningKey
+    private(set) var root: RootDocument
+    private(set) var secrets: MeshSecrets
+    private let roots: [SigningKey]
+    private var enrol: SigningKey
     private let revoke: SigningKey
-    private let secret: MeshSecret
+    /// What the enrolment keys have signed, by the names that a rotation retains.
+    private var signed: Set<Digest> = []
     private var random: SeededGenerator
     /// Tickets that were made: each is newer than the one before.
     private var ticketCount: UInt64 = 0
@@ -20,13 +23,13 @@ final class SimulatedTrust {
     init(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         enrol = SigningKey(seed: Self.bytes(&random))
-        let roots = (0..<3).map { _ in SigningKey(seed: Self.bytes(&random)) }
+        roots = (0..<3).map { _ in SigningKey(seed: Self.bytes(&random)) }
         revoke = SigningKey(seed: Self.bytes(&random))
         root = RootDocument(
             name: "simulated", created: 1_700_000_000_000, threshold: 2, roots: roots,
             enrol: [enrol.publicKey.id],
             revoke: [revoke.publicKey.id])
-        secret = MeshSecret(epoch: 1, value: Self.bytes(&random))
+        secrets = MeshSecrets(MeshSecret(epoch: 1, value: Self.bytes(&random)))
         self.random = random
     }
 
@@ -53,11 +56,13 @@ final class SimulatedTrust {
     }
 
     func identity(
-        _ name: String, site: String, isCentral: Bool, seeds: [String]
+        _ name: String, site: String, isCentral: Bool, seeds: [String], needsApproval: Bool = false
     ) -> DataDirectory.Identity {
         let node = SigningKey(seed: Self.bytes(&random))
         let link = AgreementKey(secret: Self.bytes(&random))
-        return identity(name, site: site, isCentral: isCentral, seeds: seeds, node, link: link)
+        return identity(
+            name, site: site, isCentral: isCentral, seeds: seeds, needsApproval: needsApproval,
+            node, link: link)
     }
 
     /// A policy as an operator signs it.
@@ -65,9 +70,41 @@ final class SimulatedTrust {
         _ policy: NamespacePolicy, of namespace: String, retention: Retention = .forever,
         created: UInt64
     ) -> PolicyDocument {
-        PolicyDocument(
+        let document = PolicyDocument(
             of: namespace, policy, retention: retention, created: created, key: enrol,
             mesh: root.meshID)
+        signed.insert(Honours.name(of: document.body, for: .definition))
+        return document
+    }
+
+    func fleetChange(_ setting: FleetChange.Setting, created: UInt64) -> FleetChange {
+        let change = FleetChange(setting, created: created, key: enrol, mesh: root.meshID)
+        signed.insert(Honours.name(of: change.document.body, for: .fleet))
+        return change
+    }
+
+    func approve(_ certificate: Certificate) -> Certificate {
+        signed.insert(Honours.name(of: certificate.fingerprint.hash.array, for: .approval))
+        return certificate.approved(by: enrol, in: root.meshID)
+    }
+
+    func nextSecret() -> SecretDocument {
+        let secret = MeshSecret(epoch: secrets.newest.epoch + 1, value: Self.bytes(&random))
+        let change = SecretDocument(secret, key: enrol, mesh: root.meshID)
+        signed.insert(Honours.name(of: change.body, for: .secret))
+        secrets = MeshSecrets(secrets.first, changes: secrets.changes + [change])
+        return change
+    }
+
+    /// Replaces the enrolment key, and retains everything that it has signed but `ticket`.
+    func rotate(withdrawing ticket: Ticket?) throws(TrustError) -> RootDocument {
+        if let ticket { signed.remove(Honours.name(of: ticket.body, for: .ticket)) }
+        enrol = SigningKey(seed: Self.bytes(&random))
+        root = try root.next(
+            created: root.current.created + 1, threshold: 2, roots: roots.map(\.publicKey.id),
+            enrol: [enrol.publicKey.id], revoke: [revoke.publicKey.id], honours: Honours(signed),
+            signers: roots)
+        return root
     }
 
     /// An operator's order to erase one key.
@@ -85,12 +122,14 @@ final class SimulatedTrust {
     ) -> DataDirectory.Identity {
         let ticket = old.certificate.ticket
         return identity(
-            name, site: ticket.site, isCentral: ticket.isCentral, seeds: old.seeds, old.nodeKey,
+            name, site: ticket.site, isCentral: ticket.isCentral, seeds: old.seeds,
+            needsApproval: false, old.nodeKey,
             link: old.linkKey)
     }
 
     private func identity(
-        _ name: String, site: String, isCentral: Bool, seeds: [String], _ node: SigningKey,
+        _ name: String, site: String, isCentral: Bool, seeds: [String], needsApproval: Bool,
+        _ node: SigningKey,
         link: AgreementKey
     ) -> DataDirectory.Identity {
         let ticketKey = SigningKey(seed: Self.bytes(&random))
@@ -100,13 +139,15 @@ final class SimulatedTrust {
             serial: Ticket.serial(
                 milliseconds: ticketCount, random: Array(Self.bytes(&random).array.prefix(10))),
             site: site, node: name, isCentral: isCentral, groups: [],
-            grants: isCentral ? Grant.central : Grant.edge(site: site, groups: []))
+            grants: isCentral ? Grant.central : Grant.edge(site: site, groups: []),
+            needsApproval: needsApproval)
+        signed.insert(Honours.name(of: ticket.body, for: .ticket))
         let file = TicketFile(
-            root: root, enrol: enrol, secrets: MeshSecrets(secret), ticketSeed: ticketKey.seed,
+            root: root, enrol: enrol, secrets: secrets, ticketSeed: ticketKey.seed,
             ticket: ticket,
             seeds: seeds)
         return DataDirectory.Identity(
             root: root, certificate: file.certificate(node: node, linkKey: link.publicKey),
-            nodeKey: node, linkKey: link, secrets: MeshSecrets(secret), seeds: seeds)
+            nodeKey: node, linkKey: link, secrets: secrets, seeds: seeds)
     }
 }

@@ -28,6 +28,8 @@ final class SimulatedNetwork {
         var multiplexer: Multiplexer?
         var remote: Endpoint?
         var isEstablished: Bool = false
+        /// Whether the handshake has paused for a root document, which has a longer timeout.
+        var isSettling: Bool = false
         var isClosed: Bool = false
         /// When the last segment that this end has sent arrives.
         var lastArrival = Instant(nanoseconds: 0)
@@ -47,6 +49,8 @@ final class SimulatedNetwork {
     var conditions = NetworkConditions()
     /// Passes an input to a machine's server.
     var deliver: (Input, SimulatedNode) -> Void = { _, _ in }
+    /// Passes on a later root document that a machine has received in a handshake.
+    var deliverRoot: (RootDocument, SimulatedNode) -> Void = { _, _ in }
 
     private let scheduler: Scheduler
     private let log: RunLog
@@ -117,19 +121,22 @@ final class SimulatedNetwork {
     }
 
     func sendBeacon(from: SimulatedNode, counter: UInt64) {
-        guard let incarnation = from.store?.incarnation else { return }
-        let secret: MeshSecret = from.identity.secrets.newest
+        guard let store = from.store else { return }
+        let secret: MeshSecret = store.identity.secrets.newest
         let mesh: MeshID = from.identity.root.meshID
         let datagram: [UInt8] = Beacon(
-            epoch: secret.epoch, node: from.id, incarnation: incarnation, port: 7374,
+            epoch: secret.epoch, node: from.id, incarnation: store.incarnation, port: 7374,
             counter: counter
         ).encoded(mesh: mesh, key: secret.beaconKey)
         for to in fleet.nodes where to !== from && to.site == from.site {
             carry(datagram, from: from, to: to) { bytes in
-                // A real server drops a truncated beacon too.
-                let beacon = try? Beacon(decoding: bytes, mesh: mesh) { _ in secret.beaconKey }
+                // A real server also drops a beacon that is truncated, or of an unknown epoch.
+                let beacon = try? Beacon(decoding: bytes, mesh: mesh) {
+                    to.store?.identity.secrets[$0]?.beaconKey
+                }
                 guard let beacon else { return }
-                self.deliver(.heard(beacon.node, beacon.incarnation, address: from.address), to)
+                self.deliver(
+                    .beaconReceived(beacon.node, beacon.incarnation, address: from.address), to)
             }
         }
     }
@@ -174,18 +181,25 @@ final class SimulatedNetwork {
         let near: Endpoint = openEndpoint(at: node, dialling: address)
         let far: Endpoint = openEndpoint(at: target, dialling: nil)
         (near.remote, far.remote) = (far, near)
-        for end in [near, far] {
-            scheduler.schedule(after: .seconds(5)) {
-                if !end.isEstablished { self.close(end, reason: "no handshake in time") }
-            }
-        }
+        for end in [near, far] { expectHandshake(at: end, within: .seconds(5)) }
         transmit(.bytes(near.machine.opening()), from: near)
     }
 
+    private func expectHandshake(at end: Endpoint, within timeout: Duration) {
+        scheduler.schedule(after: timeout) {
+            if exchange(&end.isSettling, with: false) {
+                self.expectHandshake(at: end, within: .seconds(60))
+            } else if !end.isEstablished {
+                self.close(end, reason: "no handshake in time")
+            }
+        }
+    }
+
     private func openEndpoint(at node: SimulatedNode, dialling address: Address?) -> Endpoint {
+        let own: DataDirectory.Identity = node.store?.identity ?? node.identity
         let identity = LinkIdentity(
-            certificate: node.identity.certificate, key: node.identity.linkKey,
-            root: node.identity.root, secrets: node.identity.secrets, version: "0.1.0")
+            certificate: own.certificate, key: own.linkKey, root: own.root, secrets: own.secrets,
+            version: "0.1.0")
         let machine = LinkMachine(
             identity: identity, isInitiator: address != nil, expecting: nil,
             ephemeral: AgreementKey(secret: SimulatedTrust.bytes(&scheduler.random)))
@@ -377,7 +391,8 @@ final class SimulatedNetwork {
                 isLocal: remote.site == end.node.site, host: remote.host,
                 datagramKey: SimulatedTrust.bytes(&scheduler.random))
             deliver(.linkUp(end.id, peer, origin), end.node)
-        case .settling, .newRoot: preconditionFailure("no scenario changes the mesh's keys")
+        case .settling: end.isSettling = true
+        case .newRoot(let root): deliverRoot(root, end.node)
         case .ended(let error): close(end, reason: "\(error)")
         }
     }

@@ -73,6 +73,20 @@ package struct Scenario: Sendable {
         case sleep(String, years: Int)
         /// An operator takes a node out of the mesh, through another; it goes on writing.
         case revoke(String, through: String)
+        /// An operator gives a node the next mesh secret.
+        case secret(String)
+        /// An operator gives a node a root document with a new enrolment key.
+        case rotate(String, excluding: String?)
+        /// An operator makes one node the fleet's seed, through another.
+        case seed(String, through: String)
+        /// A new machine starts at a site with a ticket that requires approval.
+        case join(site: String)
+        /// An operator approves a waiting node, through another.
+        case approve(String, through: String)
+        /// A node restarts with a storage key.
+        case encrypt(String)
+        /// The run fails unless this holds of a node.
+        case expect(String, Expectation)
         /// So great a part of all packets is lost from now on.
         case loss(Double)
         /// Connections between sites carry so many kbit/s from now on.
@@ -177,7 +191,7 @@ package struct Scenario: Sendable {
 
     private static func action(_ words: [String]) -> Action? {
         let rest = Array(words.dropFirst())
-        if let requests = requests(words[0], rest) { return requests }
+        if let action = requests(words[0], rest) ?? trustChange(words[0], rest) { return action }
         switch (words[0], rest.count) {
         case ("wan", 2):
             guard rest[0] == "cut" || rest[0] == "heal" else { return nil }
@@ -228,13 +242,27 @@ package struct Scenario: Sendable {
         case ("sleep", 2):
             guard rest[1].hasSuffix("y"), let years = Int(rest[1].dropLast()) else { return nil }
             return .sleep(rest[0], years: min(max(years, 0), 100))
-        case ("revoke", 2): return .revoke(rest[0], through: rest[1])
+        case ("expect", 2...):
+            return Expectation(Array(rest.dropFirst())).map { .expect(rest[0], $0) }
         case ("bandwidth", 1): return UInt32(rest[0]).flatMap { $0 > 0 ? .bandwidth(Int($0)) : nil }
         case ("loss", 1):
             guard let part = Double(rest[0]), (0..<1).contains(part) else { return nil }
             return .loss(part)
         case ("mix", 1): return time(rest[0]).map { .mix($0) }
         default: return nil
+        }
+    }
+
+    private static func trustChange(_ verb: String, _ rest: [String]) -> Action? {
+        switch (verb, rest.count) {
+        case ("revoke", 2): .revoke(rest[0], through: rest[1])
+        case ("secret", 1): .secret(rest[0])
+        case ("rotate", 1...2): .rotate(rest[0], excluding: rest.dropFirst().first)
+        case ("seed", 2): .seed(rest[0], through: rest[1])
+        case ("join", 1): .join(site: rest[0])
+        case ("approve", 2): .approve(rest[0], through: rest[1])
+        case ("encrypt", 1): .encrypt(rest[0])
+        default: nil
         }
     }
 

@@ -27,7 +27,6 @@ final class Servers {
         /// The server has sent this encoded replica acknowledgement.
         case sentHolding([UInt8])
         case handoffDecided(HandOver)
-        case directoryChanged(DirectoryChange)
     }
 
     typealias Response = Result<[Receipt], StoreError>
@@ -54,6 +53,11 @@ final class Servers {
     init(scheduler: Scheduler, log: RunLog, network: SimulatedNetwork, monitor: ServerMonitor) {
         (self.scheduler, self.log, self.network, self.monitor) = (scheduler, log, network, monitor)
         network.deliver = { [unowned self] input, node in post(input, to: node) }
+        network.deliverRoot = { [unowned self] root, node in directories.adopt(root, at: node) }
+    }
+
+    var directories: DirectoryWriter {
+        DirectoryWriter(scheduler: scheduler, log: log, servers: self)
     }
 
     /// Schedules an event that is dropped if the present process ends first.
@@ -266,7 +270,8 @@ final class Servers {
         guard let server = node.server, !server.isStepping else { return }
         server.isStepping = true
         defer { server.isStepping = false }
-        let host = SimulatedHost(node: node, network: network, log: log, observer: observer)
+        let host = SimulatedHost(
+            node: node, network: network, log: log, directories: directories, observer: observer)
         dispatch(server.mailbox.takeMail(), of: server, at: node)
         while node.server === server, !node.isPaused, log.failure == nil,
             let input = server.mailbox.nextInput()

@@ -10,6 +10,7 @@ struct SimulatedHost: NodeHost {
     let node: SimulatedNode
     let network: SimulatedNetwork
     let log: RunLog
+    let directories: DirectoryWriter
     let observer: (Servers.Event, SimulatedNode) -> Void
 
     func send(_ messages: [[UInt8]], on link: LinkID) {
@@ -39,7 +40,7 @@ struct SimulatedHost: NodeHost {
 
     func sendBeacon(counter: UInt64) { network.sendBeacon(from: node, counter: counter) }
 
-    func save(_ change: DirectoryChange) { observer(.directoryChanged(change), node) }
+    func save(_ change: DirectoryChange) { directories.save(change, at: node) }
 
     func report(_ event: RuntimeEvent) {
         switch event {
