@@ -241,6 +241,7 @@ targets += [
         "MeshRulesTests", list(fixtures, ["MeshSQLite", "MeshOracle"], postgres),
         with: postgresDefine),
     unit.tests("MeshEngineTests", list(fixtures, protocols, ["MeshEngine", "MeshHealth"])),
+    unit.tests("MeshRuntimeTests", list(fixtures, protocols, ["MeshEngine", "MeshRuntime"])),
     unit.tests("MeshSimulatorTests", list(crypto, ["MeshOracle", "MeshSimulator"])),
     unit.tests(
         "MeshHTTPTests",

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTrust
+import Synchronization
+
+/// Counts the calls of a real database, and fails one of them.
+final class CallFault: Sendable {
+    static let error = StoreError.unavailable("injected")
+
+    private let failing: Int?
+    private let count = Atomic(0)
+
+    init(failing: Int?) { self.failing = failing }
+
+    var calls: Int { count.load(ordering: .relaxed) }
+
+    func isDue() -> Bool { count.add(1, ordering: .relaxed).newValue == failing }
+
+    func unlessDue<T>(_ call: () throws -> T) throws -> T {
+        if isDue() { throw Self.error }
+        return try call()
+    }
+}
+
+struct FailingRecords: RecordStore {
+    let base: any RecordStore
+    let fault: CallFault
+
+    var news: CommitNews { base.news }
+    var readers: Readers { base.readers }
+
+    func lease(_ start: @escaping @Sendable (StoredStart?) -> StartDecision) throws -> WriterLease {
+        try fault.unlessDue { try base.lease(start) }
+    }
+
+    func perform(
+        _ transaction: RecordTransaction, under lease: WriterLease,
+        done: @escaping @Sendable (Result<Committed, StoreError>) -> Void
+    ) {
+        if fault.isDue() { return done(.failure(CallFault.error)) }
+        base.perform(transaction, under: lease, done: done)
+    }
+
+    func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
+        try fault.unlessDue { try base.read(body) }
+    }
+
+    func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {
+        try fault.unlessDue { try base.consult(body) }
+    }
+
+    func keep(_ certificate: Certificate) throws {
+        try fault.unlessDue { try base.keep(certificate) }
+    }
+
+    func catchUp() throws { try base.catchUp() }
+
+    func close() { base.close() }
+}
+
+struct FailingNotes: NoteStore {
+    typealias Note = (name: [UInt8], value: [UInt8])
+
+    let base: any NoteStore
+    let fault: CallFault
+
+    func keep(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
+        try fault.unlessDue { try base.keep(kind, name, value: value) }
+    }
+
+    func keep(_ kind: NoteKind, _ notes: [Note]) throws {
+        try fault.unlessDue { try base.keep(kind, notes) }
+    }
+
+    func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
+        try fault.unlessDue { try base.keepFirst(kind, name, value: value) }
+    }
+
+    func all(_ kind: NoteKind) throws -> [Note] { try fault.unlessDue { try base.all(kind) } }
+
+    func all(_ kind: NoteKind, of prefix: [UInt8]) throws -> [Note] {
+        try fault.unlessDue { try base.all(kind, of: prefix) }
+    }
+
+    func close() { base.close() }
+}
