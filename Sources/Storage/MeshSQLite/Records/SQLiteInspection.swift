@@ -246,13 +246,15 @@ struct SQLiteInspection {
             parity: LeafParity(of: isWhole ? ids : [], count: header.count))
     }
 
+    /// Only live records count. No peer sends the commit of a superseded one again, so every pass
+    /// would report it. If a revocation restores it, the next pass finds it.
     private mutating func addStrays(
         of log: LogName, _ key: LogKey, in range: ClosedRange<UInt64>, _ db: Database
     ) throws {
         let places = try db.rows(
             """
             SELECT sequence FROM record AS r WHERE scope = ? AND author = ?
-            AND sequence BETWEEN ? AND ? AND NOT EXISTS(
+            AND sequence BETWEEN ? AND ? AND gone IS NULL AND NOT EXISTS(
                 SELECT 1 FROM damage AS d WHERE d.scope = r.scope AND d.author = r.author
                 AND d.sequence = r.sequence)
             ORDER BY sequence LIMIT ?
