@@ -45,11 +45,16 @@ class Database(Postgres):
 
     def stop_between_commits(self) -> None:
         """Crash while no server has a COMMIT in flight. A server restarts if it misses the response to one."""
-        with subprocess.Popen(self._psql(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
+        command = [*self._psql(), "-v", "ON_ERROR_STOP=1"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
             assert session.stdin and session.stdout
             # Every writing transaction begins with an update of this table.
-            print("BEGIN; LOCK holdfast.store IN EXCLUSIVE MODE; SELECT 'locked';", file=session.stdin, flush=True)
+            lock = "SET lock_timeout = '30s'; BEGIN; LOCK holdfast.store IN EXCLUSIVE MODE; SELECT 'locked';"
+            print(lock, file=session.stdin, flush=True)
             assert session.stdout.readline() == "locked\n"
+            # A writer has one connection, so its next update proves that it has had its last response.
+            waits = "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%beats + 1%'"
+            eventually(lambda: self.sql(waits), "the writer's next transaction")
             self.stop()
 
     def configure(self, setting: str, value: str) -> None:
