@@ -76,7 +76,7 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
         let isLinked: Bool = engine.peers.contains { $0.certificate.node == other.id }
         switch relation {
         case .linked: return isLinked
-        case .unlinked: return !isLinked
+        case .unlinked: return other.isUp && !isLinked
         case .knows: return engine.membership.member(other.id) != nil
         case .revoked:
             let revocations: [Revocation] = try store.revocations.all().filter {

@@ -83,13 +83,19 @@ struct DiskFaults {
     }
 
     /// Corrupts rows of commits, and fails the run unless one pass of the scrub finds them all.
+    ///
+    /// The scrub waits a second, so that it meets a server whose first anti-entropy round is over.
     func corruptCommits(of node: SimulatedNode) {
         servers.stop(node)
+        do { try node.disk.corruptCommits() } catch { return log.fail("\(node.name): \(error)") }
+        recordCorruption(of: node, at: 0)
+        servers.start(node)
+        scheduler.schedule(after: .seconds(1)) { scrubCompletely(node) }
+    }
+
+    private func scrubCompletely(_ node: SimulatedNode) {
+        scrub(node)
         do {
-            try node.disk.corruptCommits()
-            recordCorruption(of: node, at: 0)
-            servers.start(node)
-            scrub(node)
             if try node.store?.scrubber.step(after: .beginning, limit: 10_000).found ?? 0 > 0 {
                 log.fail("the scrub of \(node.name) has missed corrupt commits")
             }
