@@ -100,7 +100,7 @@ package enum Input: Sendable {
 
     // MARK: From an operator
 
-    /// Starts an anti-entropy round with every peer.
+    /// Starts an anti-entropy round with every peer. Corruption in the store causes one too.
     case syncNow
     /// Looks for a peer that holds all of `scopes`, which are all that this node holds. The caller
     /// refuses writes from before this input until the response.

@@ -11,9 +11,9 @@ package enum StoreRequest: Sendable {
     case readStream(LinkID, StreamRequest)
     /// Verifies a certificate before it saves it: `certificate`.
     case saveCertificate(LinkID, [UInt8])
-    /// Reads a node's certificates for a peer: `shown`.
+    /// Reads a node's certificates for a peer: `certificatesFound`.
     case findCertificates(LinkID, NodeID)
-    /// Verifies a peer's revocation, and saves it if it is valid: `heeded`.
+    /// Verifies a peer's revocation, and saves it if it is valid: `revocationVerified`.
     case verifyRevocation(LinkID, [UInt8])
     /// The next start dials the node there.
     case saveAddress(NodeID, Address)
@@ -21,13 +21,13 @@ package enum StoreRequest: Sendable {
     case saveDeparture(NodeID, [UInt8]?)
     /// Names the server that inherits the counter rights of the site's former servers.
     case setSuccession(RightsSuccession)
-    /// Saves a peer's storage key: `keptKey`.
+    /// Saves a peer's storage key: `keyEscrowed`.
     case escrowKey(LinkID, NodeID, Bytes32)
-    /// Reads a peer's storage key by its hash: `foundKey`.
+    /// Reads a peer's storage key by its hash: `escrowedKeyFound`.
     case findEscrowedKey(LinkID, NodeID, Digest)
-    /// Finds the complete commit with a sequence number, or the log's last for 0: `measured`.
+    /// Finds the complete commit with a sequence number, or the log's last for 0: `commitFound`.
     case findCommit(LinkID?, LogName, UInt64)
-    /// Counts the records of each scope: `looked`.
+    /// Counts the records of each scope: `holdingsCounted`.
     case countHoldings
     /// Rewrites the live records whose signatures no linked server has any more. It leaves those of
     /// which the unreachable servers of these sites may know more.
