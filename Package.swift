@@ -131,7 +131,7 @@ targets += [
 let storage = Layer(folder: "Sources/Storage")
 targets += [
     storage.library("MeshIdentity", trust),
-    storage.library("MeshSetup", records),
+    storage.library("MeshSetup", list(records, ["MeshIdentity"])),
     storage.library("MeshStore", list(rules, ["MeshContent", "MeshIdentity"])),
     storage.library("MeshSQLite", list(store, ["MeshIdentity"], grdb, sqlite)),
     storage.library("MeshPostgres", list(store, ["CLibPQ"])),

@@ -147,10 +147,9 @@ package struct Engine {
         case .unlock(let node, let host): escrow.unlock(node, host: host, now: now)
 
         case .handOver(let scopes, let isForced):
-            let deadline: Instant = now.advanced(by: tuning.handOverMax)
             departure.handOver(
-                scopes, isForced: isForced, deadline: deadline, links: links,
-                replicator: &replicator, &out)
+                scopes, isForced: isForced, deadline: now.advanced(by: tuning.handOverMax),
+                links: links, replicator: &replicator, &out)
         case .drain: drain(now)
         case .stay: departure.stay(links: links, &out)
         case .leave: membership.declare(status: .left, now: now)

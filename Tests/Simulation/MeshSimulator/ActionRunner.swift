@@ -79,10 +79,7 @@ struct ActionRunner {
         case .revoke(let name, let witness):
             on(name) { node in on(witness) { meshOperator.revoke(node, through: $0) } }
         case .secret(let name): on(name, trustOperator.changeSecret)
-        case .rotate(let name, excluding: nil):
-            on(name) { trustOperator.rotateKey(at: $0, excluding: nil) }
-        case .rotate(let name, let excluded?):
-            on(name) { node in on(excluded) { trustOperator.rotateKey(at: node, excluding: $0) } }
+        case .rotate(let name, let excluded): on(name) { rotateKey(at: $0, excluding: excluded) }
         case .seed(let seed, let name):
             on(name) { node in on(seed) { trustOperator.setSeed(to: $0, at: node) } }
         case .join(let site): trustOperator.join(site: site)
@@ -111,6 +108,11 @@ struct ActionRunner {
         }
         meshOperator.importRevocationsAgain()
         network.deliverHeldSegments()
+    }
+
+    private func rotateKey(at node: SimulatedNode, excluding name: String?) {
+        guard let name else { return trustOperator.rotateKey(at: node, excluding: nil) }
+        on(name) { trustOperator.rotateKey(at: node, excluding: $0) }
     }
 
     private func check(_ expectation: Expectation, at node: SimulatedNode) {

@@ -60,7 +60,7 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
             guard let other = fleet.node(named: name) else {
                 throw RunFailure(reason: "the scenario names '\(name)', which is not there")
             }
-            holds = try Self.holds(relation, from: node, engine, store, to: other)
+            holds = try Self.holds(relation, from: node, engine: engine, store: store, to: other)
         }
         if !holds { throw RunFailure(reason: "expected '\(self)' at \(node.name)") }
     }
@@ -70,7 +70,7 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
     }
 
     private static func holds(
-        _ relation: Relation, from node: SimulatedNode, _ engine: Engine, _ store: Store,
+        _ relation: Relation, from node: SimulatedNode, engine: Engine, store: Store,
         to other: SimulatedNode
     ) throws -> Bool {
         let isLinked: Bool = engine.peers.contains { $0.certificate.node == other.id }
