@@ -59,7 +59,7 @@ struct FailingRecords: RecordStore {
 
     func catchUp() throws { try base.catchUp() }
 
-    func close() { base.close() }
+    func close() {}
 }
 
 struct FailingNotes: NoteStore {
@@ -86,5 +86,5 @@ struct FailingNotes: NoteStore {
         try fault.unlessDue { try base.all(kind, of: prefix) }
     }
 
-    func close() { base.close() }
+    func close() {}
 }

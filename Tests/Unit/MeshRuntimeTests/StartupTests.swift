@@ -16,7 +16,7 @@ import Testing
     private struct Outcome {
         var error: (any Error)?
         var reported: [String] = []
-        var revoked: [NodeID] = []
+        var revoked: Set<NodeID> = []
         var calls = 0
     }
 
@@ -41,9 +41,9 @@ import Testing
         _ = try await withCheckedThrowingContinuation { continuation in
             store.revocations.add(revocation) { continuation.resume(with: $0) }
         }
-        _ = try await store.write(
-            WriteRequest(scope: NamespacePolicy.scope, writes: [try mesh.define("orders", .orders)])
-        )
+        let centre = try await mesh.centre(["orders": .orders])
+        defer { centre.close() }
+        _ = try await store.reconcile(with: centre)
         try await store.put(Scope(namespace: "orders", audience: .site("s1")), "1", "soup")
     }
 
@@ -54,6 +54,7 @@ import Testing
             path: path, trust: TrustDirectory(root: own.root, own: own.certificate),
             hasThread: false)
         let notes = try SQLiteNotes(path: path + "-notes")
+        // A store that fails to open closes nothing, so the wrappers leave that to this function.
         defer { records.close() }
         defer { notes.close() }
         let reported = Mutex<[String]>([])
@@ -70,7 +71,7 @@ import Testing
             try NodeRuntime(store: store, scheduler: scheduler).start(observers: observers)
         } catch { outcome.error = error }
         for case .revoked(let revocations) in scheduler.inputs.withLock({ $0 }) {
-            outcome.revoked += revocations.map(\.node)
+            outcome.revoked.formUnion(revocations.map(\.node))
         }
         (outcome.reported, outcome.calls) = (reported.withLock { $0 }, fault.calls)
         return outcome
