@@ -19,7 +19,9 @@ package final class SQLiteNotes: NoteStore {
     /// A corrupt file is renamed, so that it can still be inspected, and its readable rows copied.
     init(path: String, on disk: any DatabaseDisk) throws(StoreError) {
         do {
-            do { queue = Mutex(try Self.open(path)) } catch  where Self.isRot(error, of: path) {
+            do {
+                queue = Mutex(try Self.openChecked(path, on: disk))
+            } catch  where Self.isRot(error, of: path) {
                 queue = Mutex(try Self.renew(path, on: disk))
             }
         } catch {
@@ -61,6 +63,26 @@ package final class SQLiteNotes: NoteStore {
         try queue.write { db in
             for row in rows {
                 try db.each("INSERT OR IGNORE INTO note VALUES(?, ?, ?)", list: row) { _ in false }
+            }
+        }
+        return queue
+    }
+
+    /// Opens the file and reads every page, because `open` reads only the schema.
+    ///
+    /// Without space for a new file, a corrupt one stays in use, so that the server can start.
+    private static func openChecked(_ path: String, on disk: any DatabaseDisk) throws
+        -> DatabaseQueue
+    {
+        let queue: DatabaseQueue = try open(path)
+        try queue.inDatabase { db in
+            let pages: Int = try Int.fetchOne(db, sql: "PRAGMA page_count") ?? 0
+            do {
+                let finding: String? = try String.fetchOne(db, sql: "PRAGMA quick_check(1)")
+                guard finding != "ok" else { return }
+                throw DatabaseError(resultCode: .SQLITE_CORRUPT, message: finding)
+            } catch  where isRot(error, of: path) {
+                if disk.canAllocate((pages + 8) * 4096, beside: path) { throw error }
             }
         }
         return queue

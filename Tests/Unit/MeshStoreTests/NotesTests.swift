@@ -22,6 +22,20 @@ import Testing
         #expect(try notes.all(.deposit).map(\.value) == [[2], [4]])
     }
 
+    @Test func `work again after the page of their table is corrupted`() throws {
+        let mesh = try TestMesh()
+        defer { withExtendedLifetime(mesh) {} }
+        let file = URL(fileURLWithPath: mesh.directory + "/notes")
+        try SQLiteNotes(path: file.path).keep(.deposit, [1], value: [2])
+        var bytes = try Data(contentsOf: file)
+        bytes.resetBytes(in: 4096..<4608)
+        try bytes.write(to: file)
+        let notes = try SQLiteNotes(path: file.path)
+        try notes.keep(.deposit, [3], value: [4])
+        #expect(try notes.all(.deposit).map(\.value) == [[4]])
+        #expect(try Data(contentsOf: URL(fileURLWithPath: file.path + "-damaged")) == bytes)
+    }
+
     @Test func `forget the confirmations of some logs only`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
