@@ -45,8 +45,8 @@ struct ClockMonitor {
         let isAnswered: Bool = links.isEmpty ? isAlone : witnesses.count == links.count
         let before: Duration? = host.servedOffset
         host.verdict.update(
-            witnesses, isCentral: isCentral,
-            isComplete: waited >= HostClock.checkTimeout || (isCentral && isAnswered))
+            witnesses, isCentral: isCentral, isComplete: waited >= HostClock.checkTimeout,
+            isAnswered: isAnswered)
         host.isTimeSource =
             isCentral || host.verdict.source == .central
             || links.unordered.contains(where: \.isCentral)

@@ -48,8 +48,13 @@ struct ClockVerdict {
         if case .wrong(let offset) = standing { offset } else { nil }
     }
 
-    /// - Parameter isComplete: whether to stop waiting for further witnesses.
-    mutating func update(_ witnesses: [Witness], isCentral: Bool, isComplete: Bool) {
+    /// - Parameters:
+    ///   - isComplete: whether to stop waiting for further witnesses.
+    ///   - isAnswered: whether every linked peer is a witness. A central server then stops waiting
+    ///     unless they dissent, because it would serve a wrong time to the first site that returns.
+    mutating func update(
+        _ witnesses: [Witness], isCentral: Bool, isComplete: Bool, isAnswered: Bool = false
+    ) {
         for rank in [Witness.Rank.central, .relay] where !isCentral {
             let offsets = witnesses.filter { $0.rank == rank }.map(\.offset)
             guard !offsets.isEmpty else { continue }
@@ -65,7 +70,9 @@ struct ClockVerdict {
             votes.count(where: { HostClock.agrees($0 - dissent) }) * 2 > votes.count
         {
             standing = .wrong(dissent)
-        } else if isComplete || standing != .unchecked {
+        } else if isComplete || standing != .unchecked
+            || (isCentral && isAnswered && dissent == nil)
+        {
             standing = dissent.map { .disputed($0) } ?? (votes.isEmpty ? .unconfirmed : .confirmed)
         }
     }

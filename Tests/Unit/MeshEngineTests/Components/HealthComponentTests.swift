@@ -3,6 +3,7 @@
 import MeshCore
 import MeshCrypto
 import MeshDiscovery
+import MeshIdentity
 import MeshLink
 import MeshMembership
 import MeshTesting
@@ -28,6 +29,26 @@ import Testing
         let sent = f.effects().sent
         #expect(sent.map(\.id) == [neighbour.id, centre.id])
         #expect(sent.map(\.message) == [.clock(601_000), .clock(1000)])
+    }
+
+    @Test func `serve no time from a centre that the first site to return contradicts`() {
+        let centre = f.mesh.identity("c", site: "hq", central: true).certificate
+        f.links = LinkTable(own: centre, limits: EngineLimits())
+        var keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
+        var clock = ClockMonitor()
+        clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)
+        func timesServed(afterLinkFrom site: String) -> [LinkMessage] {
+            let link = f.link(site: site)
+            keepAlive.add(link, now: f.now)
+            keepAlive.receive(clock: 601_000, ours: 1000, on: link.id)
+            clock.evaluate(
+                links: f.links, keepAlive: keepAlive, membership: f.membership, now: f.now, &f.out)
+            _ = f.effects()
+            clock.sendTime(to: link, now: f.now, &f.out)
+            return f.effects().sent.map(\.message)
+        }
+        #expect(timesServed(afterLinkFrom: "s1") == [])
+        #expect(timesServed(afterLinkFrom: "s2") == [.clock(601_000)])
     }
 
     @Test func `report a stalled disk without counts from the store`() {
