@@ -216,6 +216,11 @@ package struct Certificate: Hashable, Sendable {
     /// Whether it makes its node a member, as far as an operator's word is concerned.
     package var isApproved: Bool { approval != nil || !ticket.needsApproval }
 
+    /// Whether this is `waiting` with the approval that it lacks.
+    package func completes(_ waiting: Certificate) -> Bool {
+        !waiting.isApproved && isApproved && fingerprint == waiting.fingerprint
+    }
+
     /// Decodes a certificate and verifies its whole chain up to `root`.
     ///
     /// - Parameter lack: what it need not have. An approval that is there and does not verify is

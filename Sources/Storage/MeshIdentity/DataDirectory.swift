@@ -189,9 +189,7 @@ package struct DataDirectory: Sendable {
     package func adopt(
         _ approved: Certificate, instead own: Certificate
     ) throws -> Bool {
-        guard !own.isApproved, approved.isApproved, approved.fingerprint == own.fingerprint else {
-            return false
-        }
+        guard approved.completes(own) else { return false }
         try Self.write(approved.encoded, to: file("certificate"), mode: 0o600)
         return true
     }

@@ -4,6 +4,7 @@ package import MeshAPI
 internal import MeshCore
 internal import MeshEngine
 internal import MeshIdentity
+internal import MeshRuntime
 internal import MeshStore
 package import MeshTrust
 
@@ -41,8 +42,7 @@ package struct EnrolmentDesk: Sendable {
                 .approvalRefused, "the server or its ticket is revoked; issue a new ticket")
         }
         let isNew = try !store.certificates.all(of: certificate.node).contains(certificate)
-        try store.certificates.add(certificate)
-        engine.post(.known([KnownNode(certificate)]))
+        engine.post(try .admitting(certificate, to: store))
         return isNew
     }
 

@@ -46,10 +46,7 @@ struct DirectoryWriter {
     }
 
     private func adopt(_ approved: Certificate, at node: SimulatedNode) {
-        let own: Certificate = node.identity.certificate
-        guard !own.isApproved, approved.isApproved, approved.fingerprint == own.fingerprint else {
-            return
-        }
+        guard approved.completes(node.identity.certificate) else { return }
         restart(node, as: node.identity.with(certificate: approved))
     }
 

@@ -5,6 +5,7 @@ internal import MeshCrypto
 internal import MeshEngine
 internal import MeshOracle
 internal import MeshRules
+internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 
@@ -61,10 +62,9 @@ struct TrustOperator {
             }) == true
         else { return log.fail("\(node.name) does not list \(waiting.name) as waiting") }
         let approved: Certificate = trust.approve(waiting.identity.certificate)
-        do { try store.certificates.add(approved) } catch {
-            return servers.storeFailed(at: node, with: error)
+        do { servers.post(try .admitting(approved, to: store), to: node) } catch {
+            servers.storeFailed(at: node, with: error)
         }
-        servers.post(.known([KnownNode(approved)]), to: node)
     }
 
     /// Restarts a server with a storage key, which it must deposit with its peers.

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshEngine
+package import MeshStore
+package import MeshTrust
+
+extension Input {
+    /// Stores a certificate that an operator has approved, and returns what tells the engine of it.
+    package static func admitting(_ certificate: Certificate, to store: Store) throws -> Input {
+        try store.certificates.add(certificate)
+        return .known([KnownNode(certificate)])
+    }
+}
