@@ -185,8 +185,9 @@ final class Clients {
                 guard let dot = receipt.dot else { continue }
                 // A counter's receipt has a local dot even for an increment that it already had.
                 let isOld = scope.namespace == "stock" && parts.contains { $0.saw.contains($0.id) }
+                // A clone has the same node ID as its original, but writes in another life.
                 let isDuplicate: Bool =
-                    dot.author.node == node.id && !firstDots.contains(dot) && !isOld
+                    dot.author == node.store?.author && !firstDots.contains(dot) && !isOld
                     && duplicates[scope, default: []].insert(dot).inserted
                 for (id, saw) in parts {
                     // A server that has moved knows only the idempotency keys of its present site.
