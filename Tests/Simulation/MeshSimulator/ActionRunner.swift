@@ -68,9 +68,7 @@ struct ActionRunner {
             on(name) { node in servers.whenDiskResponds(at: node) { machines.beginLeaving(node) } }
 
         case .disk(let name, let fault): on(name) { $0.disk.set(fault) }
-        case .rot(let name, let key): on(name) { disks.corruptDatabase(of: $0, key: key) }
-        case .rotBeside(let name, let file): on(name) { disks.corrupt(file, of: $0) }
-        case .rotCommits(let name): on(name, disks.corruptCommits)
+        case .rot(let name, let target): on(name) { disks.corrupt(target, of: $0) }
         case .scrub(let name): on(name, scrub)
 
         case .lie(let name, let lie): on(name) { adversary.tell(lie, from: $0) }
@@ -139,7 +137,7 @@ struct ActionRunner {
     private func recordImpairment(by action: Scenario.Action) {
         switch action {
         case .clock(let name, _), .sleep(let name, _), .lie(let name, _), .copy(let name),
-            .rot(let name, _), .rotBeside(let name, _), .rotCommits(let name):
+            .rot(let name, _):
             on(name) { history.oracle.impair($0.index) }
         default: break
         }

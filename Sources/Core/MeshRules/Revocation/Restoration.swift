@@ -5,7 +5,8 @@ internal import MeshReplication
 
 /// Restores the records that were superseded by ones that a revocation or a fork has removed.
 ///
-/// A restored record was retained with its commit's proof, so it replicates like any other.
+/// A restored record was retained with its commit's proof, so it replicates like any other. If that
+/// commit was quarantined meanwhile, the next scrub finds the record and fetches the commit again.
 struct Restoration {
     private enum Phase {
         /// Waits for the records that the removed ones had superseded.

@@ -6,6 +6,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshSQLite
 internal import MeshStore
+internal import MeshTrust
 
 /// What is wrong with a disk that still works.
 package enum DiskFault: String, CaseIterable, Sendable {
@@ -25,6 +26,27 @@ package enum DiskFault: String, CaseIterable, Sendable {
 /// A file beside the database, by how its name ends.
 package enum SideFile: String, CaseIterable, Sendable {
     case wal, notes
+}
+
+/// What the action `rot` corrupts.
+package enum CorruptionTarget: Sendable, Equatable {
+    /// A random offset of the database file.
+    case database
+    /// The value of a key in the namespace `notes`.
+    case value(key: String)
+    /// The record that replicates the first revocation.
+    case revocation
+    /// Rows of commits, whose pages keep valid checksums.
+    case commits
+    case file(SideFile)
+
+    init(_ word: String) {
+        switch word {
+        case "revocation": self = .revocation
+        case "commits": self = .commits
+        default: self = SideFile(rawValue: word).map(Self.file) ?? .value(key: word)
+        }
+    }
 }
 
 extension SimulatedDisk {
@@ -49,24 +71,34 @@ struct DiskFaults {
     let servers: Servers
     let history: History
 
-    /// Corrupts the database file at a random offset, or within the value of a key of `notes`.
-    ///
-    /// The server stops for this, because pages in its write-ahead log would hide the damage.
-    func corruptDatabase(of node: SimulatedNode, key: String?) {
-        let (wasUp, file) = (node.isUp, "mesh.sqlite")
-        let value = key.flatMap { key in
-            node.readStore(reportingTo: log) { try $0.get(RecordKey(key), in: Apps.notes) }?.value
+    func corrupt(_ target: CorruptionTarget, of node: SimulatedNode) {
+        switch target {
+        case .database: corruptStopped(node) { node.disk.rot($0, &scheduler.random) }
+        case .value(let key): corruptRecord(of: node) { try $0.get(RecordKey(key), in: Apps.notes) }
+        case .revocation:
+            corruptRecord(of: node) { store in
+                let first: Revocation? = try store.revocations.all().first
+                return try first.flatMap { try store.get($0.key, in: Revocation.scope) }
+            }
+        case .commits: corruptCommits(of: node)
+        case .file(let file): corruptFile(file, of: node)
         }
+    }
+
+    private func corruptRecord(of node: SimulatedNode, _ read: (Store) throws -> KeyState?) {
+        let bytes: [UInt8]? = node.readStore(reportingTo: log, read)?.value?.record.encoded
+        corruptStopped(node) { file in bytes.flatMap { node.disk.rot(file, in: $0) } }
+    }
+
+    /// The server stops for this, because pages in its write-ahead log would hide the damage.
+    private func corruptStopped(_ node: SimulatedNode, with corrupt: (String) -> Int?) {
+        let wasUp: Bool = node.isUp
         servers.stop(node)
-        let offset: Int? =
-            key == nil
-            ? node.disk.rot(file, &scheduler.random)
-            : value.flatMap { node.disk.rot(file, in: $0.record.encoded) }
-        if let offset { recordCorruption(of: node, at: offset) }
+        if let offset = corrupt("mesh.sqlite") { recordCorruption(of: node, at: offset) }
         if wasUp { servers.start(node) }
     }
 
-    func corrupt(_ file: SideFile, of node: SimulatedNode) {
+    private func corruptFile(_ file: SideFile, of node: SimulatedNode) {
         let wasUp: Bool = node.isUp
         switch file {
         // Only a process that dies leaves a write-ahead log behind.
@@ -77,7 +109,6 @@ struct DiskFaults {
             log.mark(file == .wal ? .rotInLog : .rotInNotes)
             // Corrupt notes excuse neither a lost record nor a failed start.
             if file == .wal { recordCorruption(of: node, at: offset) }
-            if file == .notes { node.hasCorruptNotes = true }
         }
         if wasUp { servers.start(node) }
     }
@@ -85,12 +116,15 @@ struct DiskFaults {
     /// Corrupts rows of commits, and fails the run unless one pass of the scrub finds them all.
     ///
     /// The scrub waits a second, so that it meets a server whose first anti-entropy round is over.
-    func corruptCommits(of node: SimulatedNode) {
+    private func corruptCommits(of node: SimulatedNode) {
         servers.stop(node)
         do { try node.disk.corruptCommits() } catch { return log.fail("\(node.name): \(error)") }
         recordCorruption(of: node, at: 0)
         servers.start(node)
-        scheduler.schedule(after: .seconds(1)) { scrubCompletely(node) }
+        scheduler.schedule(after: .seconds(1)) {
+            guard node.isUp else { return log.fail("\(node.name) is down, and cannot scrub") }
+            servers.whenDiskResponds(at: node) { scrubCompletely(node) }
+        }
     }
 
     private func scrubCompletely(_ node: SimulatedNode) {

@@ -101,7 +101,7 @@ final class MachineFaults {
         let clone: SimulatedNode = fleet.addClone(of: node)
         history.sales.exempt(node.site)
         clone.disk.restore(node.disk.image)
-        (clone.isCorrupt, clone.hasCorruptNotes) = (node.isCorrupt, node.hasCorruptNotes)
+        clone.isCorrupt = node.isCorrupt
         history.oracle.place(history.oracle.held(on: node.index), on: clone.index)
         servers.start(clone)
     }

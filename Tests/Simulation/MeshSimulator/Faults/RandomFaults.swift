@@ -93,7 +93,7 @@ struct RandomFaults {
         case 18: clone(node, for: duration)
         case 19, 20: impairDisk(of: name, for: duration)
         case 21, 22:
-            for _ in 0..<4 { perform(.rot(name)) }
+            for _ in 0..<4 { perform(.rot(name, .database)) }
             later(.scrub(name))
         case 23, 24, 25: lie(from: name)
         case 26: defineInConflict(for: duration)
@@ -101,7 +101,7 @@ struct RandomFaults {
         case 28: if scheduler.chance(0.5) { perform(.replace(name)) }
         case 29: if scheduler.chance(0.5) { perform(.leave(name)) }
         case 30, 31: restartRepeatedly(name)
-        case 32: perform(.rotBeside(name, scheduler.pick(SideFile.allCases)))
+        case 32: perform(.rot(name, .file(scheduler.pick(SideFile.allCases))))
         case 33, 34:
             guard let other = fleet.neighbour(of: node) else { return }
             perform(.block(name, other.name, isBlocked: true))

@@ -51,8 +51,6 @@ final class SimulatedNode {
     var isRetired: Bool = false
     /// Whether its database has been corrupted. A repair does not reset this.
     var isCorrupt: Bool = false
-    /// Whether the file beside its records has been corrupted.
-    var hasCorruptNotes: Bool = false
 
     var server: ServerProcess?
     /// Changes whenever a process starts or ends, so that events for an earlier one are dropped.

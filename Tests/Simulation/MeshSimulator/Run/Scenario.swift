@@ -49,12 +49,7 @@ package struct Scenario: Sendable {
         case leave(String)
         /// Something is wrong with a disk that still works, or not any more.
         case disk(String, DiskFault?)
-        /// A bit of the database flips: anywhere, or in the value of a key of `notes`.
-        case rot(String, key: String? = nil)
-        /// A bit flips in a file beside the database.
-        case rotBeside(String, SideFile)
-        /// Rows of commits are corrupt although their pages have valid checksums.
-        case rotCommits(String)
+        case rot(String, CorruptionTarget)
         /// So many further servers each write one key of `notes`, hand it to a node, and are off.
         case visitors(String, count: Int)
         /// The store looks through all that it holds.
@@ -223,11 +218,8 @@ package struct Scenario: Sendable {
             return DiskFault(rawValue: rest[1]).map { .disk(rest[0], $0) }
         case ("visitors", 2):
             return range(rest[1], most: 1000).map { .visitors(rest[0], count: $0.lowerBound) }
-        case ("rot", 2) where rest[1] == "commits": return .rotCommits(rest[0])
-        case ("rot", 2):
-            let file = SideFile(rawValue: rest[1])
-            return file.map { .rotBeside(rest[0], $0) } ?? .rot(rest[0], key: rest[1])
-        case ("rot", 1): return .rot(rest[0])
+        case ("rot", 2): return .rot(rest[0], CorruptionTarget(rest[1]))
+        case ("rot", 1): return .rot(rest[0], .database)
         case ("scrub", 1): return .scrub(rest[0])
         case ("lie", 2): return Lie(rawValue: rest[1]).map { .lie(rest[0], $0) }
         case ("define", 3):

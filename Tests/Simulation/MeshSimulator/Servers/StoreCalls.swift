@@ -25,8 +25,7 @@ extension SimulatedNode {
 
     /// Whether a fault explains the failure of an operation after which the server carries on.
     func mayFailOperation(with error: any Error) -> Bool {
-        hasFault(explaining: error) || hasCorruptNotes || StoreError(error) == .diskFull
-            || store?.suspension != nil
+        hasFault(explaining: error) || StoreError(error) == .diskFull || store?.suspension != nil
     }
 
     /// Reads from the store for a caller that can do without the result.
