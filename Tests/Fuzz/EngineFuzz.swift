@@ -284,7 +284,7 @@ struct EngineScript {
         outcome.isDuplicate = flags & 8 == 8
         outcome.isFork = flags & 16 == 16
         if flags & 32 == 32 { outcome.waits = .place(log(), sequence: 9) }
-        if flags & 64 == 64 { outcome.outvoted = [message] }
+        if flags & 64 == 64 { outcome.losingCommits = [message] }
         if flags & 128 == 128 {
             outcome.refusal =
                 [.badSignature, .authorUnknown, .notGranted, .unavailable, .revoked][

@@ -16,7 +16,7 @@ package import MeshTrust
 /// and lanes on their own threads. Debug builds check that the engine's thread does not read.
 package protocol RecordStore: Sendable {
     /// Tells of every commit that changed something, whoever made it.
-    var news: CommitNews { get }
+    var notifier: CommitNotifier { get }
 
     /// The threads on which tasks wait for this database.
     var readers: Readers { get }

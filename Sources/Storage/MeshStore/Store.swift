@@ -105,7 +105,7 @@ package final class Store: Sendable {
             try loadHistoryGaps()
         } catch { throw StoreError(error) }
         leaveMark()
-        records.news.listen { [weak self, own = lease.number] notice in
+        records.notifier.listen { [weak self, own = lease.number] notice in
             if notice.lease != own { self?.hear(notice) }
         }
         suspend(with: suspension)

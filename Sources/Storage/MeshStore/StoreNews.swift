@@ -73,7 +73,7 @@ extension Store {
     }
 
     /// Another holder of the lease has committed. Anything may have changed.
-    func hear(_ notice: CommitNews.Notice) {
+    func hear(_ notice: CommitNotifier.Notice) {
         caches.invalidateAll()
         // The next notice reads them all again.
         let all: [Revocation] = attempt("read the revocations", revocations.all) ?? []

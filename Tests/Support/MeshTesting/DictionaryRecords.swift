@@ -15,7 +15,7 @@ internal import Synchronization
 package final class DictionaryRecords: RecordStore {
     private let state: Mutex<State>
     private let root: RootDocument
-    package let news = CommitNews()
+    package let notifier: CommitNotifier = CommitNotifier()
     package let readers = Readers(count: 1)
 
     package init(root: RootDocument) {
@@ -134,7 +134,7 @@ package final class DictionaryRecords: RecordStore {
                 }
             }
         }
-        if case .success(let committed) = result { news.tell(committed, under: lease) }
+        if case .success(let committed) = result { notifier.publish(committed, under: lease) }
         done(result)
     }
 

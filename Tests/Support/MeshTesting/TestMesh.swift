@@ -286,7 +286,7 @@ extension Store {
                         other.ingest([received]) { continuation.resume(with: $0) }
                     }
                     evidence += outcomes.flatMap(\.evidence)
-                    _ = try await ingest(outcomes.flatMap(\.outvoted))
+                    _ = try await ingest(outcomes.flatMap(\.losingCommits))
                 }
                 rest = chunk.rest
             }

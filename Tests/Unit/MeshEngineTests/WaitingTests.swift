@@ -128,7 +128,7 @@ import Testing
         let message = try mesh.message(peer)
         for (source, isToldOther) in [(author, true), (other, false)] {
             var outcome = IngestOutcome()
-            outcome.outvoted = [message]
+            outcome.losingCommits = [message]
             let effects = bench.judge(source, message, outcome)
             let reads = effects.compactMap { effect -> LinkID? in
                 if case .store(.readStream(let id, .losers(of: peer.node, after: 0))) = effect {
@@ -184,7 +184,7 @@ import Testing
         var told: [LinkID] = []
         for bytes in 1...5 {
             var outcome = IngestOutcome()
-            outcome.outvoted = [try mesh.message(third, bytes: bytes)]
+            outcome.losingCommits = [try mesh.message(third, bytes: bytes)]
             for (id, sent) in bench.judge(source, message, outcome).sent {
                 if case .commits = sent { told.append(id) }
             }

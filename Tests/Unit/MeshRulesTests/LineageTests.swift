@@ -188,7 +188,7 @@ extension Store {
         }
         let loser = try #require(tries.first { $0.header.id(in: mesh.root.meshID) > winner })
         try await pass(days: 8)
-        #expect(try await centre.take(twin.fill([loser])).outvoted.count == 1)
+        #expect(try await centre.take(twin.fill([loser])).losingCommits.count == 1)
         try FileManager.default.removeItem(atPath: mesh.path(identity))
         try await boot { till in
             #expect(try till.logs.end(of: log) == nil)

@@ -30,7 +30,7 @@ struct FailingRecords: RecordStore {
     let base: any RecordStore
     let fault: CallFault
 
-    var news: CommitNews { base.news }
+    var notifier: CommitNotifier { base.notifier }
     var readers: Readers { base.readers }
 
     func lease(_ start: @escaping @Sendable (StoredStart?) -> StartDecision) throws -> WriterLease {

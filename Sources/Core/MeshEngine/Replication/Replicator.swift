@@ -213,7 +213,7 @@ struct Replicator {
             // A duplicate during a round may belong to a stream, and says nothing about the tree.
             if isLargeSite, let link, !antiEntropy.isInRound(id) { broadcast.prune(link, &out) }
         }
-        for loser in outcome.outvoted { forward(loser: loser, from: id, links: links, &out) }
+        for loser in outcome.losingCommits { forward(loser: loser, from: id, links: links, &out) }
         if let link, !outcome.evidence.isEmpty { stream(outcome.evidence, to: link, &out) }
         return true
     }

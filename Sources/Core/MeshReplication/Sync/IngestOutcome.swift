@@ -37,7 +37,7 @@ package struct IngestOutcome: Sendable {
     package var evidence: [StreamRequest] = []
     /// Commits newly found to have lost a fork. They are forwarded, so that their author can
     /// rewrite them in a new generation.
-    package var outvoted: [CommitsMessage] = []
+    package var losingCommits: [CommitsMessage] = []
     /// Whether the author was seen to have written two things in one place.
     package var isFork = false
 

@@ -108,7 +108,7 @@ struct ForkResolver {
         let fill = CommitsMessage(
             scope: header.scope, author: header.author, after: 0, through: 0, commits: [commit])
         work.change(.loser(id, of: header.author.node, fill))
-        outcome.outvoted.append(fill)
+        outcome.losingCommits.append(fill)
     }
 
     /// A stored commit with only its live records. Nil if it has none, or they cannot be proven.

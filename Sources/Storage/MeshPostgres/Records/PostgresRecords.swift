@@ -28,7 +28,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     private static let dirtyLeavesMax = 4096
 
     /// Only the lease holder serves, so every commit passes through this process.
-    package let news = CommitNews()
+    package let notifier: CommitNotifier = CommitNotifier()
     package let readers = Readers(count: 8)
     let lease: Lease
     let digests = DigestCache()
@@ -98,7 +98,9 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     ) {
         queue.async {
             let result = Result { try self.commit(transaction, term: lease.number) }
-            if case .success(let committed) = result { self.news.tell(committed, under: lease) }
+            if case .success(let committed) = result {
+                self.notifier.publish(committed, under: lease)
+            }
             done(result.mapError { StoreError($0) })
         }
     }

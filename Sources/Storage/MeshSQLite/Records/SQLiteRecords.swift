@@ -14,7 +14,7 @@ internal import Synchronization
 /// Records in SQLite: one writer, readers beside it, one process.
 package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// The data directory's lock keeps other processes out, so every commit passes here.
-    package let news = CommitNews()
+    package let notifier: CommitNotifier = CommitNotifier()
     package let readers = Readers(count: 8)
     private let pool: DatabasePool
     private let ballast: Ballast
@@ -123,7 +123,9 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             } catch {
                 result = .failure(StoreError(translating: error).toleratingFileShortage)
             }
-            if case .success(let committed) = result { self.news.tell(committed, under: lease) }
+            if case .success(let committed) = result {
+                self.notifier.publish(committed, under: lease)
+            }
             done(result)
         }
         if let queue { queue.async(execute: work) } else { work() }

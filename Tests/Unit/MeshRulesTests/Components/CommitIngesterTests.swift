@@ -91,7 +91,8 @@ private let scope: Scope = RulesBench.registers
         let outcome = try bench.ingest(bench.neighbour.fill([branches[order[1]].commit]))
         #expect(outcome.isFork)
         #expect(try bench.values("a") == [branches[0].value])
-        #expect(outcome.outvoted.flatMap(\.commits).map(\.header) == [branches[1].commit.header])
+        #expect(
+            outcome.losingCommits.flatMap(\.commits).map(\.header) == [branches[1].commit.header])
         #expect(bench.followUps.needsRestoration)
     }
 

@@ -3,11 +3,11 @@
 package import MeshRules
 internal import Synchronization
 
-/// Tells everyone who uses a database of its commits, in their order.
+/// Notifies every user of a database of its commits, in order.
 ///
-/// A process that has lost the lease, as a standby has, goes on reading. It must forget what it
-/// remembers, and wake its followers.
-package final class CommitNews: Sendable {
+/// A process without the lease, such as a standby, still reads. On each notice it invalidates its
+/// caches and wakes the consumers of its feed.
+package final class CommitNotifier: Sendable {
     /// One commit: small enough for a database's own notifications.
     package struct Notice: Equatable, Sendable {
         /// The number of the lease under which it was made.
@@ -21,16 +21,15 @@ package final class CommitNews: Sendable {
     private let listeners = Mutex<[@Sendable (Notice) -> Void]>([])
     private let last = Mutex<Notice?>(nil)
 
-    /// Nobody listens yet.
     package init() {}
 
-    /// Hears of each later commit once it can be read.
+    /// Calls `hear` for each later commit, once that commit is readable.
     package func listen(_ hear: @escaping @Sendable (Notice) -> Void) {
         listeners.withLock { $0.append(hear) }
     }
 
-    /// Tells of a commit. An adapter calls it for one commit after the other.
-    package func tell(_ committed: Committed, under lease: WriterLease) {
+    /// A backend must call this in commit order.
+    package func publish(_ committed: Committed, under lease: WriterLease) {
         guard committed.hasChanged else { return }
         let notice = last.withLock { last in
             let known = last?.lease == lease.number ? last?.epoch : nil
