@@ -55,7 +55,7 @@ final class PostgresNotes: NoteStore {
     }
 
     func all(_ kind: NoteKind) throws -> [Note] {
-        let notes = try lease.read { try cipher.read(kind, limit: StoreLimits.notes, in: $0) }
+        let notes = try lease.read { try cipher.read(kind, limit: .max, in: $0) }
         if kind == .ticket { remember(notes.map(\.name), of: kind) }
         return notes
     }
@@ -69,7 +69,7 @@ final class PostgresNotes: NoteStore {
 
     private func remember(_ names: [[UInt8]], of kind: NoteKind) {
         existing.withLock { existing in
-            if existing[kind]?.count ?? 0 >= StoreLimits.notes { existing[kind] = nil }
+            if existing[kind]?.count ?? 0 >= StoreLimits.notesCached { existing[kind] = nil }
             existing[kind, default: []].formUnion(names)
         }
     }

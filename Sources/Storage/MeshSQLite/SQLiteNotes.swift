@@ -156,8 +156,8 @@ package final class SQLiteNotes: NoteStore {
             try queue.read { db in
                 guard try db.tableExists("note") else { return [] }
                 return try db.rows(
-                    "SELECT name, value FROM note WHERE kind = ? ORDER BY name LIMIT ?",
-                    .text(kind.rawValue), .int(Int64(StoreLimits.notes))
+                    "SELECT name, value FROM note WHERE kind = ? ORDER BY name",
+                    .text(kind.rawValue)
                 ) { ($0.bytes(0), $0.bytes(1)) }
             }
         }

@@ -35,7 +35,7 @@ package protocol NoteStore: Sendable {
     /// Stores a note unless one of that name exists.
     func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws
 
-    /// The notes of a kind, ordered by name.
+    /// Every note of a kind, ordered by name. Their number follows that of known servers or logs.
     func all(_ kind: NoteKind) throws -> [(name: [UInt8], value: [UInt8])]
 
     /// The notes of a kind whose names start with `prefix`.

@@ -46,8 +46,8 @@ package enum StoreLimits {
     package static let epochs = 1024
     /// Certificates that wait for room on the disk.
     static let certificatesUnkept = 256
-    /// Notes of each kind in the room beside the records.
-    package static let notes = 100_000
+    /// The names of notes of one kind that a backend may cache.
+    package static let notesCached = 100_000
     /// Most notes that are read of one name's beginning.
     package static let notesOfOne = 64
     /// Servers of which it is kept what would stand, until they are revoked.

@@ -36,6 +36,12 @@ import Testing
         #expect(try Data(contentsOf: URL(fileURLWithPath: file.path + "-damaged")) == bytes)
     }
 
+    @Test func `list more than 100,000 of a kind`() throws {
+        let notes = try SQLiteNotes(path: ":memory:")
+        try notes.keep(.delivered, (0...100_000).map { (Array("\($0)".utf8), [1]) })
+        #expect(try notes.all(.delivered).count == 100_001)
+    }
+
     @Test func `forget the confirmations of some logs only`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }
