@@ -39,14 +39,15 @@ struct ClockMonitor {
         if let correction = host.judge(witnesses.map(\.offset)) {
             out.emit(.correctClock(by: correction))
         }
-        let (isCentral, ownNode) = (links.own.ticket.isCentral, links.own.node)
-        let waited: Duration = now.since(host.steadySince ?? now)
-        let isAlone = waited >= .seconds(1) && membership.byNode.keys.allSatisfy { $0 == ownNode }
-        let isAnswered: Bool = links.isEmpty ? isAlone : witnesses.count == links.count
+        let isCentral: Bool = links.own.ticket.isCentral
         let before: Duration? = host.servedOffset
+        if !witnesses.isEmpty { host.noteWitness(now: now) }
+        // A centre that one site contradicts may be the wrong one, so it waits for a second site.
         host.verdict.update(
-            witnesses, isCentral: isCentral, isComplete: waited >= HostClock.checkTimeout,
-            isAnswered: isAnswered)
+            witnesses, isCentral: isCentral,
+            isComplete: isComplete(witnesses, links: links, membership: membership, now: now),
+            mayDispute: !isCentral
+                || now.since(host.witnessedSince ?? now) >= HostClock.checkTimeout)
         host.isTimeSource =
             isCentral || host.verdict.source == .central
             || links.unordered.contains(where: \.isCentral)
@@ -64,6 +65,21 @@ struct ClockMonitor {
         else { return }
         let corrected: Int64 = Int64(clamping: wall) &+ offset.nanoseconds / 1_000_000
         out.send(.clock(UInt64(clamping: corrected)), to: link.id)
+    }
+
+    /// A site server waits twice as long for a linked time source, which may be checking itself.
+    private func isComplete(
+        _ witnesses: [ClockVerdict.Witness], links: LinkTable, membership: Membership, now: Instant
+    ) -> Bool {
+        let waited: Duration = now.since(host.steadySince ?? now)
+        guard links.own.ticket.isCentral else {
+            let hasSource: Bool = links.unordered.contains { Self.rank($0, membership) != .other }
+            return waited >= HostClock.checkTimeout * (hasSource ? 2 : 1)
+        }
+        let ownNode: NodeID = links.own.node
+        let isAlone = waited >= .seconds(1) && membership.byNode.keys.allSatisfy { $0 == ownNode }
+        let isAnswered: Bool = links.isEmpty ? isAlone : witnesses.count == links.count
+        return isAnswered || waited >= HostClock.checkTimeout
     }
 
     private static func rank(_ link: Link, _ membership: Membership) -> ClockVerdict.Witness.Rank {

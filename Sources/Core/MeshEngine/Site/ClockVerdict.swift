@@ -50,10 +50,9 @@ struct ClockVerdict {
 
     /// - Parameters:
     ///   - isComplete: whether to stop waiting for further witnesses.
-    ///   - isAnswered: whether every linked peer is a witness. A central server then stops waiting
-    ///     unless they dissent, because it would serve a wrong time to the first site that returns.
+    ///   - mayDispute: whether to stop waiting for a majority that would settle a dispute.
     mutating func update(
-        _ witnesses: [Witness], isCentral: Bool, isComplete: Bool, isAnswered: Bool = false
+        _ witnesses: [Witness], isCentral: Bool, isComplete: Bool, mayDispute: Bool = true
     ) {
         for rank in [Witness.Rank.central, .relay] where !isCentral {
             let offsets = witnesses.filter { $0.rank == rank }.map(\.offset)
@@ -70,9 +69,9 @@ struct ClockVerdict {
             votes.count(where: { HostClock.agrees($0 - dissent) }) * 2 > votes.count
         {
             standing = .wrong(dissent)
-        } else if isComplete || standing != .unchecked
-            || (isCentral && isAnswered && dissent == nil)
-        {
+        } else if dissent != nil, !mayDispute {
+            standing = .unchecked
+        } else if isComplete || standing != .unchecked {
             standing = dissent.map { .disputed($0) } ?? (votes.isEmpty ? .unconfirmed : .confirmed)
         }
     }

@@ -18,6 +18,8 @@ struct HostClock {
     private var shown: (wall: UInt64, at: Instant)?
     /// When the clock was first read, or last set.
     private(set) var steadySince: Instant?
+    /// When a peer first reported its clock after that.
+    private(set) var witnessedSince: Instant?
     private var correction = Duration.zero
 
     /// The host's clock shows so many milliseconds since 1970.
@@ -26,9 +28,13 @@ struct HostClock {
     mutating func shows(_ wall: UInt64, now: Instant) -> Bool {
         defer { shown = (wall, now) }
         let isSet = self.wall(now: now).map { max(wall, $0) - min(wall, $0) > 10_000 } ?? false
-        if isSet || steadySince == nil { (steadySince, verdict) = (now, ClockVerdict()) }
+        if isSet || steadySince == nil {
+            (steadySince, witnessedSince, verdict) = (now, nil, ClockVerdict())
+        }
         return isSet
     }
+
+    mutating func noteWitness(now: Instant) { witnessedSince = witnessedSince ?? now }
 
     /// What it shows now; nil if it was never read.
     func wall(now: Instant) -> UInt64? {

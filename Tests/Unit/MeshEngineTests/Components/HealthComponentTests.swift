@@ -31,24 +31,42 @@ import Testing
         #expect(sent.map(\.message) == [.clock(601_000), .clock(1000)])
     }
 
-    @Test func `serve no time from a centre that the first site to return contradicts`() {
+    @Test(arguments: [0, 60])
+    func `serve no time from a centre that the first site to return contradicts`(after seconds: Int)
+    {
         let centre = f.mesh.identity("c", site: "hq", central: true).certificate
         f.links = LinkTable(own: centre, limits: EngineLimits())
         var keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
         var clock = ClockMonitor()
         clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)
+        let now = f.now.advanced(by: .seconds(seconds))
+        clock.evaluate(
+            links: f.links, keepAlive: keepAlive, membership: f.membership, now: now, &f.out)
         func timesServed(afterLinkFrom site: String) -> [LinkMessage] {
             let link = f.link(site: site)
-            keepAlive.add(link, now: f.now)
+            keepAlive.add(link, now: now)
             keepAlive.receive(clock: 601_000, ours: 1000, on: link.id)
             clock.evaluate(
-                links: f.links, keepAlive: keepAlive, membership: f.membership, now: f.now, &f.out)
+                links: f.links, keepAlive: keepAlive, membership: f.membership, now: now, &f.out)
             _ = f.effects()
-            clock.sendTime(to: link, now: f.now, &f.out)
+            clock.sendTime(to: link, now: now, &f.out)
             return f.effects().sent.map(\.message)
         }
         #expect(timesServed(afterLinkFrom: "s1") == [])
-        #expect(timesServed(afterLinkFrom: "s2") == [.clock(601_000)])
+        #expect(timesServed(afterLinkFrom: "s2") == [.clock(601_000 + UInt64(seconds) * 1000)])
+    }
+
+    @Test func `wait for a linked centre for longer than the centre waits for a second site`() {
+        var keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
+        var clock = ClockMonitor()
+        clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)
+        _ = f.link(site: "hq")
+        for (seconds, standing) in [(29, ClockStanding.unchecked), (30, .unconfirmed)] {
+            let now = f.now.advanced(by: .seconds(seconds))
+            clock.evaluate(
+                links: f.links, keepAlive: keepAlive, membership: f.membership, now: now, &f.out)
+            #expect(clock.reading(now: now)?.standing == standing)
+        }
     }
 
     @Test func `report a stalled disk without counts from the store`() {
