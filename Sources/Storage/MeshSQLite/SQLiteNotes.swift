@@ -2,7 +2,6 @@
 
 internal import GRDB
 internal import GRDBSQLite
-internal import Glibc
 package import MeshStore
 internal import Synchronization
 
@@ -16,15 +15,10 @@ package final class SQLiteNotes: NoteStore {
         try self.init(path: path, on: LocalDisk())
     }
 
-    /// A corrupt file is renamed, so that it can still be inspected, and its readable rows copied.
-    init(path: String, on disk: any DatabaseDisk) throws(StoreError) {
-        do {
-            do {
-                queue = Mutex(try Self.openChecked(path, on: disk))
-            } catch  where Self.isRot(error, of: path) {
-                queue = Mutex(try Self.renew(path, on: disk))
-            }
-        } catch {
+    init(
+        path: String, on disk: any DatabaseDisk, notify: (StorageEvent) -> Void = { _ in }
+    ) throws(StoreError) {
+        do { queue = Mutex(try NotesFile(path: path, disk: disk).open(notify: notify)) } catch {
             throw StoreError(translating: error)
         }
     }
@@ -36,78 +30,6 @@ package final class SQLiteNotes: NoteStore {
         // The server must start and serve its records without the notes.
         let file: DatabaseQueue? = try? DatabaseQueue(path: path, configuration: configuration)
         queue = Mutex(try file ?? DatabaseQueue(configuration: configuration))
-    }
-
-    /// Rot in the file's header or in the table's definition looks like other errors.
-    private static func isRot(_ error: any Error, of path: String) -> Bool {
-        guard case .database(let code, _) = StoreError(translating: error) else { return false }
-        // A file that this user may not write is not rotten.
-        if code == SQLITE_READONLY { return access(path, W_OK) == 0 || errno == ENOENT }
-        return [SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_ERROR].contains(code & 0xff)
-    }
-
-    /// Makes the file anew with every row that can still be read: deposits are more than hints.
-    private static func renew(_ path: String, on disk: any DatabaseDisk) throws
-        -> DatabaseQueue
-    {
-        var rows: [[SQLValue]] = []
-        // The file is corrupt, so the scan is expected to end with an error.
-        try? DatabaseQueue(path: path).inDatabase { db in
-            try db.each("SELECT * FROM note") { row in
-                rows.append((0..<3).map(row.value))
-                return true
-            }
-        }
-        try disk.move(path, to: path + "-damaged")
-        let queue = try open(path)
-        try queue.write { db in
-            for row in rows {
-                try db.each("INSERT OR IGNORE INTO note VALUES(?, ?, ?)", list: row) { _ in false }
-            }
-        }
-        return queue
-    }
-
-    /// Opens the file and reads every page, because `open` reads only the schema.
-    ///
-    /// Without space for a new file, a corrupt one stays in use, so that the server can start.
-    private static func openChecked(_ path: String, on disk: any DatabaseDisk) throws
-        -> DatabaseQueue
-    {
-        let queue: DatabaseQueue = try open(path)
-        try queue.inDatabase { db in
-            let pages: Int = try Int.fetchOne(db, sql: "PRAGMA page_count") ?? 0
-            do {
-                let finding: String? = try String.fetchOne(db, sql: "PRAGMA quick_check(1)")
-                guard finding != "ok" else { return }
-                throw DatabaseError(resultCode: .SQLITE_CORRUPT, message: finding)
-            } catch  where isRot(error, of: path) {
-                if disk.canAllocate((pages + 8) * 4096, beside: path) { throw error }
-            }
-        }
-        return queue
-    }
-
-    private static func open(_ path: String) throws -> DatabaseQueue {
-        var configuration = Configuration()
-        configuration.prepareDatabase { db in
-            try db.execute(sql: "PRAGMA cache_size = -256")
-        }
-        let queue = try DatabaseQueue(path: path, configuration: configuration)
-        do {
-            try queue.write { db in
-                try db.execute(
-                    sql: """
-                        CREATE TABLE IF NOT EXISTS note(kind TEXT, name BLOB, value BLOB NOT NULL,
-                        PRIMARY KEY(kind, name)) WITHOUT ROWID
-                        """)
-                // Changes nothing, and fails where the table can't be written as it is defined.
-                try db.execute(sql: "INSERT INTO note SELECT kind, name, value FROM note WHERE 0")
-            }
-        } catch  where StoreError(translating: error) == .diskFull {
-            // What is there is read; what is not waits for room.
-        }
-        return queue
     }
 
     /// Keeps a note; nil takes it away.

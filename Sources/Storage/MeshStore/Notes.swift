@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// What a note is about.
-package enum NoteKind: String, Sendable {
+package enum NoteKind: String, CaseIterable, Sendable {
     /// Where a node was last met.
     case address
     /// The words with which a node left.
@@ -35,7 +35,7 @@ package protocol NoteStore: Sendable {
     /// Stores a note unless one of that name exists.
     func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws
 
-    /// Every note of a kind, ordered by name. Their number follows that of known servers or logs.
+    /// Every note of a kind, ordered by name. There are a few for each known server or log.
     func all(_ kind: NoteKind) throws -> [(name: [UInt8], value: [UInt8])]
 
     /// The notes of a kind whose names start with `prefix`.

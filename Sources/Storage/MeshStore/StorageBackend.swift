@@ -39,10 +39,12 @@ package struct StorageRequest: Sendable {
     }
 }
 
-/// Progress of a rebuild while the storage opens.
+/// A repair that runs while the storage opens.
 package enum StorageEvent {
     case rebuildStarted(Corruption)
     case rebuildFinished(salvagedRecords: Int, repairs: RuleCounts)
+    /// The file of the notes is corrupt. Unless its replacement failed, a new one is in use.
+    case notesCorrupt(StoreError, replacementFailure: StoreError?)
 }
 
 /// A reason to rebuild the database.

@@ -36,6 +36,33 @@ import Testing
         #expect(try Data(contentsOf: URL(fileURLWithPath: file.path + "-damaged")) == bytes)
     }
 
+    @Test func `keep the rows on both sides of a corrupt page`() throws {
+        let mesh = try TestMesh()
+        defer { withExtendedLifetime(mesh) {} }
+        let file = URL(fileURLWithPath: mesh.directory + "/notes")
+        let old = try SQLiteNotes(path: file.path)
+        try old.keep(.address, (0..<200).map { ([$0], [UInt8](repeating: $0, count: 200)) })
+        try old.keep(.deposit, [1], value: [2])
+        old.close()
+        var bytes = try Data(contentsOf: file)
+        let page = try #require(bytes.range(of: Data(repeating: 100, count: 200))).lowerBound / 4096
+        bytes.resetBytes(in: page * 4096..<page * 4096 + 512)
+        try bytes.write(to: file)
+        var events: [StorageEvent] = []
+        let notes = try SQLiteNotes(path: file.path, on: LocalDisk()) { events.append($0) }
+        let names = try notes.all(.address).map(\.name)
+        #expect(names.first == [0] && names.last == [199] && (175..<200).contains(names.count))
+        #expect(try notes.all(.deposit).map(\.value) == [[2]])
+        #expect(events.count == 1)
+    }
+
+    @Test func `finish a replacement that a power cut interrupted`() throws {
+        let mesh = try TestMesh()
+        defer { withExtendedLifetime(mesh) {} }
+        try SQLiteNotes(path: mesh.directory + "/notes-new").keep(.deposit, [1], value: [2])
+        #expect(try SQLiteNotes(path: mesh.directory + "/notes").all(.deposit).count == 1)
+    }
+
     @Test func `list more than 100,000 of a kind`() throws {
         let notes = try SQLiteNotes(path: ":memory:")
         try notes.keep(.delivered, (0...100_000).map { (Array("\($0)".utf8), [1]) })

@@ -49,6 +49,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case diskRecovered = "disk_recovered"
     case databaseCorrupt = "database_corrupt"
     case databaseRebuilt = "database_rebuilt"
+    case notesCorrupt = "notes_corrupt"
     case writesLost = "writes_lost"
     case retryUnverified = "retry_unverified"
     case housekeepingFailed = "housekeeping_failed"
@@ -107,7 +108,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .diskStalled, .diskReadOnly, .diskFull, .diskRecovered: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
-            .retentionFailed, .housekeepingFailed, .storeOperationFailed:
+            .retentionFailed, .housekeepingFailed, .storeOperationFailed, .notesCorrupt:
             .records
         case .erasureDone, .erasureDelayed: .records
         case .backupSent, .backupFailed: .records
@@ -138,7 +139,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .settingsWrong:
             .error
         case .databaseRebuilt, .retryUnverified, .retentionFailed, .housekeepingFailed: .warning
-        case .gatewayBypassed, .storeOperationFailed: .warning
+        case .gatewayBypassed, .storeOperationFailed, .notesCorrupt: .warning
         case .gatewayRestored: .notice
         case .addressCacheFailed: .warning
         case .keepAliveShortened: .notice

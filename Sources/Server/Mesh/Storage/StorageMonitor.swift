@@ -33,6 +33,9 @@ struct StorageMonitor {
                 metadata: [
                     "records.salvaged": "\(salvaged)", "commits.resigned": "\(repairs.signedAgain)",
                 ])
+        case .notesCorrupt(let cause, let failure):
+            let outcome: String = failure.map { "cannot be replaced (\($0))" } ?? "was replaced"
+            logger.log(.notesCorrupt, "mesh.sqlite-notes is corrupt and \(outcome): \(cause)")
         }
     }
 

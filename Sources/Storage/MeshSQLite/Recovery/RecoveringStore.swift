@@ -65,7 +65,7 @@ package struct RecoveringStore: NodeStorage {
             let notes =
                 try host.isReadOnly
                 ? SQLiteNotes(readOnly: path + "-notes")
-                : SQLiteNotes(path: path + "-notes", on: host.disk)
+                : SQLiteNotes(path: path + "-notes", on: host.disk, notify: notify)
             return RecoveringStore(
                 store: try makeStore(records, notes), journal: journal,
                 backups: DatabaseSnapshot(

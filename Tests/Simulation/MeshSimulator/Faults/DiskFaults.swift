@@ -78,7 +78,11 @@ struct DiskFaults {
         case .revocation:
             corruptRecord(of: node) { store in
                 let first: Revocation? = try store.revocations.all().first
-                return try first.flatMap { try store.get($0.key, in: Revocation.scope) }
+                let state: KeyState? = try first.flatMap {
+                    try store.get($0.key, in: Revocation.scope)
+                }
+                if state == nil { log.fail("\(node.name) has no revocation to corrupt") }
+                return state
             }
         case .commits: corruptCommits(of: node)
         case .file(let file): corruptFile(file, of: node)

@@ -51,6 +51,8 @@ final class SimulatedNode {
     var isRetired: Bool = false
     /// Whether its database has been corrupted. A repair does not reset this.
     var isCorrupt: Bool = false
+    /// Whether a fault kept the present process from replacing its corrupt notes.
+    var usesCorruptNotes: Bool = false
 
     var server: ServerProcess?
     /// Changes whenever a process starts or ends, so that events for an earlier one are dropped.
@@ -87,6 +89,7 @@ final class SimulatedNode {
     func openStore(
         seed: UInt64, memory: SavedProcess? = nil, notify: (StorageEvent) -> Void
     ) throws(StoreError) -> RecoveringStore {
+        usesCorruptNotes = false
         let entropy = Mutex(SeededGenerator(seed: seed))
         let clock = clock
         var host = SQLiteHost { clock.wall }
@@ -103,7 +106,7 @@ final class SimulatedNode {
             storage = try RecoveringStore.open(
                 path: disk.path + "mesh.sqlite", identity: identity, seal: nil, host: host
             ) { event in
-                memory = nil  // Only a new process rebuilds.
+                if case .rebuildStarted = event { memory = nil }  // Only a new process rebuilds.
                 notify(event)
             } makeStore: { records, notes in
                 try Store(

@@ -172,6 +172,7 @@ final class Clients {
             }
         } catch { return servers.storeFailed(at: node, with: error) }
         let site: Set<Oracle.DiskID> = fleet.disks(at: node.site)
+        let authorBefore: Author = store.author
         servers.write(prepared.request, at: node) { [self] response in
             if case .failure(.idempotencyMismatch) = response {
                 return log.fail("\(node.name) takes one request for two")
@@ -187,7 +188,8 @@ final class Clients {
                 let isOld = scope.namespace == "stock" && parts.contains { $0.saw.contains($0.id) }
                 // A clone has the same node ID as its original, but writes in another life.
                 let isDuplicate: Bool =
-                    dot.author == node.store?.author && !firstDots.contains(dot) && !isOld
+                    [authorBefore, node.store?.author].contains(dot.author)
+                    && !firstDots.contains(dot) && !isOld
                     && duplicates[scope, default: []].insert(dot).inserted
                 for (id, saw) in parts {
                     // A server that has moved knows only the idempotency keys of its present site.

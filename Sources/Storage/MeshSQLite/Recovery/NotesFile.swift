@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import GRDB
+internal import GRDBSQLite
+internal import Glibc
+internal import MeshStore
+
+/// Opens the SQLite file of the notes, and replaces it if it is corrupt.
+struct NotesFile {
+    let path: String
+    let disk: any DatabaseDisk
+
+    private var draft: String { path + "-new" }
+
+    /// A corrupt file that cannot be replaced, as on a full disk, stays in use if it opens at all.
+    func open(notify: (StorageEvent) -> Void) throws -> DatabaseQueue {
+        // A power cut may have come between the two renames of `replace`.
+        if disk.size(of: path) == nil, disk.size(of: draft) != nil {
+            try disk.move(draft, to: path)
+        }
+        do {
+            let queue: DatabaseQueue = try Self.connect(to: path)
+            try Self.verify(queue)
+            return queue
+        } catch  where isCorruption(error) {
+            let cause = StoreError(translating: error)
+            var failure: StoreError?
+            do { try replace() } catch { failure = StoreError(translating: error) }
+            notify(.notesCorrupt(cause, replacementFailure: failure))
+            // Without either file, SQLite would create an empty one beside the complete draft.
+            if let failure, disk.size(of: path) == nil { throw failure }
+            return try Self.connect(to: path)
+        }
+    }
+
+    /// Corruption of the header or of the table's definition looks like other errors.
+    private func isCorruption(_ error: any Error) -> Bool {
+        guard case .database(let code, _) = StoreError(translating: error) else { return false }
+        // A file that this user may not write is not corrupt.
+        if code == SQLITE_READONLY { return access(path, W_OK) == 0 || errno == ENOENT }
+        return [SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_ERROR].contains(code & 0xff)
+    }
+
+    /// Copies the readable rows into a new file, and keeps the old one for inspection.
+    private func replace() throws {
+        let rows: [[SQLValue]] = readableRows()
+        try disk.remove(draft + "-journal")
+        try disk.remove(draft)
+        let queue = try DatabaseQueue(path: draft)
+        try queue.write { db in
+            try Self.createTable(in: db)
+            for row in rows {
+                try db.each("INSERT OR IGNORE INTO note VALUES(?, ?, ?)", list: row) { _ in false }
+            }
+        }
+        try queue.close()
+        try disk.move(path, to: path + "-damaged")
+        try disk.move(draft, to: path)
+    }
+
+    /// A scan ends at a corrupt page, so each kind is read from both ends. Rows may repeat.
+    private func readableRows() -> [[SQLValue]] {
+        // If the file does not open, no row is readable.
+        guard let queue = try? DatabaseQueue(path: path) else { return [] }
+        var rows: [[SQLValue]] = []
+        for kind in NoteKind.allCases {
+            for order in ["ASC", "DESC"] {
+                let query: String = "SELECT * FROM note WHERE kind = ? ORDER BY name \(order)"
+                // The file is corrupt, so a scan is expected to end with an error.
+                try? queue.inDatabase { db in
+                    try db.each(query, list: [.text(kind.rawValue)]) { row in
+                        rows.append((0..<3).map(row.value))
+                        return true
+                    }
+                }
+            }
+        }
+        return rows
+    }
+
+    /// Reads every page, because `connect` reads only the schema.
+    private static func verify(_ queue: DatabaseQueue) throws {
+        let finding: String? = try queue.inDatabase {
+            try String.fetchOne($0, sql: "PRAGMA quick_check(1)")
+        }
+        if finding != "ok" { throw DatabaseError(resultCode: .SQLITE_CORRUPT, message: finding) }
+    }
+
+    private static func connect(to path: String) throws -> DatabaseQueue {
+        var configuration = Configuration()
+        configuration.prepareDatabase { try $0.execute(sql: "PRAGMA cache_size = -256") }
+        let queue = try DatabaseQueue(path: path, configuration: configuration)
+        do {
+            try queue.write { db in
+                try createTable(in: db)
+                // This changes nothing, but fails if the table cannot be written as it is defined.
+                try db.execute(sql: "INSERT INTO note SELECT kind, name, value FROM note WHERE 0")
+            }
+        } catch  where StoreError(translating: error) == .diskFull {
+            // Existing notes stay readable on a full disk.
+        }
+        return queue
+    }
+
+    private static func createTable(in db: Database) throws {
+        try db.execute(
+            sql: """
+                CREATE TABLE IF NOT EXISTS note(kind TEXT, name BLOB, value BLOB NOT NULL,
+                PRIMARY KEY(kind, name)) WITHOUT ROWID
+                """)
+    }
+}
