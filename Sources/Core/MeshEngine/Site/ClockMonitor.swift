@@ -41,7 +41,7 @@ struct ClockMonitor {
         }
         let isCentral: Bool = links.own.ticket.isCentral
         let before: Duration? = host.servedOffset
-        if !witnesses.isEmpty { host.noteWitness(now: now) }
+        host.noteWitnesses(areAny: !witnesses.isEmpty, now: now)
         // A centre that one site contradicts may be the wrong one, so it waits for a second site.
         host.verdict.update(
             witnesses, isCentral: isCentral,

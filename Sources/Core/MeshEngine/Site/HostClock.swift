@@ -34,7 +34,14 @@ struct HostClock {
         return isSet
     }
 
-    mutating func noteWitness(now: Instant) { witnessedSince = witnessedSince ?? now }
+    /// If every witness leaves before there is a verdict, the wait starts again with the next one.
+    mutating func noteWitnesses(areAny: Bool, now: Instant) {
+        if areAny {
+            witnessedSince = witnessedSince ?? now
+        } else if verdict.standing == .unchecked {
+            witnessedSince = nil
+        }
+    }
 
     /// What it shows now; nil if it was never read.
     func wall(now: Instant) -> UInt64? {
@@ -48,7 +55,7 @@ struct HostClock {
     /// What to add to the clock for servers that rely on it; nil while that is not known.
     var servedOffset: Duration? {
         guard isTimeSource else { return .zero }
-        return verdict.standing == .unchecked ? nil : verdict.error ?? .zero
+        return [.unchecked, .unconfirmed].contains(verdict.standing) ? nil : verdict.error ?? .zero
     }
 
     /// How far most of at least two peers are ahead of this host's clock; nil if they are not.

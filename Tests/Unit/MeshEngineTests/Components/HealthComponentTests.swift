@@ -45,6 +45,8 @@ import Testing
         func timesServed(afterLinkFrom site: String) -> [LinkMessage] {
             let link = f.link(site: site)
             keepAlive.add(link, now: now)
+            clock.sendTime(to: link, now: now, &f.out)
+            #expect(f.effects().sent.isEmpty)
             keepAlive.receive(clock: 601_000, ours: 1000, on: link.id)
             clock.evaluate(
                 links: f.links, keepAlive: keepAlive, membership: f.membership, now: now, &f.out)
