@@ -56,6 +56,18 @@ import Testing
         #expect(events.count == 1)
     }
 
+    @Test func `open without rows if a corrupt header cannot be replaced`() throws {
+        let mesh = try TestMesh()
+        defer { withExtendedLifetime(mesh) {} }
+        let path = mesh.directory + "/notes"
+        try Data(repeating: 7, count: 8192).write(to: URL(fileURLWithPath: path))
+        try FileManager.default.createDirectory(
+            atPath: path + "-new/obstacle", withIntermediateDirectories: true)
+        let notes = try SQLiteNotes(path: path)
+        #expect(try notes.all(.deposit).isEmpty)
+        #expect(throws: StoreError.self) { try notes.keep(.deposit, [1], value: [2]) }
+    }
+
     @Test func `finish a replacement that a power cut interrupted`() throws {
         let mesh = try TestMesh()
         defer { withExtendedLifetime(mesh) {} }

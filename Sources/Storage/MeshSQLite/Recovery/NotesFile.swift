@@ -12,7 +12,7 @@ struct NotesFile {
 
     private var draft: String { path + "-new" }
 
-    /// A corrupt file that cannot be replaced, as on a full disk, stays in use if it opens at all.
+    /// A corrupt file that cannot be replaced, as on a full disk, does not prevent the start.
     func open(notify: (StorageEvent) -> Void) throws -> DatabaseQueue {
         // A power cut may have come between the two renames of `replace`.
         if disk.size(of: path) == nil, disk.size(of: draft) != nil {
@@ -27,10 +27,17 @@ struct NotesFile {
             var failure: StoreError?
             do { try replace() } catch { failure = StoreError(translating: error) }
             notify(.notesCorrupt(cause, replacementFailure: failure))
-            // Without either file, SQLite would create an empty one beside the complete draft.
-            if let failure, disk.size(of: path) == nil { throw failure }
-            return try Self.connect(to: path)
+            return try failure == nil ? Self.connect(to: path) : unreplaced()
         }
+    }
+
+    /// Returns the corrupt file if it opens. Otherwise every note is absent, and writes fail.
+    private func unreplaced() throws -> DatabaseQueue {
+        // The failure has been reported, and the server must serve its records without the notes.
+        if disk.size(of: path) != nil, let queue = try? Self.connect(to: path) { return queue }
+        var configuration = Configuration()
+        configuration.readonly = true
+        return try DatabaseQueue(configuration: configuration)
     }
 
     /// Corruption of the header or of the table's definition looks like other errors.
@@ -58,17 +65,19 @@ struct NotesFile {
         try disk.move(draft, to: path)
     }
 
-    /// A scan ends at a corrupt page, so each kind is read from both ends. Rows may repeat.
+    /// A scan ends at a corrupt page, so the table and each kind are read from both ends.
+    ///
+    /// Rows may repeat.
     private func readableRows() -> [[SQLValue]] {
         // If the file does not open, no row is readable.
         guard let queue = try? DatabaseQueue(path: path) else { return [] }
+        let filters: [String] = [""] + NoteKind.allCases.map { "WHERE kind = '\($0.rawValue)'" }
         var rows: [[SQLValue]] = []
-        for kind in NoteKind.allCases {
-            for order in ["ASC", "DESC"] {
-                let query: String = "SELECT * FROM note WHERE kind = ? ORDER BY name \(order)"
+        for filter in filters {
+            for order in ["kind, name", "kind DESC, name DESC"] {
                 // The file is corrupt, so a scan is expected to end with an error.
                 try? queue.inDatabase { db in
-                    try db.each(query, list: [.text(kind.rawValue)]) { row in
+                    try db.each("SELECT * FROM note \(filter) ORDER BY \(order)") { row in
                         rows.append((0..<3).map(row.value))
                         return true
                     }

@@ -26,7 +26,7 @@ extension SimulatedNode {
     /// Whether a fault explains the failure of an operation after which the server carries on.
     func mayFailOperation(with error: any Error) -> Bool {
         hasFault(explaining: error) || StoreError(error) == .diskFull || store?.suspension != nil
-            || (usesCorruptNotes && StoreError(error).isCorruptPage)
+            || (usesCorruptNotes && StoreError(error).isCorruptOrReadOnly)
     }
 
     /// Reads from the store for a caller that can do without the result.
@@ -58,9 +58,9 @@ extension StoreError {
         if case .database(let code, _) = self { code & 0xff == 10 } else { false }
     }
 
-    /// Whether this is any kind of `SQLITE_CORRUPT`.
-    var isCorruptPage: Bool {
-        if case .database(let code, _) = self { code & 0xff == 11 } else { false }
+    /// Whether this is any kind of `SQLITE_CORRUPT` or `SQLITE_READONLY`.
+    var isCorruptOrReadOnly: Bool {
+        if case .database(let code, _) = self { [11, 8].contains(code & 0xff) } else { false }
     }
 
     /// Whether a full disk can explain a start that fails so. A rebuild needs space too.
