@@ -12,7 +12,7 @@ from dataclasses import replace
 from itertools import count
 from random import Random
 
-from .checker import Violation, Write
+from .checker import Value, Violation, Write
 from .cluster import HTTP_PORT
 from .workload import Request, documents, sales
 
@@ -124,10 +124,14 @@ class Session:
         self._server = home
         self._connection = http.client.HTTPConnection(clients.servers[home], HTTP_PORT, TIMEOUT_SECONDS)
         self._has_last_write = False
+        self._repeatable: list[Value] = []
+        """Earlier states of the current key that a late retry at an older release can restore."""
 
     def perform(self, request: Request) -> Violation | None:
         """Return None once the request is acknowledged, or the reason for giving up."""
         self.sent = 0
+        if not request.replaces:
+            self._repeatable.clear()
         if self._round != self._clients.round and self._server != self._home:
             self._connect(self._home, TIMEOUT_SECONDS)
         self._round = self._clients.round
@@ -141,6 +145,8 @@ class Session:
             outcome = f"{request.method} {request.path} at {server}: {status or ''} {body.decode()}"
             if status in (200, 201):
                 self._has_last_write = True
+                if self.sent > 1 and self._clients.expect_duplicates:
+                    self._repeatable += filter(None, request.write.sets.values())
                 return None
             # 202 means committed on too few servers. Like a timeout, it is no acknowledgement.
             if status == 202 and request.is_sale:
@@ -167,8 +173,10 @@ class Session:
         # A write at a server that lacks the previous one would be a real conflict, so the client reads first.
         if request.replaces and not self._has_last_write:
             self._connection.request("GET", f"{request.path}?siblings=all", headers=headers)
-            if not _is_caught_up(self._connection.getresponse(), request):
-                return 0, b"the server lacks the previous write"
+            current = self._connection.getresponse()
+            body = current.read()
+            if not _is_caught_up(current, body, request, self._repeatable):
+                return 0, b"the server lacks the previous write: %d %b" % (current.status, body)
         ack = "site:2" if request.replicated or self._clients.always_replicate else "local"
         headers |= {"Idempotency-Key": request.write.id, "Content-Type": request.content_type}
         self.sent += 1
@@ -179,9 +187,8 @@ class Session:
         return response.status, response.read()
 
 
-def _is_caught_up(response: http.client.HTTPResponse, request: Request) -> bool:
-    """Whether a key's versions include the write that the request replaces, or an earlier attempt of the request."""
-    body = response.read()
+def _is_caught_up(response: http.client.HTTPResponse, body: bytes, request: Request, repeatable: list[Value]) -> bool:
+    """Whether a key holds the write that the request replaces, an attempt of the request, or a repeatable state."""
     (result,) = request.write.sets.values()
     if response.status != 200:
         return result is None and response.status == 404 and "ETag" in response.headers
@@ -191,4 +198,5 @@ def _is_caught_up(response: http.client.HTTPResponse, request: Request) -> bool:
             return result is None
         if text := version["text"]:
             members += [(version["field"], json.loads(text))] if "field" in version else json.loads(text).items()
-    return any(all(member in members for member in value.items()) for value in (request.replaces, result) if value)
+    accepted = (request.replaces, result, *repeatable)
+    return any(all(member in members for member in value.items()) for value in accepted if value)
