@@ -245,3 +245,21 @@ class CauseTests(unittest.TestCase):
         vague, exact = why(B, CENTRE, "unreachable"), why(A, CENTRE, "unreachable", detail="a captive portal")
         self.assertEqual(verdict(truth, vague, exact), [])
         self.assertEqual(verdict(truth, vague), [(UNEXPLAINED, CENTRE)])
+
+
+class CopiedObserverTests(unittest.TestCase):
+    COPIED = fault(Harm.BROKEN, B, codes=frozenset({"copied"}))
+
+    def test_only_the_copied_server_may_lose_contact_with_its_neighbour(self):
+        self.assertEqual(verdict(self.COPIED, peers(B, A, state="suspect")), [])
+        self.assertEqual(verdict(self.COPIED, peers(CENTRE, A, state="suspect")), [(RED, A)])
+        self.assertEqual(verdict(fault(Harm.BROKEN, B), peers(B, A, state="suspect")), [(RED, A)])
+
+    def test_it_may_not_accuse_the_neighbour_or_call_itself_well(self):
+        self.assertEqual(verdict(self.COPIED, status(B, issue("copied", A))), [(RED, A)])
+        self.assertEqual(verdict(self.COPIED, status(B)), [(GREEN, B)])
+
+    def test_only_its_views_may_differ_from_one_request_to_the_next(self):
+        for observer, count in ((B, 0), (CENTRE, 1)):
+            answers = [peers(observer, A, state="suspect"), peers(observer, A)]
+            self.assertEqual(len(contradictions(answers, self.COPIED)), count)

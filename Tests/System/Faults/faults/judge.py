@@ -76,6 +76,10 @@ class Truth:
     def has(self, server: str, *harms: Harm) -> bool:
         return server in self.targets and self.harm in harms
 
+    def is_copied(self, server: str) -> bool:
+        """A peer keeps one link per node, so a server and its copy take turns in losing contact with it."""
+        return server in self.targets and "copied" in self.codes
+
     def are_severed(self, one: str, other: str) -> bool:
         return self.harm is Harm.ISOLATED and (one in self.targets) != (other in self.targets)
 
@@ -202,7 +206,8 @@ def _is_healthy(server: str, observer: str, truth: Truth) -> bool:
     linked = [edge for edge in truth.members - {CENTRE} if truth.has_path(edge) and not truth.has_lost_path(edge)]
     if server == CENTRE and (not linked or truth.has_lost_path(observer)):
         return False
-    return not truth.are_severed(server, observer) and not truth.has(observer, Harm.SLOWED)
+    is_observer_impaired = truth.has(observer, Harm.SLOWED) or truth.is_copied(observer)
+    return not truth.are_severed(server, observer) and not is_observer_impaired
 
 
 def _unexplained(answers: list[Answer], truth: Truth) -> Iterator[Finding]:
