@@ -110,6 +110,8 @@ package struct HealthFacts: Sendable {
     package var corruptRecords = 0
     /// The store's descriptions of rebuilds that are unfinished or lost writes.
     package var rebuilds: [String] = []
+    /// Why the corrupt file of local notes could not be replaced.
+    package var notesFailure: String?
     /// How far this host's clock is ahead of its peers', if beyond the tolerance.
     package var clockError: Duration?
 

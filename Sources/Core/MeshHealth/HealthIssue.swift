@@ -28,6 +28,7 @@ package struct HealthIssue: Hashable, Sendable {
         case noDescriptors = "no_descriptors"
         case damaged
         case databaseRebuilt = "database_rebuilt"
+        case notesCorrupt = "notes_corrupt"
         case clockWrong = "clock_wrong"
         case certificateExpiring = "certificate_expiring"
         case certificateExpired = "certificate_expired"

@@ -22,8 +22,14 @@ struct LocalRules: Sendable {
         let rebuilds = facts.rebuilds.map {
             HealthIssue(.databaseRebuilt, name, with: [.reason: .text($0)])
         }
+        let notes: [HealthIssue] =
+            facts.notesFailure.map {
+                [HealthIssue(.notesCorrupt, name, with: [.reason: .text($0)])]
+            }
+            ?? []
         let issues: [[HealthIssue]] = [
-            rebuilds, faults, identity, reported(.certificateExpired), stalls(), connectivity,
+            rebuilds, faults, notes, identity, reported(.certificateExpired), stalls(),
+            connectivity,
             channels.compactMap { $0.issue(of: name) }, reported(.certificateExpiring, .diskLow),
         ]
         // Without the centre, the newest release is not known.

@@ -89,7 +89,7 @@ extension HealthIssue.Code {
             .ticketReused:
             .identity
         case .diskFull, .diskLow, .diskStalled, .diskReadOnly, .noDescriptors, .damaged,
-            .databaseRebuilt:
+            .databaseRebuilt, .notesCorrupt:
             .disk
         case .versionIncompatible, .unknownTrouble: .version
         case .multicastDisabled, .multicastBlocked, .noInterface, .interfaceMissing,

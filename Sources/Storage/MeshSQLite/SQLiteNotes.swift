@@ -9,6 +9,8 @@ internal import Synchronization
 package final class SQLiteNotes: NoteStore {
     /// Nil once the room is closed: GRDB reads through a null pointer then.
     private let queue: Mutex<DatabaseQueue?>
+    /// Why a corrupt file could not be replaced.
+    let replacementFailure: StoreError?
 
     /// Opens or creates the file on the host's disk.
     package convenience init(path: String) throws(StoreError) {
@@ -18,18 +20,17 @@ package final class SQLiteNotes: NoteStore {
     init(
         path: String, on disk: any DatabaseDisk, notify: (StorageEvent) -> Void = { _ in }
     ) throws(StoreError) {
-        do { queue = Mutex(try NotesFile(path: path, disk: disk).open(notify: notify)) } catch {
+        let opened: (queue: DatabaseQueue, failure: StoreError?)
+        do { opened = try NotesFile(path: path, disk: disk).open(notify: notify) } catch {
             throw StoreError(translating: error)
         }
+        queue = Mutex(opened.queue)
+        replacementFailure = opened.failure
     }
 
-    /// Opens the file on a read-only disk. If it cannot be read there, every note is absent.
-    init(readOnly path: String) throws {
-        var configuration = Configuration()
-        configuration.readonly = true
-        // The server must start and serve its records without the notes.
-        let file: DatabaseQueue? = try? DatabaseQueue(path: path, configuration: configuration)
-        queue = Mutex(try file ?? DatabaseQueue(configuration: configuration))
+    init(readOnly path: String, on disk: any DatabaseDisk) throws {
+        queue = Mutex(try NotesFile(path: path, disk: disk).openReadOnly())
+        replacementFailure = nil
     }
 
     /// Keeps a note; nil takes it away.

@@ -44,7 +44,7 @@ package enum StorageEvent {
     case rebuildStarted(Corruption)
     case rebuildFinished(salvagedRecords: Int, repairs: RuleCounts)
     /// The file of the notes is corrupt. Unless its replacement failed, a new one is in use.
-    case notesCorrupt(StoreError, replacementFailure: StoreError?)
+    case notesCorrupt(StoreError, keptRows: Result<Int, StoreError>)
 }
 
 /// A reason to rebuild the database.
@@ -68,6 +68,9 @@ package protocol NodeStorage: Sendable {
 
     /// The corruption found since the store was opened.
     var corruption: Corruption? { get }
+
+    /// Why corrupt notes could not be replaced when the storage opened.
+    var notesFailure: StoreError? { get }
 
     /// Whether closing and reopening the storage would repair it.
     var needsRestart: Bool { get }
@@ -93,6 +96,9 @@ package protocol NodeStorage: Sendable {
 extension NodeStorage {
     /// A backend makes no backups unless it says so.
     package var backups: (any BackupSource)? { nil }
+
+    /// Only notes in a file of their own are ever replaced.
+    package var notesFailure: StoreError? { nil }
 
     /// Storage that no other host can open has nobody to pass the change to.
     package func identityChanged() {}

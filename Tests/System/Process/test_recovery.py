@@ -2,6 +2,7 @@
 """Corrupt, removed and full storage under real servers."""
 
 import os
+import shutil
 import signal
 import sqlite3
 import subprocess
@@ -165,6 +166,24 @@ class Storage(unittest.TestCase):
         small.wait_for_log("database_rebuilt")
         wait_for_readiness(small, 200)
         self.assertIn(b"needle", small.http("GET", "/v1/records/orders/large").body)
+
+    def test_corrupt_notes_are_an_issue_until_they_are_replaced(self) -> None:
+        def issues() -> list[str]:
+            return [issue["code"] for issue in self.server.admin("GET", "/v1/status").json()["issues"]]
+
+        self.server.stop()
+        overwrite(Path(f"{self.database}-notes"), 0, bytes([7]) * PAGE)
+        obstacle = Path(f"{self.database}-notes-new")
+        (obstacle / "inside").mkdir(parents=True)
+        self.server.start()
+        self.assertIn("notes_corrupt", issues())
+        put(self.server, "orders/later", "still accepted")
+        self.server.stop()
+        shutil.rmtree(obstacle)
+        self.server.start()
+        self.server.wait_for_log("has been replaced")
+        self.assertNotIn("notes_corrupt", issues())
+        self.assertEqual(contents(self.server), ORDERS | {"orders/later": "still accepted"})
 
     def test_a_corrupt_overflow_page_is_detected_on_read(self) -> None:
         value = "a" * 20_000 + "needle" + "a" * 20_000

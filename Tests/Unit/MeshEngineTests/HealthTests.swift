@@ -136,6 +136,7 @@ private let localCases: [Case] = [
     Case("cloned", issues: [.copied, .forked], why: .inSync) {
         ($0.isCopied, $0.forked) = (true, ["s1/a"])
     },
+    Case("corrupt notes", issues: [.notesCorrupt], why: .inSync) { $0.notesFailure = "disk full" },
     Case("stalled disk", issues: [.diskStalled], why: .diskStalled) {
         $0.own = server("a", reports: [.diskStalled])
     },

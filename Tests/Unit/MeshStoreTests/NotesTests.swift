@@ -53,7 +53,18 @@ import Testing
         let names = try notes.all(.address).map(\.name)
         #expect(names.first == [0] && names.last == [199] && (175..<200).contains(names.count))
         #expect(try notes.all(.deposit).map(\.value) == [[2]])
-        #expect(events.count == 1)
+        #expect(events.count == 1 && notes.replacementFailure == nil)
+        var keptRows: Result<Int, StoreError>?
+        if case .notesCorrupt(_, let result) = events.first { keptRows = result }
+        #expect(keptRows == .success(names.count + 1))
+    }
+
+    @Test func `are not salvaged as empty if the file fails to open for another cause`() throws {
+        let mesh = try TestMesh()
+        defer { withExtendedLifetime(mesh) {} }
+        #expect(throws: (any Error).self) {
+            try NotesFile(path: mesh.directory, disk: LocalDisk()).readableRows()
+        }
     }
 
     @Test func `open without rows if a corrupt header cannot be replaced`() throws {
@@ -64,7 +75,7 @@ import Testing
         try FileManager.default.createDirectory(
             atPath: path + "-new/obstacle", withIntermediateDirectories: true)
         let notes = try SQLiteNotes(path: path)
-        #expect(try notes.all(.deposit).isEmpty)
+        #expect(try notes.all(.deposit).isEmpty && notes.replacementFailure != nil)
         #expect(throws: StoreError.self) { try notes.keep(.deposit, [1], value: [2]) }
     }
 

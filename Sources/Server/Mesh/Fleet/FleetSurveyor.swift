@@ -16,6 +16,7 @@ struct HealthSurveyor: Sendable {
     let fleet: FleetSurveyor
     let monitor: HealthMonitor
     let journal: any RecoveryStatus
+    let notesFailure: StoreError?
     let directory: String
     let clock: NodeClock
 }

@@ -71,6 +71,7 @@ struct HealthSurvey: Sendable {
         facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
         facts.corruptRecords = isRepairOver(surveyor, snapshot) ? 0 : stored.corruptRecords
         facts.rebuilds = surveyor.journal.warnings
+        facts.notesFailure = surveyor.notesFailure.map { "\($0)" }
         facts.clockError = snapshot.clockError.map { .zero - $0 }
         if !certificate.isApproved { facts.unapprovedFingerprint = "\(certificate.fingerprint)" }
         facts.unapproved = snapshot.waiting.map { (name($0.certificate), $0.remote) }

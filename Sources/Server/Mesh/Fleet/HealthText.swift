@@ -60,6 +60,8 @@ struct HealthText {
         case .damaged:
             "\(subject) has \(counted("corrupt record") ?? "corrupt records") to fetch again from a peer"
         case .databaseRebuilt: text(.reason, "")
+        case .notesCorrupt:
+            "\(subject) cannot replace its corrupt file mesh.sqlite-notes\(text(.reason, ": "))"
         case .clockWrong: "the clock of \(subject) is \(clockError)"
         case .unknownTrouble:
             "\(subject) reports\(text(.cause, " ")), which only a newer release knows"
@@ -128,6 +130,7 @@ struct HealthText {
         case .notObserved: "at the centre, run: meshctl why \(subject)"
         case .diskFull, .diskLow: "free some space\(text(.path, " in "))"
         case .damaged: "check the disk with smartctl, and keep a peer linked"
+        case .notesCorrupt: "check the disk and its free space, then restart the server"
         case .clockWrong: "run 'timedatectl' on it"
         case .unknownTrouble: "upgrade this server"
         case .revoked: "to reuse the host, empty its data directory and join with a new ticket"

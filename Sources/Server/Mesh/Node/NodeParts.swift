@@ -72,8 +72,8 @@ final class NodeParts: Sendable {
             storage: storage, disk: disk, health: health, engine: engine, clock: clock)
         fleet = FleetService(
             surveyor: HealthSurveyor(
-                fleet: surveyor, monitor: health, journal: storage.journal, directory: directory,
-                clock: clock),
+                fleet: surveyor, monitor: health, journal: storage.journal,
+                notesFailure: storage.notesFailure, directory: directory, clock: clock),
             readiness: readiness)
         partitions = PartitionService(
             store: store, surveyor: surveyor,

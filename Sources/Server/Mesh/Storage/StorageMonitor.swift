@@ -33,9 +33,14 @@ struct StorageMonitor {
                 metadata: [
                     "records.salvaged": "\(salvaged)", "commits.resigned": "\(repairs.signedAgain)",
                 ])
-        case .notesCorrupt(let cause, let failure):
-            let outcome: String = failure.map { "cannot be replaced (\($0))" } ?? "was replaced"
-            logger.log(.notesCorrupt, "mesh.sqlite-notes is corrupt and \(outcome): \(cause)")
+        case .notesCorrupt(let cause, .success(let rows)):
+            logger.log(
+                .notesCorrupt, "mesh.sqlite-notes was corrupt and has been replaced: \(cause)",
+                metadata: ["rows.kept": "\(rows)"])
+        case .notesCorrupt(let cause, .failure(let failure)):
+            logger.log(
+                .notesCorrupt,
+                "mesh.sqlite-notes is corrupt and cannot be replaced (\(failure)): \(cause)")
         }
     }
 

@@ -13,7 +13,9 @@ struct NotesFile {
     private var draft: String { path + "-new" }
 
     /// A corrupt file that cannot be replaced, as on a full disk, does not prevent the start.
-    func open(notify: (StorageEvent) -> Void) throws -> DatabaseQueue {
+    ///
+    /// - Returns: the file, and the error if a corrupt one could not be replaced.
+    func open(notify: (StorageEvent) -> Void) throws -> (DatabaseQueue, failure: StoreError?) {
         // A power cut may have come between the two renames of `replace`.
         if disk.size(of: path) == nil, disk.size(of: draft) != nil {
             try disk.move(draft, to: path)
@@ -21,23 +23,34 @@ struct NotesFile {
         do {
             let queue: DatabaseQueue = try Self.connect(to: path)
             try Self.verify(queue)
-            return queue
+            return (queue, nil)
         } catch  where isCorruption(error) {
-            let cause = StoreError(translating: error)
-            var failure: StoreError?
-            do { try replace() } catch { failure = StoreError(translating: error) }
-            notify(.notesCorrupt(cause, replacementFailure: failure))
-            return try failure == nil ? Self.connect(to: path) : unreplaced()
+            let keptRows: Result<Int, StoreError> = Result { try replace() }
+                .mapError(StoreError.init(translating:))
+            notify(.notesCorrupt(StoreError(translating: error), keptRows: keptRows))
+            if case .failure(let failure) = keptRows { return (try unreplaced(), failure) }
+            return (try Self.connect(to: path), nil)
         }
+    }
+
+    /// Opens the file on a read-only disk. If it cannot be read there, every note is absent.
+    func openReadOnly() throws -> DatabaseQueue {
+        // The server must start and serve its records without the notes.
+        let file: DatabaseQueue? = try? DatabaseQueue(path: path, configuration: Self.readOnly)
+        return try file ?? DatabaseQueue(configuration: Self.readOnly)
+    }
+
+    private static var readOnly: Configuration {
+        var configuration = Configuration()
+        configuration.readonly = true
+        return configuration
     }
 
     /// Returns the corrupt file if it opens. Otherwise every note is absent, and writes fail.
     private func unreplaced() throws -> DatabaseQueue {
         // The failure has been reported, and the server must serve its records without the notes.
         if disk.size(of: path) != nil, let queue = try? Self.connect(to: path) { return queue }
-        var configuration = Configuration()
-        configuration.readonly = true
-        return try DatabaseQueue(configuration: configuration)
+        return try DatabaseQueue(configuration: Self.readOnly)
     }
 
     /// Corruption of the header or of the table's definition looks like other errors.
@@ -49,39 +62,45 @@ struct NotesFile {
     }
 
     /// Copies the readable rows into a new file, and keeps the old one for inspection.
-    private func replace() throws {
-        let rows: [[SQLValue]] = readableRows()
+    ///
+    /// - Returns: the number of rows in the new file.
+    private func replace() throws -> Int {
+        let rows: [[SQLValue]] = try readableRows()
         try disk.remove(draft + "-journal")
         try disk.remove(draft)
         let queue = try DatabaseQueue(path: draft)
-        try queue.write { db in
+        let count: Int = try queue.write { db in
             try Self.createTable(in: db)
             for row in rows {
                 try db.each("INSERT OR IGNORE INTO note VALUES(?, ?, ?)", list: row) { _ in false }
             }
+            return db.totalChangesCount
         }
         try queue.close()
         try disk.move(path, to: path + "-damaged")
         try disk.move(draft, to: path)
+        return count
     }
 
     /// A scan ends at a corrupt page, so the table and each kind are read from both ends.
     ///
-    /// Rows may repeat.
-    private func readableRows() -> [[SQLValue]] {
-        // If the file does not open, no row is readable.
-        guard let queue = try? DatabaseQueue(path: path) else { return [] }
+    /// Rows may repeat. Any error but corruption is thrown, because a later try may read more.
+    /// SQLite reports an unreadable sector as corruption.
+    func readableRows() throws -> [[SQLValue]] {
+        let queue: DatabaseQueue
+        do { queue = try DatabaseQueue(path: path) } catch  where isCorruption(error) { return [] }
         let filters: [String] = [""] + NoteKind.allCases.map { "WHERE kind = '\($0.rawValue)'" }
         var rows: [[SQLValue]] = []
         for filter in filters {
             for order in ["kind, name", "kind DESC, name DESC"] {
-                // The file is corrupt, so a scan is expected to end with an error.
-                try? queue.inDatabase { db in
-                    try db.each("SELECT * FROM note \(filter) ORDER BY \(order)") { row in
-                        rows.append((0..<3).map(row.value))
-                        return true
+                do {
+                    try queue.inDatabase { db in
+                        try db.each("SELECT * FROM note \(filter) ORDER BY \(order)") { row in
+                            rows.append((0..<3).map(row.value))
+                            return true
+                        }
                     }
-                }
+                } catch  where isCorruption(error) { continue }
             }
         }
         return rows

@@ -35,6 +35,7 @@ package struct RecoveringStore: NodeStorage {
     package let journal: any RecoveryStatus
     /// Takes snapshots of the open files.
     package let backups: (any BackupSource)?
+    package let notesFailure: StoreError?
     private let files: DatabaseFiles
     private let records: SQLiteRecords
     private let corruptionGuard: CorruptionGuard
@@ -64,13 +65,14 @@ package struct RecoveringStore: NodeStorage {
             try records.attach(corruptionGuard, reserve: SpaceReserve(files: files))
             let notes =
                 try host.isReadOnly
-                ? SQLiteNotes(readOnly: path + "-notes")
+                ? SQLiteNotes(readOnly: path + "-notes", on: host.disk)
                 : SQLiteNotes(path: path + "-notes", on: host.disk, notify: notify)
             return RecoveringStore(
                 store: try makeStore(records, notes), journal: journal,
                 backups: DatabaseSnapshot(
                     files: files, records: records, notes: notes, corruptionGuard: corruptionGuard),
-                files: files, records: records, corruptionGuard: corruptionGuard,
+                notesFailure: notes.replacementFailure, files: files, records: records,
+                corruptionGuard: corruptionGuard,
                 housekeeper: Housekeeper(records: records, files: files))
         }
 

@@ -83,9 +83,9 @@ final class ServerMonitor {
             log.mark(.rebuilt)
             if repairs.damaged > 0 { log.mark(.rotFound) }
             if repairs.signedAgain > 0 { log.mark(.signedAgain) }
-        case .notesCorrupt(let cause, let failure):
+        case .notesCorrupt(let cause, let keptRows):
             log.say("\(node.name) finds corrupt notes: \(cause)")
-            guard let failure else { return }
+            guard case .failure(let failure) = keptRows else { return }
             if !node.mayFailOperation(with: failure) { log.fail("\(node.name): \(failure)") }
             node.usesCorruptNotes = true
         }

@@ -11,7 +11,7 @@ from .claims import EVERYONE, Answer, Aspect, Claim, claims_of, site_of
 CENTRE = "hq/centre"
 ACCUSATION = re.compile(
     r"disk_|clock_|certificate_|content_failed|locked|damaged|database_|replaced|revoked|copied|forked"
-    r"|no_descriptors|version_incompatible"
+    r"|no_descriptors|notes_corrupt|version_incompatible"
 )
 """Issue codes that place a fault in the server itself. The others can be the effect of a fault elsewhere."""
 
