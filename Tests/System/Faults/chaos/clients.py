@@ -19,6 +19,8 @@ from .workload import Request, documents, sales
 SELLERS_PER_SERVER = 4
 TIMEOUT_SECONDS = 1.0
 GIVE_UP_SECONDS = 120.0
+REVERTED_SECONDS = 10.0
+"""How long a client looks for its last write before it accepts that a late retry has reverted it."""
 EDIT_PAUSE_SECONDS = 0.1
 ABANDONED = 0.01
 """The share of attempts whose response is lost, so that the retry races the first attempt."""
@@ -39,6 +41,8 @@ class Clients:
         self.always_replicate = False
         """Whether the clients that normally accept `ack=local` ask for `site:2` too."""
         self.expect_duplicates = False
+        self.expect_reverts = False
+        """Whether a server of release 0.1.0 may apply a late attempt over a later write."""
         self.round = 0
         """Clients return to their own server when this changes."""
         self.gave_up = threading.Event()
@@ -125,7 +129,7 @@ class Session:
         self._connection = http.client.HTTPConnection(clients.servers[home], HTTP_PORT, TIMEOUT_SECONDS)
         self._has_last_write = False
         self._repeatable: list[Value] = []
-        """Earlier states of the current key that a late retry at an older release can restore."""
+        """Earlier states of the current key that a late attempt can restore."""
 
     def perform(self, request: Request) -> Violation | None:
         """Return None once the request is acknowledged, or the reason for giving up."""
@@ -135,17 +139,18 @@ class Session:
         if self._round != self._clients.round and self._server != self._home:
             self._connect(self._home, TIMEOUT_SECONDS)
         self._round = self._clients.round
-        deadline = time.monotonic() + GIVE_UP_SECONDS
+        began = time.monotonic()
         for attempt in count(1):
             server = self._clients.servers[self._server]
+            repeatable = self._repeatable if time.monotonic() > began + REVERTED_SECONDS else []
             try:
-                status, body = self._attempt(request)
+                status, body = self._attempt(request, repeatable)
             except (OSError, http.client.HTTPException) as error:
                 status, body = 0, repr(error).encode()
             outcome = f"{request.method} {request.path} at {server}: {status or ''} {body.decode()}"
             if status in (200, 201):
                 self._has_last_write = True
-                if self.sent > 1 and self._clients.expect_duplicates:
+                if self.sent > 1 and self._clients.expect_reverts:
                     self._repeatable += filter(None, request.write.sets.values())
                 return None
             # 202 means committed on too few servers. Like a timeout, it is no acknowledgement.
@@ -153,7 +158,7 @@ class Session:
                 self._clients.note_unconfirmed_sale(server)
             if 400 <= status < 500 and json.loads(body)["code"] not in ("unknown_namespace", "too_slow"):
                 self._clients.violations.append(Violation("refused", request.write.id, outcome))
-            if time.monotonic() > deadline:
+            if time.monotonic() > began + GIVE_UP_SECONDS:
                 break
             # Back off after each pass over the servers, so that an overloaded machine catches up.
             passes = min(attempt // len(self._clients.servers), 8)
@@ -167,7 +172,7 @@ class Session:
         self._server = server
         self._has_last_write = False
 
-    def _attempt(self, request: Request) -> tuple[int, bytes]:
+    def _attempt(self, request: Request, repeatable: list[Value]) -> tuple[int, bytes]:
         """Status 0 means that there was no response."""
         headers = {"Authorization": f"Bearer {self._clients.token}"}
         # A write at a server that lacks the previous one would be a real conflict, so the client reads first.
@@ -175,7 +180,7 @@ class Session:
             self._connection.request("GET", f"{request.path}?siblings=all", headers=headers)
             current = self._connection.getresponse()
             body = current.read()
-            if not _is_caught_up(current, body, request, self._repeatable):
+            if not _is_caught_up(current, body, request, repeatable):
                 return 0, b"the server lacks the previous write: %d %b" % (current.status, body)
         ack = "site:2" if request.replicated or self._clients.always_replicate else "local"
         headers |= {"Idempotency-Key": request.write.id, "Content-Type": request.content_type}

@@ -67,6 +67,7 @@ class Run:
     def _upgrade(self, programs: Path) -> None:
         """Upgrade one server per round. Until the last is done a retry may count twice, as in the old release."""
         self.clients.expect_duplicates = True
+        self.clients.expect_reverts = self.cluster.sandbox.run("meshd", "--version").stdout.strip() == "0.1.0"
         faults = _deck([kind for kind in UPGRADE_FAULTS if kind in self._kinds], self._random)
         for host in self._random.sample(self.cluster.hosts, len(self.cluster.hosts)):
             self._round(next(faults, None), None)
@@ -76,7 +77,7 @@ class Run:
             self._say(f"upgraded {host.name}")
         with self.clients.suspended():
             assert wait_for_equal_digests(self.cluster.hosts, HEAL_SECONDS), "no convergence after the upgrade"
-            self.clients.expect_duplicates = False
+            self.clients.expect_duplicates = self.clients.expect_reverts = False
 
     def _inject_faults(self) -> None:
         site = _deck([kind for kind in SITE_FAULTS if kind in self._kinds], self._random)
