@@ -256,10 +256,11 @@ class CopiedObserverTests(unittest.TestCase):
         self.assertEqual(verdict(fault(Harm.BROKEN, B), peers(B, A, state="suspect")), [(RED, A)])
 
     def test_it_may_not_accuse_the_neighbour_or_call_itself_well(self):
-        self.assertEqual(verdict(self.COPIED, status(B, issue("copied", A))), [(RED, A)])
+        for code in ("copied", "away", "ticket_reused", "behind"):
+            self.assertEqual(verdict(self.COPIED, status(B, issue(code, A))), [(RED, A)], code)
         self.assertEqual(verdict(self.COPIED, status(B)), [(GREEN, B)])
 
-    def test_only_its_views_may_differ_from_one_request_to_the_next(self):
-        for observer, count in ((B, 0), (CENTRE, 1)):
-            answers = [peers(observer, A, state="suspect"), peers(observer, A)]
+    def test_only_its_suspicion_may_differ_from_one_request_to_the_next(self):
+        for observer, state, count in ((B, "suspect", 0), (B, "away", 1), (CENTRE, "suspect", 1)):
+            answers = [peers(observer, A, state=state), peers(observer, A)]
             self.assertEqual(len(contradictions(answers, self.COPIED)), count)

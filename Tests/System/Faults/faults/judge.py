@@ -76,10 +76,6 @@ class Truth:
     def has(self, server: str, *harms: Harm) -> bool:
         return server in self.targets and self.harm in harms
 
-    def is_copied(self, server: str) -> bool:
-        """A peer keeps one link per node, so a server and its copy take turns in losing contact with it."""
-        return server in self.targets and "copied" in self.codes
-
     def are_severed(self, one: str, other: str) -> bool:
         return self.harm is Harm.ISOLATED and (one in self.targets) != (other in self.targets)
 
@@ -171,13 +167,19 @@ def _accuses(claim: Claim, truth: Truth) -> bool:
     return not claim.is_well and not is_true and ACCUSATION.match(claim.code) is not None
 
 
+def is_suspicion_at_copy(claim: Claim, truth: Truth) -> bool:
+    """A peer keeps one link per node, so a server and its copy take turns in losing contact with it."""
+    is_copied = claim.answer.observer in truth.targets and "copied" in truth.codes
+    return is_copied and (claim.code == "suspect" or claim.said == "health unknown")
+
+
 def _why_false_red(claim: Claim, truth: Truth) -> str | None:
     observer = claim.answer.observer
     # An alarm about an address, a scope or a former member stands for the whole mesh.
     subjects = subjects_of(claim, truth) or sorted(truth.members)
     if claim.subject in truth.members and not is_in_scope(claim.subject, observer):
         return "a shop reports only on its own servers and the centre"
-    if claim.is_well:
+    if claim.is_well or is_suspicion_at_copy(claim, truth):
         return None
     if _accuses(claim, truth):
         return "it has no such fault"
@@ -206,8 +208,7 @@ def _is_healthy(server: str, observer: str, truth: Truth) -> bool:
     linked = [edge for edge in truth.members - {CENTRE} if truth.has_path(edge) and not truth.has_lost_path(edge)]
     if server == CENTRE and (not linked or truth.has_lost_path(observer)):
         return False
-    is_observer_impaired = truth.has(observer, Harm.SLOWED) or truth.is_copied(observer)
-    return not truth.are_severed(server, observer) and not is_observer_impaired
+    return not truth.are_severed(server, observer) and not truth.has(observer, Harm.SLOWED)
 
 
 def _unexplained(answers: list[Answer], truth: Truth) -> Iterator[Finding]:
