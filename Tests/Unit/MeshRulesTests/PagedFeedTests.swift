@@ -13,7 +13,7 @@ private let orders = Scope("orders@site/s1")!
 
 /// Keeps its progress as text and reconnects for every read.
 private struct Consumer {
-    private var cursor: String?
+    var cursor: String?
     private var entries: [Scope: [String: String]] = [:]
 
     /// Reads up to `pages` pages of two events at each of `times`.
@@ -100,6 +100,58 @@ private struct Consumer {
         #expect(try consumer.read(two, at: [.zero, patience - .seconds(1)]) == ["y=1"])
         #expect(try consumer.read(two, at: [.zero, patience]) == ["reset", "a=1", "complete"])
         withExtendedLifetime(mesh) {}
+    }
+
+    /// A server that was restored with its memory gives the cursor's position to another record.
+    @Test(arguments: StoreKind.allCases, [false, true])
+    func `sends records before the cursor that the consumer never received`(
+        kind: StoreKind, isWithinBacklog: Bool
+    ) async throws {
+        let (_, store, mesh) = try await stores(kind)
+        var (consumer, other) = (Consumer(), Consumer())
+        try await store.put(orders, "x", "1")
+        #expect(try consumer.read(store) == ["x=1"])
+        try await store.put(prices, "a", "1")
+        #expect(try consumer.read(store) == ["a=1"])
+        for key in ["b", "c"] { try await store.put(prices, key, "1") }
+        #expect(try consumer.read(store, pages: isWithinBacklog ? 1 : .max) == ["b=1", "c=1"])
+        try await store.put(orders, "y", "1")
+        try await store.put(prices, "a", "2")
+        _ = try other.read(store)
+        consumer.cursor = other.cursor
+        try await store.put(orders, "z", "1")
+        let expected =
+            isWithinBacklog
+            ? ["y=1", "reset", "b=1", "c=1", "a=2", "z=1", "complete"] : ["y=1", "a=2", "z=1"]
+        #expect(try consumer.read(store) == expected)
+        #expect(try consumer.read(store) == [])
+        withExtendedLifetime(mesh) {}
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `continues a backlog of states at the same server`(kind: StoreKind) async throws {
+        let (_, store, mesh) = try await stores(kind)
+        var consumer = Consumer()
+        #expect(try consumer.read(store) == [])
+        for key in ["a", "a", "b", "c", "c", "d"] { try await store.put(prices, key, "1") }
+        #expect(try consumer.read(store, pages: 1) == ["a=1", "b=1"])
+        #expect(try consumer.read(store) == ["c=1", "d=1"])
+        withExtendedLifetime(mesh) {}
+    }
+
+    @Test func `keeps the cursor of a consumer that skipped a log with a hole`() {
+        let author = Author(node: TestMesh.bytes(1, 0), life: Life(1))
+        let head = LogHead(frontier: 9, id: TestMesh.bytes(2, 0), inherits: [], firstHole: 5)
+        let survey = ScopeSurvey(
+            heads: [(LogName(scope: orders, author: author), head)], sealed: [:],
+            revoked: RevokedLogs(), isRepairing: false, writer: author)
+        var first = ScopeFollower(orders, ScopeProgress(filter: 0))
+        first.skip(survey)
+        _ = first.settle(head: { _ in head }, commit: { _, _ in nil })
+        var second = ScopeFollower(orders, first.progress)
+        second.verify(.end, against: survey) { _, _ in .beginning }
+        #expect(second.progress.isAttached)
+        #expect(second.progress.frontier(of: author) == 4)
     }
 
     @Test(arguments: [false, true])

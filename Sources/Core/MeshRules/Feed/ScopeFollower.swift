@@ -81,9 +81,28 @@ package struct ScopeFollower: Sendable {
     package mutating func skip(_ survey: ScopeSurvey) {
         for (log, head) in survey.heads {
             progress.advance(log.author, to: head.told?.through ?? 0)
+            progress.pass(log.author, upTo: head.frontier)
             unsettled.insert(log.author)
         }
         phase = .streaming
+    }
+
+    /// Stops relying on the cursor if a record that the consumer never received lies before it.
+    ///
+    /// A server that was restored with its memory can give the same positions to other records.
+    ///
+    /// - Parameter position: finds the first live record of a log after a sequence number.
+    package mutating func verify(
+        _ cursor: FeedPosition, against survey: ScopeSurvey,
+        position: (LogName, UInt64) throws -> FeedPosition?
+    ) rethrows {
+        guard phase == .new, progress.isAttached else { return }
+        for (log, head) in survey.heads {
+            let received: UInt64 = progress.highest(of: log.author)
+            if head.frontier > received, let next = try position(log, received), next <= cursor {
+                return progress.discardCursor()
+            }
+        }
     }
 
     /// Chooses between waiting, scanning, streaming and a reset.

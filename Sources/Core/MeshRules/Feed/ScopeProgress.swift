@@ -87,6 +87,9 @@ package struct ScopeProgress: Sendable {
         marker.filter = filter
     }
 
+    /// Treats a cursor that the server accepted as one from another server.
+    mutating func discardCursor() { resume(with: .unusable, filter: marker.filter) }
+
     /// Notes that the cursor moves on without this scope.
     package mutating func detach() { marker.flags.remove(.isAttached) }
 
@@ -179,6 +182,14 @@ package struct ScopeProgress: Sendable {
         (progress.through, progress.commit) = (sequence, 0)
         progress.highest = max(progress.highest, sequence)
         set(progress, for: tag)
+    }
+
+    /// Notes that the consumer wants no record of a log up to `sequence`, even past a hole or fork.
+    mutating func pass(_ author: Author, upTo sequence: UInt64) {
+        guard sequence > highest(of: author) else { return }
+        var progress: LogProgress = logs[LogTag(author)] ?? LogProgress()
+        progress.highest = sequence
+        set(progress, for: LogTag(author))
     }
 
     /// Binds a frontier that has moved to this server's history of the log.

@@ -166,6 +166,10 @@ package struct PagedFeed: Sendable {
         if skips {
             followers[scope]?.skip(survey)
         } else {
+            try followers[scope]?.verify(position, against: survey) { log, sequence in
+                page.work += 1
+                return try snapshot.firstTold(of: log, after: sequence, limit: 1).position
+            }
             let items = try followers[scope]?.plan(survey, at: now, commit: snapshot.commitID)
             for item in items ?? [] { page.add(item) }
         }
