@@ -206,7 +206,7 @@ package struct Engine {
         case .pong(LinkMessage.orderedPing) where link.isMultiplexed:
             replicator.receiveOrderedPong(on: link, now: now)
         case .pong(let number):
-            keepAlive.receive(pong: number, on: id, now: now, &out)
+            keepAlive.receive(pong: number, on: link, membership: &membership, now: now, &out)
             if !link.isMultiplexed { replicator.receiveOrderedPong(on: link, now: now) }
         case .clock(let time):
             keepAlive.receive(clock: time, ours: clock.host.wall(now: now), on: id)

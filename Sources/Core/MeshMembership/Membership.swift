@@ -231,8 +231,16 @@ package struct Membership: Sendable {
         if let receives { keys.receive(from: node, under: receives) }
     }
 
-    /// Records authenticated traffic from a member itself.
+    /// Records authenticated traffic from a member itself. It shows only one direction, so a
+    /// suspect that this node probes stays suspect until it responds.
     package mutating func heard(_ node: NodeID, now: Instant) {
+        guard isProbedSuspect(node) else { return responded(node, now: now) }
+        detector.recordProof(of: node, now: now)
+        _ = table.recordContact(with: node, now: now)
+    }
+
+    /// Records a member's response to this node, which shows that both directions work.
+    package mutating func responded(_ node: NodeID, now: Instant) {
         detector.recordProof(of: node, now: now)
         recordContact(with: node, now: now)
     }
@@ -248,6 +256,11 @@ package struct Membership: Sendable {
     // MARK: Failure detection
 
     private var peers: FailureDetector.Peers { FailureDetector.Peers(table: table, keys: keys) }
+
+    private func isProbedSuspect(_ node: NodeID) -> Bool {
+        guard let member = table[node], member.state == .suspect else { return false }
+        return table.isSameSite(member) && peers.canProbe(member)
+    }
 
     /// Advances the timers. Call it several times a second.
     package mutating func tick(_ now: Instant) {
@@ -278,10 +291,15 @@ package struct Membership: Sendable {
             effects.append(.ask(sender))
         }
         // A member that receives nothing still sends requests, so only a response brings it back.
-        if table[sender]?.state == .away, message.kind == .ping || message.kind == .pingRequest {
+        let isRequest: Bool = message.kind == .ping || message.kind == .pingRequest
+        if isRequest, table[sender]?.state == .away {
             perform(detector.probe(sender, .recovery, peers: peers, now: now), now: now)
         } else {
-            heard(sender, now: now)
+            if !isRequest {
+                responded(sender, now: now)
+            } else if !isProbedSuspect(sender) {
+                heard(sender, now: now)
+            }
             for rumour in message.rumours { hear(rumour, from: sender, now) }
         }
         perform(detector.receive(message, from: sender, peers: peers, now: now), now: now)

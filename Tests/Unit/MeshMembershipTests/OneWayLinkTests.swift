@@ -4,6 +4,41 @@ import MeshMembership
 import Testing
 
 @Suite struct `A one-way link` {
+    @Test(arguments: 0..<20)
+    func `does not end a suspicion with the suspect's own pings`(seed: UInt64) {
+        var site = VirtualSite(seed: seed)
+        site.add(2)
+        site.linkAll()
+        site.run(.seconds(10))
+        site.deafen(1)
+        var states: [Member.State?] = []
+        for _ in 0..<300 {
+            site.run(VirtualSite.step)
+            let state = site.state(of: 1, at: 0)
+            if state != states.last { states.append(state) }
+        }
+        #expect(states == [.alive, .suspect, .away])
+    }
+
+    @Test func `keeps a suspect that sends on its link suspect until it responds`() {
+        var site = VirtualSite(seed: 1)
+        site.add(2)
+        site.linkAll()
+        site.run(.seconds(10))
+        site.hosts[1].isPaused = true
+        for _ in 0..<50 where site.state(of: 1, at: 0) == .alive { site.run(VirtualSite.step) }
+        let (suspect, step) = (site.id(1), VirtualSite.step)
+        for _ in 0..<100 {
+            let now = site.now
+            site.hosts[0].machine.heard(suspect, now: now)
+            site.run(step)
+            #expect(site.state(of: 1, at: 0) == .suspect)
+        }
+        site.hosts[1].isPaused = false
+        site.run(.seconds(2))
+        #expect(site.state(of: 1, at: 0) == .alive)
+    }
+
     @Test(arguments: 0..<5)
     func `keeps the member that receives nothing away until it heals`(seed: UInt64) {
         var site = VirtualSite(seed: seed)

@@ -30,6 +30,7 @@ struct VirtualSite {
     private enum Content {
         case datagram([UInt8])
         case link([Rumour])
+        case pong
     }
 
     static let step = Duration.milliseconds(100)
@@ -201,6 +202,9 @@ struct VirtualSite {
                 for rumour in rumours {
                     hosts[packet.to].machine.hear(rumour, from: id(packet.from), now)
                 }
+            case .pong:
+                guard hosts[packet.from].isUp else { continue }
+                hosts[packet.to].machine.responded(id(packet.from), now: now)
             }
             perform(packet.to)
         }
@@ -238,7 +242,7 @@ struct VirtualSite {
                 else { continue }
                 packets.append(
                     Packet(
-                        at: now.advanced(by: delay * 2), from: to, to: from, content: .link([])))
+                        at: now.advanced(by: delay * 2), from: to, to: from, content: .pong))
             case .tell(let node, let rumours):
                 guard let to = hosts.indices.first(where: { id($0) == node }),
                     links.contains([min(from, to), max(from, to)])

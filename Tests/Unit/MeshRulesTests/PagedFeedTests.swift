@@ -132,7 +132,8 @@ private struct Consumer {
     func `continues a backlog of states at the same server`(kind: StoreKind) async throws {
         let (_, store, mesh) = try await stores(kind)
         var consumer = Consumer()
-        #expect(try consumer.read(store) == [])
+        try await store.put(prices, "z", "1")
+        #expect(try consumer.read(store) == ["z=1"])
         for key in ["a", "a", "b", "c", "c", "d"] { try await store.put(prices, key, "1") }
         #expect(try consumer.read(store, pages: 1) == ["a=1", "b=1"])
         #expect(try consumer.read(store) == ["c=1", "d=1"])

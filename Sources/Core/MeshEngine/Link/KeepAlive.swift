@@ -56,8 +56,12 @@ struct KeepAlive {
 
     mutating func sent(_ message: LinkMessage, on id: LinkID) { states[id]?.liveness.sent(message) }
 
-    mutating func receive(pong number: UInt64, on id: LinkID, now: Instant, _ out: inout Output) {
-        if states[id]?.liveness.pong(number, now: now) == false { out.count(.pongUnasked) }
+    mutating func receive(
+        pong number: UInt64, on link: Link, membership: inout Membership, now: Instant,
+        _ out: inout Output
+    ) {
+        if states[link.id]?.liveness.pong(number, now: now) == false { out.count(.pongUnasked) }
+        membership.responded(link.node, now: now)
     }
 
     /// Both clocks are in milliseconds since 1970.

@@ -47,7 +47,9 @@ import Testing
         keepAlive.add(link, now: f.now)
         f.advance(.seconds(1))
         let ping = try #require(check())
-        if answers { keepAlive.receive(pong: ping, on: link.id, now: f.now, &f.out) }
+        if answers {
+            keepAlive.receive(pong: ping, on: link, membership: &f.membership, now: f.now, &f.out)
+        }
         f.advance(f.tuning.nearPatience + .seconds(1))
         _ = check()
         #expect(f.effects().closed == (answers ? [] : [link.id]))
