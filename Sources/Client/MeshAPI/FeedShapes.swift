@@ -56,6 +56,8 @@ public struct FeedRequest: Codable, Sendable {
     public var start: Start?
     /// True resets every scope, so that all current records are sent again.
     public var reset: Bool?
+    /// True adds an `erasure` event with `erased` for each erasure, even one that was missed.
+    public var erasures: Bool?
     /// Nil for a new consumer.
     public var progress: FeedProgress?
 
@@ -163,10 +165,12 @@ public struct FeedEvent: Codable, Sendable {
     public var writtenMs: UInt64?
     /// The `Mesh-Origin` of the write, if no other write contributes to this change.
     public var origin: String?
+    /// Of an erasure without `key`: what it covers.
+    public var erased: ErasedRecords?
 
     enum CodingKeys: String, CodingKey {
         case type, id, scope, namespace, site, key, merge, deleted, text, base64, etag, siblings
-        case author, life, sequence, origin
+        case author, life, sequence, origin, erased
         case contentType = "content_type"
         case writtenMs = "written_ms"
     }

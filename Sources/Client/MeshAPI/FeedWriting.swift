@@ -25,6 +25,29 @@ extension FeedProgressUpdate {
     }
 }
 
+extension ErasedRecords {
+    func write(to writer: inout JSONWriter) {
+        writer.object { writer in
+            writer.member("before_ms", beforeMs)
+            writer.member("domain", domain)
+            writer.array("places", places) { writer, place in
+                writer.object { writer in
+                    writer.member("author", place.author)
+                    writer.member("life", place.life)
+                    writer.member("sequence", place.sequence)
+                }
+            }
+            writer.member("salt", salt)
+            writer.array("targets", targets) { writer, target in
+                writer.object { writer in
+                    writer.member("hash", target.hash)
+                    writer.member("prefix", target.prefix)
+                }
+            }
+        }
+    }
+}
+
 extension FeedEvent {
     func write(to writer: inout JSONWriter) {
         writer.object { writer in
@@ -32,6 +55,7 @@ extension FeedEvent {
             writer.member("base64", base64)
             writer.member("content_type", contentType)
             writer.member("deleted", deleted)
+            if let erased { writer.nested("erased") { erased.write(to: &$0) } }
             writer.member("etag", etag)
             writer.member("id", id)
             writer.member("key", key)

@@ -20,6 +20,9 @@ enum FeedVectors {
         if parts[0] == ScopeMarker.name, let marker = ScopeMarker(parts[1]) {
             return Array("\(ScopeMarker.name)=\(marker.text)".utf8)
         }
+        if parts[0] == ErasureProgress.name, let text = ErasureProgress(parts[1])?.text {
+            return Array("\(ErasureProgress.name)=\(text)".utf8)
+        }
         guard let log = LogTag(parts[0]), let progress = LogProgress(parts[1]) else {
             throw WireError.invalid("progress")
         }

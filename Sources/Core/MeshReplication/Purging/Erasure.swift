@@ -22,7 +22,7 @@ package struct Erasure: Hashable, Sendable {
     package struct Target: Hashable, Sendable {
         /// The length of the prefix; nil for one whole key.
         package let prefixLength: Int?
-        let hash: Digest
+        package let hash: Digest
 
         /// One key.
         package init(key: RecordKey, in scope: Scope, mesh: MeshID) {
@@ -37,6 +37,16 @@ package struct Erasure: Hashable, Sendable {
         fileprivate init(from reader: inout WireReader) throws(WireError) {
             let length = try reader.count("prefix", limit: RecordKey.byteCountMax + 1)
             (prefixLength, hash) = (length == 0 ? nil : length - 1, try reader.bytes32())
+        }
+
+        /// The bytes before and after the length in the input of a hash, which ends with the key.
+        package static func hashContext(
+            of scope: Scope, mesh: MeshID
+        ) -> (domain: [UInt8], salt: [UInt8]) {
+            var writer = WireWriter()
+            writer.scope(scope)
+            let empty: [UInt8] = SigningContext.erasedKey.message(mesh: mesh, body: [])
+            return (empty.dropLast(MemoryLayout<UInt64>.size), writer.bytes)
         }
 
         private static func hash(

@@ -15,12 +15,16 @@ package struct ErasureSet: Sendable {
     private var prefixLengths: Set<Int> = []
     /// The ids of the erasures, the newest first.
     package let ids: [String]
+    /// The erasures, in the order of `ids`.
+    package let all: [Erasure]
 
     /// Indexes erasures of `scope`.
     package init(_ erasures: [Erasure], of scope: Scope, mesh: MeshID) {
         (self.scope, self.mesh) = (scope, mesh)
-        let times = Dictionary(erasures.map { ($0.id, $0.before) }, uniquingKeysWith: max)
-        ids = times.sorted { ($0.value, $0.key) > ($1.value, $1.key) }.map(\.key)
+        let sorted: [(key: String, value: Erasure)] =
+            Dictionary(erasures.map { ($0.id, $0) }) { first, _ in first }
+            .sorted { ($0.value.before, $0.key) > ($1.value.before, $1.key) }
+        (ids, all) = (sorted.map(\.key), sorted.map(\.value))
         for erasure in erasures {
             for target in erasure.targets {
                 var merged = reach[target] ?? Reach()

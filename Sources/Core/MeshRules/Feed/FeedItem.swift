@@ -13,6 +13,8 @@ package struct FeedItem: Sendable {
         case retraction(Dot)
         /// Retention or an erasure has removed the records of a key.
         case removal(RecordKey, Removal)
+        /// An erasure as it is stored, with hashes in place of its keys.
+        case erasure(Erasure)
         /// All records of the scope follow.
         case reset
         /// All records of the scope were sent since the last reset.
@@ -55,6 +57,10 @@ package struct FeedItem: Sendable {
         kind = .removal(name.key, cause)
     }
 
+    package init(_ erasure: Erasure) {
+        (id, scope, kind) = (erasure.id, erasure.scope, .erasure(erasure))
+    }
+
     /// The beginning or the end of a reset.
     package init(resetOf scope: Scope, generation: UInt64, isComplete: Bool) {
         id = EventID.reset(of: scope, generation: generation, isComplete: isComplete)
@@ -63,6 +69,8 @@ package struct FeedItem: Sendable {
 
     /// The length of the value.
     package var byteCount: Int {
+        // Hexadecimal doubles the hashes.
+        if case .erasure(let erasure) = kind { return 2 * erasure.body.count }
         guard case .change(_, let version, _, _) = kind else { return 0 }
         return version?.record.body.count ?? 0
     }

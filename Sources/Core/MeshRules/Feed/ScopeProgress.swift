@@ -21,6 +21,8 @@ package struct ScopeProgress: Sendable {
     private var logs: [LogTag: LogProgress] = [:]
     private var marker: ScopeMarker
     private var storedMarker: ScopeMarker?
+    package var erasures = ErasureProgress()
+    private var storedErasures = ErasureProgress()
     private var changedLogs: Set<LogTag> = []
     /// Logs of which the consumer has received more than this server holds.
     private var lagging: Set<LogTag> = []
@@ -35,6 +37,10 @@ package struct ScopeProgress: Sendable {
             marker = storedMarker ?? marker
             return storedMarker != nil
         }
+        if name == ErasureProgress.name, let stored = ErasureProgress(value) {
+            (erasures, storedErasures) = (stored, stored)
+            return true
+        }
         guard let tag = LogTag(name), let progress = LogProgress(value) else { return false }
         logs[tag] = progress
         return true
@@ -45,7 +51,8 @@ package struct ScopeProgress: Sendable {
         var changes: [String: String?] = [:]
         for tag in changedLogs { changes[tag.text] = .some(logs[tag]?.text) }
         if marker != storedMarker { changes[ScopeMarker.name] = marker.text }
-        (changedLogs, storedMarker) = ([], marker)
+        if erasures != storedErasures { changes[ErasureProgress.name] = .some(erasures.text) }
+        (changedLogs, storedMarker, storedErasures) = ([], marker, erasures)
         return changes
     }
 

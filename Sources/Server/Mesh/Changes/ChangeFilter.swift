@@ -32,6 +32,14 @@ package struct ChangeFilter: Sendable {
         try self.init(
             namespaces: request.namespaces, sites: request.sites, prefix: request.prefix,
             access: access)
+        guard request.subscription.wantsErasures, case .token = access else { return }
+        // The hashes cannot be filtered by prefix, and they let their reader test guesses of keys.
+        if namespaces.isEmpty {
+            throw MeshError(.badNamespace, "with a token, 'erasures' needs 'namespaces'")
+        }
+        for name in namespaces where !access.mayRead(name, []) {
+            throw .denied("reading the erasures of \(name)", needs: "\(name):r")
+        }
     }
 
     private init(

@@ -6,6 +6,7 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
+internal import MeshTrust
 
 /// One consumer's connection to the paged feed.
 package struct FeedPager: Sendable {
@@ -30,7 +31,8 @@ package struct FeedPager: Sendable {
         }
         do {
             let page = try feed.nextPage(at: .now - start)
-            return (page.items.map(FeedEvent.init), page.isCaughtUp)
+            let mesh: MeshID = store.identity.root.meshID
+            return (page.items.map { FeedEvent($0, mesh: mesh) }, page.isCaughtUp)
         } catch PagedFeed.Interruption.outrun {
             throw MeshError(.busy, "records were purged while the feed was behind; resume the feed")
         } catch is PagedFeed.Interruption {
@@ -47,8 +49,25 @@ package struct FeedPager: Sendable {
     }
 }
 
+extension ErasedRecords {
+    fileprivate init(_ erasure: Erasure, mesh: MeshID) {
+        let (domain, salt) = Erasure.Target.hashContext(of: erasure.scope, mesh: mesh)
+        self.init(
+            domain: Hex.encode(domain), salt: Hex.encode(salt),
+            targets: erasure.targets.map {
+                Target(hash: Hex.encode($0.hash.array), prefix: $0.prefixLength)
+            },
+            beforeMs: erasure.before,
+            places: erasure.places.dots.map {
+                Place(
+                    author: $0.author.node.description, life: String($0.author.life.value),
+                    sequence: $0.sequence)
+            })
+    }
+}
+
 extension FeedEvent {
-    fileprivate init(_ item: FeedItem) {
+    fileprivate init(_ item: FeedItem, mesh: MeshID) {
         self.init(
             type: .change, id: item.id, scope: item.scope.description,
             namespace: item.scope.namespace)
@@ -58,6 +77,7 @@ extension FeedEvent {
         case .complete: type = .complete
         case .removal(let key, let cause):
             (type, self.key) = (cause == .erased ? .erasure : .expiry, key.description)
+        case .erasure(let erasure): (type, erased) = (.erasure, ErasedRecords(erasure, mesh: mesh))
         case .retraction(let last):
             type = .retraction
             set(last)

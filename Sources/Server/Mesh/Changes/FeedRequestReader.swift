@@ -26,6 +26,7 @@ struct FeedRequestReader {
             case "prefix": prefix = try json.text()
             case "follow": follows = try json.bool()
             case "reset": subscription.resets = try json.bool()
+            case "erasures": subscription.wantsErasures = try json.bool()
             case "start":
                 guard let start = FeedRequest.Start(rawValue: try json.text()) else {
                     throw json.failure("'start' must be 'snapshot' or 'now'")

@@ -32,7 +32,9 @@ struct FleetFeed: Sendable {
         let resources: Resources = forwarding.resources
         let request = try call.request.json(
             FeedRequest.self,
-            members: ["namespaces", "sites", "prefix", "follow", "start", "reset", "progress"])
+            members: [
+                "namespaces", "sites", "prefix", "follow", "start", "reset", "progress", "erasures",
+            ])
         let shares = resources.partitions.map.shares
         let start = try FleetCursor(request.progress?.cursor, ranges: shares.map(\.range))
         calls = try shares.map { share in

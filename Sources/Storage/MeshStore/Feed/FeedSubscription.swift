@@ -32,6 +32,8 @@ package struct FeedSubscription: Sendable {
     package var startsNow = false
     /// Whether every scope is sent again.
     package var resets = false
+    /// Whether the consumer can match the hashes of erased keys.
+    package var wantsErasures: Bool = false
 
     /// A new consumer.
     package init() {}

@@ -4,6 +4,7 @@ package import MeshCore
 internal import MeshReplication
 package import MeshRules
 internal import MeshTrust
+internal import Synchronization
 
 /// Reads the paged feed for one connection. `ScopeFollower` decides what becomes of each record.
 ///
@@ -67,6 +68,10 @@ package struct PagedFeed: Sendable {
     private var waiting: Set<Scope> = []
     private var unsettled: Set<Scope> = []
     private var changed: Set<Scope> = []
+    private let wantsErasures: Bool
+    private var erasuresVersion: Int = 0
+    /// The scopes that may have erasures which the consumer has not received.
+    private var erased: Set<Scope> = []
 
     /// Reads the database.
     package init(
@@ -75,6 +80,7 @@ package struct PagedFeed: Sendable {
     ) throws {
         (self.pageSize, horizon) = (pageSize, store.purging.horizon)
         (self.store, self.filter, epoch) = (store, filter, store.epoch)
+        wantsErasures = subscription.wantsErasures
         let worth = try subscription.cursor.map { try Self.worth(of: $0, at: store) } ?? .unusable
         position =
             subscription.cursor.flatMap { worth == .valid ? $0.position : nil }
@@ -86,6 +92,9 @@ package struct PagedFeed: Sendable {
             var progress = subscription.scopes[scope] ?? ScopeProgress(filter: fingerprint ?? 0)
             progress.resume(with: worth, filter: fingerprint)
             if subscription.resets { progress.requireReset() }
+            if fingerprint != nil, progress.erasures != ErasureProgress() {
+                progress.erasures.compare(with: try store.read { try applied(in: scope, $0) })
+            }
             if fingerprint != nil { unplanned.append(scope) }
             followers[scope] = ScopeFollower(scope, progress)
             // The first cursor may be stored only together with what it means for each scope.
@@ -257,8 +266,40 @@ package struct PagedFeed: Sendable {
             unsettled.remove(scope)
             changed.insert(scope)
         }
+        if wantsErasures, try !sendErasures(into: &page, from: snapshot) { return }
         page.moved = page.moved.filter { waiting.contains($0.scope) }
         page.isCaughtUp = true
+    }
+
+    /// The erasures of a scope, once the snapshot has no record that they cover.
+    private func applied(in scope: Scope, _ snapshot: any RecordSnapshot) throws -> ErasureSet? {
+        try store.purging.erasures[scope].flatMap {
+            try Eraser.isPending($0, of: scope, snapshot) ? nil : $0
+        }
+    }
+
+    /// Returns false if the page is full before all are sent.
+    private mutating func sendErasures(
+        into page: inout Page, from snapshot: any RecordSnapshot
+    ) throws -> Bool {
+        let version: Int = store.purging.erasuresVersion.load(ordering: .acquiring)
+        if exchange(&erasuresVersion, with: version) != version {
+            erased = Set(store.purging.erasures.keys.filter(filter.includesScope))
+        }
+        for scope in erased.sorted() {
+            guard let set = try applied(in: scope, snapshot) else { continue }
+            if followers[scope] == nil {
+                followers[scope] = ScopeFollower(newScope: scope, filter: filter.fingerprint(scope))
+            }
+            changed.insert(scope)
+            for erasure in followers[scope]?.progress.erasures.compare(with: set) ?? [] {
+                if page.isFull { return false }
+                page.add(FeedItem(erasure))
+                followers[scope]?.progress.erasures.add(erasure.id)
+            }
+            erased.remove(scope)
+        }
+        return true
     }
 
     private mutating func touch(_ scope: Scope) {

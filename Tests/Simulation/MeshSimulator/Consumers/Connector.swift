@@ -101,7 +101,7 @@ struct Connector {
             stale[scope] = Set((table[scope] ?? [:]).filter { $0.value.entry == nil }.keys)
         case .complete where isNew:
             for key in stale.removeValue(forKey: scope) ?? [] { table[scope]?[key] = nil }
-        case .removal: break
+        case .removal, .erasure: break
         case .retraction(let last):
             table[scope] = table[scope]?.filter { _, row in
                 row.entry.map { $0.author != last.author || $0.sequence <= last.sequence } ?? true

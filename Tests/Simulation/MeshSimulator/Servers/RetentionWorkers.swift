@@ -28,8 +28,6 @@ struct RetentionWorkers {
             ?? Worker(
                 process: node.process, erasures: ErasureJob(store: store), purger: Purger(store))
         if worker.erasures.begin(outcome: .scrubbed, now: now) {
-            // Only a connected consumer hears of an erasure, and a clock jump ends its connection.
-            try notify()
             while let step = try worker.erasures.nextStep(pause: {}) {
                 switch step {
                 case .awaitConsumers: try notify()

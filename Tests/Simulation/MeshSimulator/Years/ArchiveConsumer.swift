@@ -5,6 +5,7 @@ internal import MeshOracle
 internal import MeshReplication
 internal import MeshRules
 internal import MeshStore
+internal import MeshTrust
 
 /// A consumer of the paged feed that archives log entries and mirrors registers.
 ///
@@ -18,6 +19,8 @@ struct ArchiveConsumer {
     var narrates = false
 
     private var connection: (node: Int, process: Int, feed: PagedFeed)?
+    /// The archived entries, which an erasure selects by key, time and place.
+    private var entries: [RetentionOracle.WriteID: StoredVersion] = [:]
     private var cursor: String?
     private var progress: [Scope: [String: String]] = [:]
     /// The mirrored keys that have not been sent since their scope's reset.
@@ -42,7 +45,7 @@ struct ArchiveConsumer {
             }
             for item in page.items {
                 if narrates { print("the consumer receives \(Self.describe(item))") }
-                apply(item)
+                apply(item, mesh: store.identity.root.meshID)
             }
             let (position, changes) = feed.takeProgress()
             cursor = position.text
@@ -57,6 +60,7 @@ struct ArchiveConsumer {
     private func connect(to store: Store) throws -> PagedFeed {
         if narrates { print("the consumer connects with cursor \(cursor ?? "none")") }
         var subscription = FeedSubscription()
+        subscription.wantsErasures = true
         subscription.cursor = cursor.flatMap(PagedCursor.init)
         for (scope, entries) in progress {
             var restored = ScopeProgress(filter: 0)
@@ -76,11 +80,12 @@ struct ArchiveConsumer {
         return "\(item.scope) \(key) of \(version.map { "\($0.dot)" } ?? "no record")"
     }
 
-    private mutating func apply(_ item: FeedItem) {
+    private mutating func apply(_ item: FeedItem, mesh: MeshID) {
         let scope = item.scope.description
         switch item.kind {
         case .change(let key, let entry?, _, _) where entry.merge == .log:
             archive[Apps.cell(item.scope, key), default: []].append(Apps.number(entry.record.body))
+            entries[Apps.number(entry.record.body)] = entry
         case .change(let key, _, let state, _):
             let (cell, values) = (Apps.cell(item.scope, key), ShopClients.values(of: state))
             mirror[cell] = values.isEmpty ? nil : values
@@ -88,6 +93,13 @@ struct ArchiveConsumer {
         case .removal(let key, .erased):
             archive[Apps.cell(item.scope, key)] = nil
             mirror[Apps.cell(item.scope, key)] = nil
+        case .erasure(let erasure):
+            let set = ErasureSet([erasure], of: item.scope, mesh: mesh)
+            for (cell, ids) in archive where cell.scope == scope {
+                archive[cell] = ids.filter { id in
+                    entries[id].map { !set.covers($0.record, at: $0.dot) } ?? true
+                }
+            }
         case .reset:
             resets += 1
             stale.formUnion(mirror.keys.filter { $0.scope == scope })

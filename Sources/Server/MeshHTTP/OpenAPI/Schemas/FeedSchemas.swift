@@ -12,6 +12,7 @@ enum FeedSchemas {
                 "follow": ["type": "boolean", "default": true],
                 "start": ["type": "string", "enum": ["snapshot", "now"]],
                 "reset": .flag("Send all current records again."),
+                "erasures": .flag("Send every erasure as hashes, even one that was missed."),
                 "progress": ["anyOf": [progress(entries: ["string"]), ["type": "null"]]],
             ], required: [], isClosed: true))
 
@@ -55,8 +56,31 @@ enum FeedSchemas {
                 "life": .text("That server's writer generation, in decimal digits."),
                 "sequence": .count("The sequence number, or the last valid one."),
                 "written_ms": .count("The time of the write, in milliseconds since 1970."),
-                "origin": .text("The `Mesh-Origin` of the write."),
+                "origin": .text("The `Mesh-Origin` of the write."), "erased": erased,
             ], required: ["type", "id", "scope", "namespace"]))
+
+    private static let erased: Schema = .named(
+        "ErasedRecords",
+        .object(
+            [
+                "domain": .text("The start of each hash's input, in hexadecimal."),
+                "salt": .text("The bytes that precede the key in that input, in hexadecimal."),
+                "targets": .list(erasedKey, "The erased keys."),
+                "before_ms": .count("Records written up to this time are erased."),
+                "places": .list(place, "Records up to these are erased, whatever their time."),
+            ], required: ["domain", "salt", "targets", "before_ms", "places"]))
+
+    private static let erasedKey: Schema = .object(
+        [
+            "hash": .text("The BLAKE2b-256 hash, in hexadecimal."),
+            "prefix": .count("How many bytes of a key are hashed; absent for all."),
+        ], required: ["hash"])
+
+    private static let place: Schema = .object(
+        [
+            "author": .text("The server."), "life": .text("Its writer generation."),
+            "sequence": .count("The last erased sequence number."),
+        ], required: ["author", "life", "sequence"])
 
     private static func progress(entries types: JSONNode) -> Schema {
         let entries: Schema = ["type": "object", "additionalProperties": ["type": types]]

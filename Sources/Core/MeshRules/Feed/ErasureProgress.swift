@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+package import MeshReplication
+
+/// Says which erasures of a scope a consumer has received: the oldest `count`.
+package struct ErasureProgress: Hashable, Sendable {
+    /// The name of its entry.
+    static let name: String = "erasures"
+
+    private var count: UInt64 = 0
+    /// This tells whether a server's oldest erasures are the same ones.
+    private var checksum: UInt64 = 0
+
+    package init() {}
+
+    init?(_ text: String) {
+        guard let numbers = ProgressText.decode(text, count: 2) else { return nil }
+        (count, checksum) = (numbers[0], numbers[1])
+    }
+
+    var text: String? { count == 0 ? nil : ProgressText.encode(count, checksum) }
+
+    /// Starts over unless the server has applied every erasure that the consumer has received. It
+    /// could otherwise send the erased records again.
+    ///
+    /// - Returns: the erasures to send, the oldest first.
+    @discardableResult
+    package mutating func compare(with applied: ErasureSet?) -> [Erasure] {
+        var same = ErasureProgress()
+        for id in applied?.ids.suffix(Int(clamping: count)) ?? [] { same.add(id) }
+        if same != self { self = ErasureProgress() }
+        return Array((applied?.all ?? []).dropLast(Int(count)).reversed())
+    }
+
+    package mutating func add(_ id: String) {
+        count += 1
+        checksum &+= ProgressText.abbreviation(of: Hex.decode(id) ?? [])
+    }
+}

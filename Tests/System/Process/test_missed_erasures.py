@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A consumer of the paged feed that was away applies erasures with the function that the manual shows."""
+
+import json
+import re
+import unittest
+from pathlib import Path
+
+from harness import Mesh, Sandbox
+
+MANUAL = Path(__file__).resolve().parents[3] / "Sources/Documentation/Applications/ChangeFeed.md"
+
+
+class MissedErasures(unittest.TestCase):
+    def setUp(self):
+        self.sandbox = self.enterContext(Sandbox())
+        self.mesh = Mesh(self.sandbox)
+        self.centre = self.mesh.join("centre")
+        self.centre.start()
+        self.mesh.namespace(self.centre, "orders", "log", "site")
+        self.progress = {"scopes": {}}
+
+    def read(self, **options):
+        response = self.centre.http("POST", "/v1/changes", {"follow": False, "progress": self.progress, **options})
+        self.assertEqual(response.status, 200, response.body)
+        pages = [json.loads(line) for line in response.body.splitlines()]
+        for page in pages:
+            self.progress["cursor"] = page["progress"]["cursor"]
+            for scope, update in page["progress"]["scopes"].items():
+                entries = self.progress["scopes"].get(scope, {}) | update
+                self.progress["scopes"][scope] = {name: value for name, value in entries.items() if value}
+        return [event for page in pages for event in page["events"]]
+
+    def put(self, key, value):
+        self.assertEqual(self.centre.http("PUT", f"/v1/records/orders/{key}", [value]).status, 201)
+
+    def erase(self, *arguments):
+        self.centre.ctl("erase", "orders", *arguments, "--yes", "--wait=60", f"--keys={self.mesh.keys}")
+
+    def test_arrive_once_and_spare_other_keys_and_later_writes(self):
+        manual = {}
+        exec(re.search(r"```python\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1], manual)
+        for number, key in enumerate(["ann", "anna", "zo%C3%AB/1", "zo%C3%AB/2", "zo"]):
+            self.put(key, number)
+        archive = self.read(erasures=True)
+        self.erase("ann")
+        self.put("ann", 5)
+        archive += self.read()
+        self.assertEqual({event["type"] for event in archive}, {"change"})
+
+        (first,) = self.read(erasures=True)
+        self.erase("--prefix=zoë/")
+        (second,) = self.read(erasures=True)
+
+        for event in (first, second):
+            archive = [entry for entry in archive if not manual["is_erased"](entry, event["erased"])]
+        self.assertEqual([entry["text"] for entry in archive], ["[1]", "[4]", "[5]"])
+        self.assertEqual(self.read(erasures=True), [])
+
+    def test_need_a_token_for_the_whole_namespace(self):
+        for name, grant, namespaces, status in (
+            ("whole", "orders:r", ["orders"], 200),
+            ("part", "orders:r:ann", ["orders"], 403),
+            ("unnamed", "orders:r:ann", [], 400),
+        ):
+            path = self.sandbox.path / name
+            self.centre.ctl("token", "create", f"--name={name}", f"--allow={grant}", f"--out={path}")
+            request = {"follow": False, "erasures": True, "namespaces": namespaces}
+            headers = {"Authorization": f"Bearer {path.read_text().strip()}"}
+            self.assertEqual(self.centre.http("POST", "/v1/changes", request, headers).status, status, name)
