@@ -190,6 +190,26 @@ class Erasure(Fleet):
         self.assertNotIn("all servers have erased", result.stdout)
         self.assertIn("s2/b", result.stderr)
 
+    def test_and_token_revocation_for_an_offline_site_survive_the_loss_of_the_only_centre(self):
+        witness, shop = self.server("a", "s1"), self.server("b", "s2")
+        put(shop, "orders/alice-key", "alice-value")
+        token = self.token(shop, "pos")
+        eventually(lambda: "pos" in self.centre.ctl("token", "list", "--site=s2").stdout, "the token")
+        shop.stop()
+        self.centre.ctl("token", "revoke", "pos", "--site=s2")
+        self.erase("orders", "alice-key", "--site=s2")
+        eventually(lambda: len(copies(witness)) == 2, "the backup copies")
+        self.centre.stop(signal.SIGKILL)
+        witness.stop()
+
+        successor = self.mesh.join("successor")
+        successor.start()
+        for server in (witness, shop):
+            server.start("--mesh-seeds", successor.address)
+
+        self.await_status(shop, token, 401)
+        eventually(lambda: not find_bytes(shop.data, ["alice"]), "the erasure at the shop")
+
     def test_and_token_revocation_survive_a_restore_of_the_only_centre(self):
         shop, closed = self.server("a", "s1"), self.server("b", "s2")
         put(self.centre, "orders/alice-key", "alice-value")
@@ -207,7 +227,8 @@ class Erasure(Fleet):
             self.erase("orders", key).stdout.split("erasure ")[1].split()[0] for key in ("alice-key", "carol-key")
         ]
         eventually(lambda: len(copies(shop)) == 3, "the backup copies")
-        self.assertEqual(find_bytes(shop.data, [*erasures, "revoked/"]), {})
+        self.assertEqual(find_bytes(shop.data, ["alice", "carol", token]), {})
+        self.assertEqual(shop.admin("GET", "/v1/erasures").json()["erasures"], [])
 
         self.restore(backup)
 

@@ -140,9 +140,8 @@ import Testing
             try #require(PermanentRecord(name, body: [])),
             try erasure(of: orders, by: thief.identity.nodeKey),
         ]
-        let codec = CopyCodec(nodeKey: thief.identity.nodeKey)
         let status = CopyCodec.scope(at: "s1")
-        let writes = try forged.map { try codec.write(of: $0, isEncrypted: false) }
+        let writes = try forged.map { try CopyCodec.write(of: $0) }
         _ = try await thief.write(WriteRequest(scope: status, writes: writes))
         let own = "copy/\(centre.identity.certificate.node)/00"
         try await write(own, forged[0].encoded, in: status, at: thief)

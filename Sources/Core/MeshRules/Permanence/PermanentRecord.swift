@@ -107,9 +107,13 @@ package struct PermanentRecord: Hashable, Sendable {
         }
     }
 
-    /// Checks the operator's signature. A token revocation has none, so it always fails.
-    package func verify(under root: RootDocument) throws(WireError) {
-        guard kind != .tokenRevocation else { throw .invalid("unsigned record") }
+    /// Checks a copy by the operator's signature. A token revocation has none, so the author of
+    /// the copy must be allowed to write the original.
+    package func verify(under root: RootDocument, author: [Certificate]) throws(WireError) {
+        guard kind != .tokenRevocation else {
+            if NamespacePolicy.tokens.admits(author, to: name.scope) { return }
+            throw .invalid("author")
+        }
         do throws(Refusal) {
             try DocumentAdmission.judge(.put, name.key, body: body, in: name.scope, root: root)
         } catch { throw .invalid("signature") }

@@ -13,7 +13,7 @@ package struct RecordPlacement {
         case upstream(site: String)
         /// A copy for a site that has left the group of an erasure.
         case formerHolder(site: String)
-        /// An encrypted copy, from which this central server recovers the record after a restore.
+        /// A copy from which a restored or new central server recovers the record.
         case backup(site: String)
     }
 
@@ -70,7 +70,7 @@ package struct RecordPlacement {
     package func copies(for scope: Scope) -> [Target] {
         switch scope.audience {
         case .all: return []
-        case .site(let site): return backups(besides: site)
+        case .site(let site): return own.allows(.read, scope) ? backups(besides: site) : []
         case .group:
             let former: [String] = members.filter { _, histories in
                 histories.contains { fleet.hasLost(scope, history: $0) }

@@ -30,8 +30,12 @@ package struct PermanentRecords: Sendable {
     }
 
     private func erasures(in scope: Scope) -> [Erasure] {
+        // A server keeps the erasures of other sites only to return them to the centre.
+        if case .site = scope.audience, !store.identity.certificate.allows(.read, scope) {
+            return []
+        }
         // The set holds only documents that were decoded before.
-        store.permanentSet.withLock { $0.all(in: scope) }
+        return store.permanentSet.withLock { $0.all(in: scope) }
             .compactMap { try? Erasure(verified: $0.record.body) }
     }
 
@@ -86,7 +90,9 @@ package struct PermanentRecords: Sendable {
         let names: [KeyName] = touched.permanent.sorted { ($0.scope, $0.key) < ($1.scope, $1.key) }
         let added: [Entry] = try store.records.read { snapshot in
             try names.flatMap { name in
-                insert(entries(of: try snapshot.state(of: name)?.versions ?? [], in: name.scope))
+                insert(
+                    entries(
+                        of: try snapshot.state(of: name)?.versions ?? [], in: name.scope, snapshot))
             }
         }
         enforce(added)
@@ -110,13 +116,15 @@ package struct PermanentRecords: Sendable {
                     page = try snapshot.list(
                         scope, prefix: prefix, after: page.last?.key, limit: Self.keysPerPage
                     ) { _ in false }
-                    added += insert(entries(of: page.flatMap(\.versions), in: scope))
+                    added += insert(entries(of: page.flatMap(\.versions), in: scope, snapshot))
                 } while page.count == Self.keysPerPage
             }
         }
     }
 
-    private func entries(of versions: [StoredVersion], in scope: Scope) -> [Entry] {
+    private func entries(
+        of versions: [StoredVersion], in scope: Scope, _ snapshot: any RecordSnapshot
+    ) -> [Entry] {
         versions.filter { $0.record.kind == .put }.compactMap { version -> Entry? in
             guard CopyCodec.keyPrefix(in: scope) != nil else {
                 let name = KeyName(scope: scope, key: version.record.key)
@@ -124,19 +132,27 @@ package struct PermanentRecords: Sendable {
                     .map { Entry(record: $0, arrival: version.position) }
             }
             let record: PermanentRecord?? = store.attempt("accept the copy of a permanent record") {
-                try original(of: version.record)
+                try original(of: version, snapshot)
             }
             return record?.map { Entry(record: $0, arrival: nil) }
         }
     }
 
-    /// Any server of the site can write a copy, so only its content makes it valid.
-    private func original(of copy: Record) throws -> PermanentRecord? {
-        let codec = CopyCodec(nodeKey: store.identity.nodeKey)
-        guard let (record, isOwn) = try codec.record(in: copy.key, body: copy.body),
-            store.permanentSet.withLock({ $0[record] == nil })
-        else { return nil }
-        if !isOwn { try record.verify(under: store.identity.root) }
+    /// Any server of the site can write a copy, so each one is verified.
+    private func original(
+        of copy: StoredVersion, _ snapshot: any RecordSnapshot
+    ) throws -> PermanentRecord? {
+        let record = try PermanentRecord(decoding: copy.record.body)
+        guard store.permanentSet.withLock({ $0[record] == nil }) else { return nil }
+        // Only a central server can do anything with another site's token revocation.
+        if record.kind == .tokenRevocation, !store.identity.certificate.ticket.isCentral {
+            return nil
+        }
+        let node: NodeID = copy.dot.author.node
+        let author: [Certificate] =
+            try snapshot.facts(.certificates(of: node)).certificates[node] ?? []
+        // A site could fill the set for good with copies of its own junk.
+        try record.verify(under: store.identity.root, author: author.filter(\.ticket.isCentral))
         return record
     }
 

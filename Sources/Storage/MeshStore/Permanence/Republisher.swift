@@ -130,7 +130,7 @@ package final class Republisher: Sendable {
     /// Finds the records that no log holds, and the revocations of tokens that no log holds.
     ///
     /// The second kind is not spread, so revoking a stolen server removes the junk that it wrote.
-    /// One from this server's own backup copy is exempt: its token may be at an offline site.
+    /// One from a backup copy is exempt: its token may be at an offline site.
     private func inspect(
         _ entries: [PermanentSet.Entry]
     ) throws -> (missing: [PermanentRecord], orphans: Set<PermanentRecord>) {
@@ -156,10 +156,9 @@ package final class Republisher: Sendable {
         _ record: PermanentRecord, at target: RecordPlacement.Target, to pass: inout Pass
     ) throws -> Bool {
         var (scope, write): (Scope, Write) = (record.name.scope, record.write)
-        if let (site, isEncrypted) = target.copy {
+        if let site = target.site {
             scope = CopyCodec.scope(at: site)
-            write = try CopyCodec(nodeKey: store.identity.nodeKey)
-                .write(of: record, isEncrypted: isEncrypted)
+            write = try CopyCodec.write(of: record)
             let name = KeyName(scope: scope, key: write.key)
             let stored: [HeldVersion] = try store.read { try $0.versions(of: name).map(\.held) }
             if stored.contains(where: { $0.record.body == write.body }) { return false }
@@ -170,11 +169,10 @@ package final class Republisher: Sendable {
 }
 
 extension RecordPlacement.Target {
-    fileprivate var copy: (site: String, isEncrypted: Bool)? {
+    fileprivate var site: String? {
         switch self {
         case .original: nil
-        case .upstream(let site), .formerHolder(let site): (site, false)
-        case .backup(let site): (site, true)
+        case .upstream(let site), .formerHolder(let site), .backup(let site): site
         }
     }
 }
