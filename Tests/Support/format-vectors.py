@@ -9,7 +9,6 @@ from hashlib import blake2b
 from pathlib import Path
 from struct import pack
 
-from nacl.bindings import crypto_aead_chacha20poly1305_ietf_encrypt
 from nacl.signing import SigningKey
 
 VECTORS = Path(__file__).resolve().parents[2] / "Tests/Unit/VectorTests/Vectors"
@@ -167,6 +166,15 @@ def write_purge_lists() -> None:
     write(kind, "truncated", "The last range has no span.", body(seven)[:-1], "truncated(wanted: 1, left: 0)")
     write(kind, "trailing", "A byte follows the list.", body(seven) + b"\0", "trailing(1)")
 
+    def claim(*logs: bytes, scope: bytes = ORDERS) -> bytes:
+        return b"\1" + scope + varint(len(logs)) + b"".join(logs)
+
+    kind, first, second = "purge-claim", NODE + seven, OTHER_NODE + other
+    write(kind, "ok", "The ranges of purge-list-two-ok, in logs of two nodes.", claim(first, second))
+    write(kind, "order", "The authors descend.", claim(second, first), 'unordered("logs")')
+    write(kind, "empty", "A log without a range.", claim(NODE + generation(7)), 'invalid("empty log")')
+    write(kind, "scope", "A built-in scope.", claim(first, scope=bytes8(b"_mesh") + b"\0"), 'invalid("scope")')
+
 
 def write_permanent_records() -> None:
     def encode(scope: bytes, key: bytes, body: bytes = b"") -> bytes:
@@ -183,14 +191,6 @@ def write_permanent_records() -> None:
     write(kind, "version", "Version 2.", b"\2" + plain[1:], 'invalid("permanent record version")')
     write(kind, "trailing", "A byte follows the record.", plain + b"\0", "trailing(1)")
 
-    seed = bytes(32)
-    secret = blake2b(key=seed, salt=u64(1), person=b"meshcopy", digest_size=32).digest()
-    tag = blake2b(digest(plain), key=secret, digest_size=16).hexdigest()
-    name = f"copy/{bytes(SigningKey(seed).verify_key).hex()}/{tag}".encode()
-    copy = bytes16(name) + crypto_aead_chacha20poly1305_ietf_encrypt(plain, None, bytes(12), digest(secret + name))
-    write("encrypted-copy", "ok", "The key as bytes16, then the body, for permanent-record-ok.", copy)
-    write("encrypted-copy", "changed", "The same without its last byte.", copy[:-1], 'invalid("encrypted copy")')
-
 
 def base36(number: int) -> str:
     return (base36(number // 36) if number >= 36 else "") + "0123456789abcdefghijklmnopqrstuvwxyz"[number % 36]
@@ -204,6 +204,7 @@ def write_feed_progress() -> None:
     for name, comment, entry in (
         ("log-ok", "NAME=VALUE: delivered through 300, and up to 305 after a gap.", f"{log}={dotted(300, commit, 5)}"),
         ("scope-ok", "NAME=VALUE: filter 1,000, revision 40, flags 1 and 2.", f"scope={dotted(1000, 40, 3)}"),
+        ("erasures-ok", "NAME=VALUE: three erasures, whose ids add up to 1,000.", f"erasures={dotted(3, 1000)}"),
         ("name", "A log's name with one number.", f"{dotted(7)}={dotted(300, commit, 5)}"),
         ("count", "A value with four numbers.", f"{log}={dotted(300, commit, 5, 0)}"),
         ("digit", "A character that is not a digit of base 36.", f"{log}=8c._.5"),

@@ -21,6 +21,8 @@ package struct RuleContext: Sendable {
     package var erasures: [Scope: ErasureSet] = [:]
     /// The policies that have dropped a namespace, even if no log holds them any more.
     package var drops: [String: PolicyDocument] = [:]
+    /// The values that stay purged although their lists are lost.
+    package var barriers: [Scope: DotSet] = [:]
 
     /// Names a node.
     package init(

@@ -288,6 +288,7 @@ package final class Store: Sendable {
             root: identity.root, key: identity.nodeKey,
             certificates: certificates.own, lineageLives: lineageLives, fleet: fleet.state)
         (context.erasures, context.drops) = (purging.erasures, purging.drops)
+        context.barriers = purging.barriers.all
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         records.perform(transaction, under: lease) { result in
             let unanswered: [StoreJob] = self.queue.withLock { $0.takeRunning() }
@@ -321,7 +322,10 @@ package final class Store: Sendable {
         // Before anybody is answered: no later process may go on without what is acknowledged.
         if committed.hasChanged { leaveMark() }
         caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
-        let noted = Result { try permanent.note(conclusion) }
+        let noted = Result {
+            try permanent.note(conclusion)
+            try purging.barriers.note(conclusion, in: records)
+        }
         purging.note(conclusion)
         let hasFleetChanges = fleet.refresh(after: conclusion.touched)
         var answers = conclusion.answers[...]

@@ -66,7 +66,6 @@ public struct RetentionOracle: Sendable {
         /// The day from which no converged server may show it.
         var deadline: Int?
         var wasPostponed = false
-        var wasWithdrawn = false
     }
 
     /// How long a write that reaches a dropped namespace late may stay, in days.
@@ -86,9 +85,6 @@ public struct RetentionOracle: Sendable {
 
     /// How many writes a fault has allowed to be removed later.
     public var postponedCount: Int { writes.count(where: \.wasPostponed) }
-
-    /// How many expired entries a revocation has allowed to come back.
-    public var withdrawnCount: Int { writes.count(where: \.wasWithdrawn) }
 
     // MARK: What clients and operators did
 
@@ -128,17 +124,6 @@ public struct RetentionOracle: Sendable {
             let wait = writes[id].isDropped ? max(days, Self.lateWriteDays) : days
             writes[id].deadline = max(deadline, today + wait + slack)
             if writes[id].deadline != deadline { writes[id].wasPostponed = true }
-        }
-    }
-
-    /// Records that a revocation has withdrawn what a central server decided since a day.
-    ///
-    /// Entries that may have expired since then can be brought back by a server that missed it.
-    public mutating func withdrawExpiries(since day: Int) {
-        for id in writes.indices where writes[id].kind == .entry && !isRetained(writes[id]) {
-            guard let deadline = writes[id].deadline, deadline >= day else { continue }
-            (writes[id].deadline, writes[id].purged) = (nil, Servers())
-            writes[id].wasWithdrawn = true
         }
     }
 

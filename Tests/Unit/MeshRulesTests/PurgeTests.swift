@@ -161,6 +161,8 @@ private struct Fleet {
             fleet.shop.revocations.add(revocation) { _ in done.resume() }
         }
         try fleet.purge(fleet.shop)
+        fleet.clocks[1].milliseconds.add(60_000, ordering: .relaxed)
+        try fleet.purge(fleet.shop)
         #expect(try fleet.shop.text(carts, "k") == "x")
     }
 

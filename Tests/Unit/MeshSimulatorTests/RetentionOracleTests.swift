@@ -33,16 +33,14 @@ import Testing
         #expect(audit(day: 113, shows: [id], isConverged: false)?.hasSuffix("had purged") == true)
     }
 
-    @Test mutating func `counts the removals that faults postpone or withdraw`() {
+    @Test mutating func `counts the removals that faults postpone`() {
         let id = write(.entry)
         oracle.noteArrivals { _ in [id] }
         oracle.postponeDeadlines(days: 10)
-        oracle.withdrawExpiries(since: 0)
-        #expect(oracle.postponedCount == 0 && oracle.withdrawnCount == 0)
+        #expect(oracle.postponedCount == 0)
         oracle.today = 11
         oracle.postponeDeadlines(days: 10)
-        oracle.withdrawExpiries(since: 0)
-        #expect(oracle.postponedCount == 1 && oracle.withdrawnCount == 1)
+        #expect(oracle.postponedCount == 1)
     }
 
     @Test mutating func `requires a live value however old it is`() {

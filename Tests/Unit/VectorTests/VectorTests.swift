@@ -116,7 +116,7 @@ extension Vector {
         case "feed-progress": return try FeedVectors.reencodeProgress(bytes)
         case "purge-list": return try PurgeList(decoding: bytes).encoded
         case "permanent-record": return try PermanentRecord(decoding: bytes).encoded
-        case "encrypted-copy": return try CopyVectors.reencrypt(bytes)
+        case "purge-claim": return try PurgeClaim(decoding: bytes).encoded
         default: throw WireError.invalid("format")
         }
     }

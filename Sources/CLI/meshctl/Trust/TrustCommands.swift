@@ -158,7 +158,7 @@ struct Revoke: AsyncParsableCommand {
         }
         if cut.contains(where: { $0.namespace == PurgeList.namespace }) {
             warn(
-                "! purge lists will be discarded: a server that has missed a deletion or an expiry can then bring the record back, even if it has caught up in the last 30 days. Omit --since unless the thief has written"
+                "! purge lists will be discarded, and values that only they hide come back. Deletions and expiries stay in force if servers of release 0.3.0 or later have seen them, and another central server has the lists now"
             )
         }
     }

@@ -14,6 +14,7 @@ package struct PurgeList: Hashable, Sendable {
     /// How many consecutive sequence numbers of a log one list covers.
     package static let span: UInt64 = 16_384
     private static let buckets: UInt64 = 16
+    private static let misdatedPart: String = "misdated"
 
     /// The listed sequence numbers of one node, by life.
     package private(set) var logs: [Life: SequenceSet] = [:]
@@ -34,8 +35,21 @@ package struct PurgeList: Hashable, Sendable {
 
     /// The key of the only list that can contain a sequence number of a log.
     package static func key(of log: LogName, holding sequence: UInt64) -> RecordKey {
+        key(of: log, part: String((sequence - 1) / span))
+    }
+
+    /// The key of the list that repeats a log's last expired entry with a timestamp in the future.
+    package static func misdatedKey(of log: LogName) -> RecordKey {
+        key(of: log, part: misdatedPart)
+    }
+
+    package static func isMisdated(_ key: RecordKey) -> Bool {
+        key.description.hasSuffix(misdatedPart)
+    }
+
+    private static func key(of log: LogName, part: String) -> RecordKey {
         let (node, bucket) = (Hex.encode(log.author.node.array), log.author.life.value % buckets)
-        let text = "\(log.scope.namespace)/\(node)/\(bucket)/\((sequence - 1) / span)"
+        let text = "\(log.scope.namespace)/\(node)/\(bucket)/\(part)"
         guard let key = try? RecordKey(text) else {
             preconditionFailure("'\(text)' is a valid key")
         }

@@ -38,6 +38,22 @@ package struct SequenceSet: Hashable, Sendable {
         other.ranges.isEmpty || other == self ? self : SequenceSet(ranges + other.ranges)
     }
 
+    /// The members that the other set lacks.
+    package func subtracting(_ other: SequenceSet) -> SequenceSet {
+        var result = SequenceSet()
+        var holes: ArraySlice<ClosedRange<UInt64>> = other.ranges[...]
+        for range in ranges {
+            var next: UInt64 = range.lowerBound
+            holes = holes.drop { $0.upperBound < range.lowerBound }
+            for hole in holes.prefix(while: { $0.lowerBound <= range.upperBound }) {
+                if hole.lowerBound > next { result.append(next...(hole.lowerBound - 1)) }
+                next = hole.upperBound + 1
+            }
+            if next <= range.upperBound { result.append(next...range.upperBound) }
+        }
+        return result
+    }
+
     /// The members up to a sequence number.
     package func prefix(through end: UInt64) -> SequenceSet {
         if last <= end { return self }
@@ -54,9 +70,9 @@ package struct SequenceSet: Hashable, Sendable {
         }
     }
 
-    init(from reader: inout WireReader) throws(WireError) {
+    init(from reader: inout WireReader, rangesMax: Int = Record.bodyBytesMax) throws(WireError) {
         var next: UInt64 = 1
-        for _ in 0..<(try reader.count("ranges", limit: Record.bodyBytesMax)) {
+        for _ in 0..<(try reader.count("ranges", limit: rangesMax)) {
             let (gap, span) = (try reader.varint(), try reader.varint())
             guard UInt128(next) + UInt128(gap) + UInt128(span) <= UInt128(Dot.sequenceMax) else {
                 throw .invalid("range")

@@ -29,7 +29,9 @@ struct CommitValidator {
 
     init(_ context: RuleContext, wallMilliseconds: UInt64) {
         root = context.root
-        purged = PurgeFilter(root: root, erasures: context.erasures, now: wallMilliseconds)
+        purged = PurgeFilter(
+            root: root, erasures: context.erasures, barriers: context.barriers,
+            now: wallMilliseconds)
     }
 
     /// Returns the commit without the records that a purge list or an erasure covers.

@@ -15,6 +15,13 @@ package protocol PurgePlan {
 
     /// What to list.
     var additions: [Author: SequenceSet] { get }
+
+    /// See `ScopeLists.misdated`.
+    var misdated: [Author: SequenceSet] { get }
+}
+
+extension PurgePlan {
+    package var misdated: [Author: SequenceSet] { [:] }
 }
 
 /// Lists log entries that the centre has held for the retention period.
@@ -25,6 +32,7 @@ package struct ExpiryPlan: PurgePlan {
     private let rule: PurgeRule
     private let period: Duration
     package private(set) var additions: [Author: SequenceSet] = [:]
+    package private(set) var misdated: [Author: SequenceSet] = [:]
 
     /// Starts a plan.
     package init(_ rule: PurgeRule, period: Duration) { (self.rule, self.period) = (rule, period) }
@@ -34,6 +42,9 @@ package struct ExpiryPlan: PurgePlan {
         if row.held.merge == .log, rule.stamp(of: row.held.record, allows: period) {
             additions[row.held.dot.author, default: SequenceSet()]
                 .append(row.sequence...row.sequence)
+            if rule.age(of: row.held.record) < period {
+                misdated[row.held.dot.author] = SequenceSet([row.sequence...row.sequence])
+            }
         }
         return true
     }

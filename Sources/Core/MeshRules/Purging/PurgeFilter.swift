@@ -9,12 +9,15 @@ internal import MeshTrust
 struct PurgeFilter {
     private let root: RootDocument
     private let erasures: [Scope: ErasureSet]
+    private let barriers: [Scope: DotSet]
     /// Milliseconds since 1970.
     private let now: UInt64
 
-    init(root: RootDocument, erasures: [Scope: ErasureSet], now: UInt64) {
+    init(root: RootDocument, erasures: [Scope: ErasureSet], barriers: [Scope: DotSet], now: UInt64)
+    {
         self.root = root
         self.erasures = erasures
+        self.barriers = barriers
         self.now = now
     }
 
@@ -39,14 +42,17 @@ struct PurgeFilter {
             log.scope.isOfMesh ? nil : work.purgeRule(of: log.scope, root: root, now: now)
         let erased: ErasureSet? = erasures[log.scope]
         guard rule?.isEnabled == true || erased != nil else { return admitted }
+        let barrier: DotSet? = barriers[log.scope]
         var dropped: [Int: Digest] = [:]
         var kept: [Int] = []
         for (index, sequence) in commit.sequences.enumerated() {
             let record: Record = admitted.records[index]
+            let dot = Dot(author: log.author, sequence: sequence)
+            let isBarred: Bool = record.kind != .delete && barrier?.contains(dot) == true
             let isPurged: Bool =
-                erased?.covers(record, at: Dot(author: log.author, sequence: sequence)) == true
+                erased?.covers(record, at: dot) == true
                 || (rule?.purges(record, admitted.merge) == true
-                    && work.isListed(sequence, of: log))
+                    && (isBarred || work.isListed(sequence, of: log)))
             if isPurged {
                 dropped[commit.header.offset(of: sequence)] = admitted.ids[index]
             } else {

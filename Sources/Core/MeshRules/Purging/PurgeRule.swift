@@ -26,10 +26,18 @@ package struct PurgeRule: Sendable {
     package let now: UInt64
     /// Dates positions that are ahead of the clock. Without it, the record's stamp does.
     package var timeline: FeedTimeline?
+    /// A log entry with a timestamp up to this time since 1970 was due under an earlier policy.
+    private let expiredThrough: Duration?
+    private let isLog: Bool
 
     /// - Parameter documents: The namespace's policies, the newest first.
     package init(_ documents: [PolicyDocument], root: RootDocument, now: UInt64) {
-        let all = documents.filter { $0.stands(under: root) }.map(\.retention)
+        let valid: [PolicyDocument] = documents.filter { $0.stands(under: root) }
+        let all: [Retention] = valid.map(\.retention)
+        isLog = valid.first?.policy.merge == .log
+        expiredThrough = zip(valid, all.dropFirst()).compactMap { successor, replaced in
+            replaced.period.map { Duration.milliseconds(min(now, successor.created)) - $0.duration }
+        }.max()
         (retention, isEnabled) = (all.first ?? .forever, all.contains { $0 != .forever })
         self.now = now
     }
@@ -45,6 +53,15 @@ package struct PurgeRule: Sendable {
     /// How long a superseded row stays, even if it is listed.
     private var grace: Duration { min(retention.period?.duration ?? Self.day * 30, Self.day * 30) }
 
+    /// How long a listed record without a row could still be restored from another server.
+    package var verificationDelay: Duration { isLog || retention == .dropped ? .zero : grace }
+
+    /// How long values stay purged after their list is lost, while tombstones and claims travel.
+    package var hold: Duration { min(max(verificationDelay, .seconds(10)), .seconds(60)) }
+
+    /// How long restored values get to reach the centre, before it takes them for superseded.
+    package var listingPause: Duration { hold + min(grace, .seconds(3600)) }
+
     /// Whether a listed record is purged.
     ///
     /// This server checks the age of a log entry itself, so neither the centre's clock nor its key
@@ -52,7 +69,11 @@ package struct PurgeRule: Sendable {
     package func purges(_ record: Record, _ merge: MergeKind) -> Bool {
         if retention == .dropped { return true }
         switch merge {
-        case .log: return retention.period.map { stamp(of: record, allows: $0.duration) } ?? false
+        case .log:
+            if let expiredThrough, .milliseconds(record.stamp.milliseconds) <= expiredThrough {
+                return true
+            }
+            return retention.period.map { stamp(of: record, allows: $0.duration) } ?? false
         case .register, .fields: return isEnabled
         case .counter: return false
         }

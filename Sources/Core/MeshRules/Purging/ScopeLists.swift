@@ -10,46 +10,72 @@ package struct ScopeLists: Sendable {
 
     private let scope: Scope
     private var lists: [RecordKey: PurgeList] = [:]
-    /// The listed sequence numbers of each log.
-    package private(set) var listed: [Author: SequenceSet] = [:]
+    package let listed: DotSet
+    /// The last expired entries whose timestamps were in the future.
+    package let misdated: DotSet
     /// The list that arrived last, with its position; nil if there is none.
     package private(set) var newest: (list: PurgeList, position: FeedPosition)?
 
     /// - Parameter states: The records of the lists.
     package init(of scope: Scope, _ states: [KeyState]) {
         self.scope = scope
+        var (listed, misdated): ([Author: SequenceSet], [Author: SequenceSet]) = ([:], [:])
         for state in states {
             guard let node = PurgeList.node(of: state.key) else { continue }
             let list = PurgeList(uniting: state.versions.map(\.record))
             lists[state.key] = list
             for (life, set) in list.logs {
                 let author = Author(node: node, life: life)
-                listed[author] = listed[author]?.union(set) ?? set
+                if PurgeList.isMisdated(state.key) {
+                    misdated[author] = set
+                } else {
+                    listed[author] = listed[author]?.union(set) ?? set
+                }
             }
             let position = state.versions.map(\.position).max() ?? .beginning
             if position >= newest?.position ?? .beginning { newest = (list, position) }
         }
-    }
-
-    /// Whether a record is listed.
-    package func contains(_ dot: Dot) -> Bool {
-        listed[dot.author]?.contains(dot.sequence) ?? false
+        (self.listed, self.misdated) = (DotSet(listed), DotSet(misdated))
     }
 
     /// The requests that add sequence numbers to the lists. Unchanged lists are not written.
     package func requests(
-        adding additions: [Author: SequenceSet], knownCount: UInt64
+        adding additions: [Author: SequenceSet], misdated: DotSet = DotSet(), knownCount: UInt64
     ) throws(Overflow) -> [WriteRequest] {
         var grown: [RecordKey: PurgeList] = [:]
         for (author, set) in additions {
-            if let known = listed[author], known.union(set) == known { continue }
+            if let known = listed.logs[author], known.union(set) == known { continue }
             for (key, part) in split(set, of: LogName(scope: scope, author: author)) {
                 grown[key, default: lists[key] ?? PurgeList()].add(part, of: author.life)
             }
         }
+        for (author, set) in misdated.logs {
+            let key: RecordKey = PurgeList.misdatedKey(of: LogName(scope: scope, author: author))
+            grown[key, default: lists[key] ?? PurgeList()].add(set, of: author.life)
+        }
+        return try requests(writing: grown, knownCount: knownCount)
+    }
+
+    /// The requests that remove every other sequence number from the lists.
+    package func requests(
+        keeping kept: DotSet, knownCount: UInt64
+    ) throws(Overflow) -> [WriteRequest] {
+        var shrunk: [RecordKey: PurgeList] = lists.filter { !PurgeList.isMisdated($0.key) }
+            .mapValues { _ in PurgeList() }
+        for (author, set) in listed.intersection(kept).logs {
+            for (key, part) in split(set, of: LogName(scope: scope, author: author)) {
+                shrunk[key, default: PurgeList()].add(part, of: author.life)
+            }
+        }
+        return try requests(writing: shrunk, knownCount: knownCount)
+    }
+
+    private func requests(
+        writing changed: [RecordKey: PurgeList], knownCount: UInt64
+    ) throws(Overflow) -> [WriteRequest] {
         var batches: [(writes: [Write], byteCount: Int)] = []
-        for key in grown.keys.sorted(by: { $0.utf8.lexicographicallyPrecedes($1.utf8) }) {
-            guard var list = grown[key], list.logs != lists[key]?.logs else { continue }
+        for key in changed.keys.sorted(by: { $0.utf8.lexicographicallyPrecedes($1.utf8) }) {
+            guard var list = changed[key], list.logs != lists[key]?.logs else { continue }
             list.knownCount = knownCount
             let body = list.encoded
             guard body.count <= Record.bodyBytesMax else { throw Overflow() }

@@ -64,7 +64,8 @@ struct ErasureSearch {
             }
             guard matches.keys > 0 || scope == forced else { continue }
             let heads = try store.read { try $0.heads(in: scope, limit: Erasure.placesMax) }
-            matches.places = try places.list(heads).map {
+            let misdated: [Dot] = try store.purges.misdatedPlaces(in: scope)
+            matches.places = try places.list(heads, misdated: misdated).map {
                 ErasurePreview.Place(
                     node: $0.author.node.description, life: String($0.author.life.value, radix: 16),
                     sequence: $0.sequence)
@@ -120,8 +121,10 @@ struct ErasureSearch {
             required[version.dot.author] = related[version.dot.author]
         }
 
-        /// - Parameter heads: Adds the writers' other generations, which no version vector names.
-        func list(_ heads: [(log: LogName, head: LogHead)]) throws -> [Dot] {
+        /// - Parameters:
+        ///   - heads: Adds the writers' other generations, which no version vector names.
+        ///   - misdated: Expired entries of unknown keys, which only archives and backups hold.
+        func list(_ heads: [(log: LogName, head: LogHead)], misdated: [Dot]) throws -> [Dot] {
             guard required.count <= Erasure.placesMax else {
                 throw Problem(
                     .limit,
@@ -135,9 +138,10 @@ struct ErasureSearch {
             let optional =
                 related.map { Dot(author: $0, sequence: $1) }.sorted()
                 + generations.map { Dot(author: $0.log.author, sequence: $0.head.frontier) }
-            let room = min(ErasureSearch.optionalPlacesMax, Erasure.placesMax - required.count)
-            return Context(required.map { Dot(author: $0, sequence: $1) } + optional.prefix(room))
-                .dots
+            let all: [Dot] =
+                required.map { Dot(author: $0, sequence: $1) }
+                + optional.prefix(ErasureSearch.optionalPlacesMax) + misdated
+            return Context(Array(all.prefix(Erasure.placesMax))).dots
         }
     }
 }

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Dispatch
+package import MeshCore
+internal import MeshReplication
 package import MeshRules
+internal import MeshTrust
 internal import Synchronization
 
 /// Blocking calls for background work, which runs on a reader thread.
@@ -25,6 +28,36 @@ package struct PurgeJobs: Sendable {
     }
 
     func run(_ job: PurgeJob) throws(StoreError) { try wait { .purge(job, $0) } }
+
+    func write(_ requests: [WriteRequest]) throws(StoreError) {
+        for request in requests { _ = try wait { .write(request, $0) } }
+    }
+
+    /// Whether this server may write the purge lists of a scope.
+    func mayList(_ scope: Scope) -> Bool {
+        NamespacePolicy.purgeLists.admits(store.certificates.own, to: PurgeList.scope(for: scope))
+            && !store.revocations.isRevoked(store.identity.certificate)
+    }
+
+    func listRecords(of scope: Scope) throws -> [KeyState] {
+        try store.read(allOf: PurgeList.scope(for: scope)) { snapshot in
+            let states = try snapshot.everything(
+                in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
+            return snapshot.damage.isEmpty ? states : nil
+        } ?? { throw ScopeScan.Incomplete() }()
+    }
+
+    func lists(of scope: Scope) throws -> ScopeLists {
+        ScopeLists(of: scope, try listRecords(of: scope))
+    }
+
+    /// The places with which an erasure covers expired entries whose timestamps were in the future.
+    package func misdatedPlaces(in scope: Scope) throws -> [Dot] {
+        let misdated: DotSet = try lists(of: scope).misdated
+        if misdated.isEmpty { return [] }
+        // A forged place beyond a frontier would erase later writes of the key.
+        return misdated.intersection(try ScopeScan(scope, in: store) {}.known).ends
+    }
 
     /// Adds a sample to the timeline that is stored under a name. See `FeedTimeline.note`.
     func timeline(_ name: String, at now: UInt64, interval: Duration, span: Duration) throws

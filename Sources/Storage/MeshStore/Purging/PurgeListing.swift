@@ -27,11 +27,8 @@ struct PurgeListing {
 
     /// - Returns: Whether tombstones were left for another round.
     func listTombstones(olderThan period: Duration) throws -> Bool {
-        let broken = Set(
-            scan.logs.filter { !$0.head.isWhole || !$0.head.hasBeginning }.map(\.log.author))
-        var plan = TombstonePlan(rule, period: period, lives: scan.lives) {
-            isSettled($0.node) && !broken.contains($0)
-        }
+        var plan = TombstonePlan(
+            rule, period: period, lives: scan.lives, isSettled: scan.settledTest(evidence))
         return try run(&plan) && plan.isFull
     }
 
@@ -58,8 +55,9 @@ struct PurgeListing {
             if isFinished { plan.finish(log.author, frontier: head.frontier) }
         }
         for (author, end) in forgotten { plan.finish(author, frontier: end) }
-        let requests = try lists.requests(adding: plan.additions, knownCount: scan.knownCount)
-        for request in requests { _ = try store.purges.wait { .write(request, $0) } }
+        let requests = try lists.requests(
+            adding: plan.additions, misdated: DotSet(plan.misdated), knownCount: scan.knownCount)
+        try store.purges.write(requests)
         return !requests.isEmpty
     }
 }

@@ -23,8 +23,10 @@ package final class PurgeState: Sendable {
         /// A policy or a revocation, which may concern any scope.
         var isGeneral = true
         var audiences: Set<Audience> = []
+        /// The `_status` scopes in which a purge claim may have been written or answered.
+        var claims: Set<Scope> = []
 
-        var isEmpty: Bool { !isGeneral && audiences.isEmpty }
+        var isEmpty: Bool { !isGeneral && audiences.isEmpty && claims.isEmpty }
     }
 
     private struct Policies {
@@ -36,6 +38,9 @@ package final class PurgeState: Sendable {
 
     let news = Mutex(News())
     let obstacles = Mutex<[Scope: Obstacle]>([:])
+    let barriers: PurgeBarriers
+    /// This grows whenever `erasures` changes.
+    let erasuresVersion: Atomic<Int> = Atomic(0)
     private let erasureSets = Mutex<[Scope: ErasureSet]>([:])
     private let policies: Mutex<Policies> = Mutex(Policies())
     private let horizonPosition: Mutex<FeedPosition>
@@ -43,6 +48,7 @@ package final class PurgeState: Sendable {
 
     init(_ snapshot: any RecordSnapshot, root: RootDocument) throws {
         self.root = root
+        barriers = try PurgeBarriers(snapshot)
         let text = try snapshot.mark(Self.horizonMark).map { String(decoding: $0, as: UTF8.self) }
         horizonPosition = Mutex(text.flatMap(FeedPosition.init) ?? .beginning)
     }
@@ -87,7 +93,11 @@ package final class PurgeState: Sendable {
         let documents = conclusion.touched.scopes.filter {
             $0.namespace == PurgeList.namespace || $0.namespace == Erasure.namespace
         }
+        let claims: Set<Scope> = conclusion.touched.wholeScopes.union(
+            conclusion.touched.names.filter { $0.key.utf8.starts(with: PurgeClaim.keyPrefix) }
+                .map(\.scope))
         news.withLock {
+            $0.claims.formUnion(claims.filter(CopyCodec.isStatus))
             $0.audiences.formUnion(documents.map(\.audience))
             if conclusion.touchesPolicies || !conclusion.revoked.isEmpty { $0.isGeneral = true }
         }
@@ -98,6 +108,7 @@ package final class PurgeState: Sendable {
         for (target, list) in Dictionary(grouping: erasures, by: \.scope) {
             let set = ErasureSet(list, of: target, mesh: root.meshID)
             erasureSets.withLock { $0[target] = set }
+            erasuresVersion.add(1, ordering: .releasing)
         }
     }
 

@@ -21,13 +21,14 @@ struct PurgeSweep {
     let scan: ScopeScan
 
     /// - Returns: False if a listed record was too young by this server's clock.
-    func run() throws -> Bool {
+    func run(noting findings: inout PurgeLedger.Findings) throws -> Bool {
         var isComplete = true
         for (log, head) in scan.logs {
-            guard let listed = lists.listed[log.author] else { continue }
+            guard let listed = lists.listed.logs[log.author] else { continue }
             try scan.read(log, through: min(listed.last, head.frontier)) { page in
                 let rows = page.rows.filter { listed.contains($0.sequence) }
                 let actions = rows.compactMap { row in rule.action(for: row).map { (row, $0) } }
+                for row in rows { findings.add(row, action: rule.action(for: row)) }
                 if rows.contains(where: { $0.isLive && rule.action(for: $0) == nil }) {
                     isComplete = false
                 }
@@ -64,12 +65,15 @@ struct PurgeSweep {
     }
 
     /// Restores the rows that were hidden for lists which a revocation has cut off.
-    func restoreUnlisted() throws {
+    func restoreUnlisted(except barrier: DotSet) throws {
         let hider = LogName(scope: scope, author: PurgeJob.hider.author)
         var needs = Needs()
         needs.undo[hider] = 1...PurgeJob.hider.sequence
         let hidden = try store.read { try $0.facts(needs).undo[hider] ?? [] }
-        var rest = hidden.filter { !lists.contains($0.held.dot) }[...]
+        var rest = hidden.filter { row in
+            !lists.listed.contains(row.held.dot)
+                && (row.held.record.kind == .delete || !barrier.contains(row.held.dot))
+        }[...]
         while !rest.isEmpty {
             try store.purges.run(.restore(Array(rest.prefix(Self.restoresPerJob))))
             rest = rest.dropFirst(Self.restoresPerJob)

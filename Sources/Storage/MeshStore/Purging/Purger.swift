@@ -3,6 +3,7 @@
 internal import MeshCore
 package import MeshReplication
 internal import MeshRules
+internal import MeshTrust
 internal import Synchronization
 
 /// Schedules retention for all scopes of a store. `run` blocks, so call it on a reader thread.
@@ -24,6 +25,8 @@ package struct Purger: Sendable {
 
     private let store: Store
     private var timers: [Scope: Timer] = [:]
+    /// This holds the time of each revocation of a central server, until another one may be known.
+    private var centreRevocations: [UInt64]?
     private var next = Timer(start: 0, wait: .zero)
 
     /// Works on a store.
@@ -44,19 +47,25 @@ package struct Purger: Sendable {
         let news = store.purging.news.withLock {
             exchange(&$0, with: PurgeState.News(isGeneral: false))
         }
-        timers = timers.filter { !news.isGeneral && !news.audiences.contains($0.key.audience) }
+        let isCentral: Bool = store.identity.certificate.ticket.isCentral
+        // The answer to a claim may concern any scope of a site.
+        if news.isGeneral || (!isCentral && !news.claims.isEmpty) { timers = [:] }
+        timers = timers.filter {
+            !news.audiences.contains($0.key.audience) && !news.claims.contains($0.key)
+        }
+        if news.isGeneral { centreRevocations = nil }
         next = Timer(start: now, wait: Self.retry)
         // A scope of a namespace with a short retention may appear at any time.
         let periods = try store.policies.all().compactMap(\.document.retention.period?.duration)
         var wait = min(Self.waitMax, periods.min() ?? Self.waitMax)
         var failure: (any Error)?
-        for scope in try store.scopes() where !scope.isOfMesh {
+        for scope in try store.scopes()
+        where !scope.isOfMesh || (isCentral && CopyCodec.isStatus(scope)) {
             if timers[scope]?.remaining(at: now) ?? .zero == .zero {
                 try pause()
                 do {
-                    var purge = try ScopePurge(scope, in: store, pause: pause)
-                    timers[scope] = Timer(
-                        start: now, wait: try purge?.run(evidence) ?? Self.waitMax)
+                    let delay: Duration? = try work(on: scope, evidence, pause: pause)
+                    timers[scope] = Timer(start: now, wait: delay ?? Self.waitMax)
                 } catch {
                     failure = failure ?? error
                     timers[scope] = Timer(start: now, wait: Self.retry)
@@ -64,9 +73,37 @@ package struct Purger: Sendable {
             }
             wait = min(wait, timers[scope]?.remaining(at: now) ?? wait)
         }
+        try store.purging.barriers.save(in: store)
         try forgetOldNotices(at: now)
         next = Timer(start: now, wait: wait)
         if let failure { throw failure }
+    }
+
+    /// - Returns: the time until the scope is due again; nil if it has no work.
+    private mutating func work(
+        on scope: Scope, _ evidence: PurgeEvidence, pause: @escaping () throws -> Void
+    ) throws -> Duration? {
+        let times: [UInt64] = try centreRevocations ?? readCentreRevocations()
+        centreRevocations = times
+        guard scope.isOfMesh else {
+            var purge: ScopePurge? = try ScopePurge(scope, in: store, pause: pause)
+            return try purge?.run(evidence, revokedCentres: times.count)
+        }
+        let isRecent: Bool = times.contains {
+            .milliseconds(evidence.now - min(evidence.now, $0)) < PurgeLedger.claimPeriod
+        }
+        return try ClaimReview(
+            store: store, evidence: evidence, hasLostCentre: isRecent, pause: pause
+        ).run(in: scope)
+    }
+
+    /// A successor may lack the certificate of its predecessor, so an unknown server counts too.
+    private func readCentreRevocations() throws -> [UInt64] {
+        guard store.identity.certificate.ticket.isCentral else { return [] }
+        return try store.revocations.all().filter { revocation in
+            try revocation.node != .zero
+                && store.certificates.latest(of: revocation.node)?.ticket.isCentral != false
+        }.map(\.created)
     }
 
     private func forgetOldNotices(at now: UInt64) throws {

@@ -20,6 +20,7 @@ struct ScopePurge {
     private let documents: [PolicyDocument]
     private let pause: () throws -> Void
     private var progress: PurgeProgress
+    private var ledger: StoredLedger
     private var mark: String { "purged/\(scope)" }
 
     /// Returns nil if the namespace has never had a retention, or while its newest policy is lost:
@@ -37,12 +38,22 @@ struct ScopePurge {
         }
         (self.store, self.scope, self.policies, self.pause) = (store, scope, policies, pause)
         progress = PurgeProgress(decoding: try store.read { try $0.mark("purged/\(scope)") })
+        ledger = try store.read { try StoredLedger(of: scope, in: $0) }
     }
 
     /// - Returns: The time until something is due again.
-    mutating func run(_ evidence: PurgeEvidence) throws -> Duration {
+    mutating func run(_ evidence: PurgeEvidence, revokedCentres: Int) throws -> Duration {
         let before = progress
-        let next = min(try list(evidence), try sweep())
+        let recovery = ListRecovery(
+            store: store, scope: scope, rule: rule(at: store.milliseconds), pause: pause)
+        // A site whose disk is full cannot write its claim, but its sweep frees space.
+        let recovered: Result<Duration, any Error> = Result {
+            let wait: Duration = try recovery.run(&ledger.value, revokedCentres: revokedCentres)
+            try ledger.save(with: store.purges)
+            return wait
+        }
+        let next: Duration = min(try list(evidence), try sweep(), try recovered.get())
+        try ledger.save(with: store.purges)
         if progress != before { try store.purges.run(.mark(mark, progress.encoded)) }
         return next
     }
@@ -51,24 +62,13 @@ struct ScopePurge {
         PurgeRule(documents, root: store.identity.root, now: now)
     }
 
-    private func listRecords() throws -> [KeyState] {
-        try store.read(allOf: PurgeList.scope(for: scope)) { snapshot in
-            let states = try snapshot.everything(
-                in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
-            return snapshot.damage.isEmpty ? states : nil
-        } ?? { throw ScopeScan.Incomplete() }()
-    }
-
     private func report(_ obstacle: PurgeState.Obstacle?) {
         store.purging.obstacles.withLock { $0[scope] = obstacle }
     }
 
     private mutating func list(_ evidence: PurgeEvidence) throws -> Duration {
         let (rule, input) = (rule(at: evidence.now), Array(policies.etag.utf8))
-        guard rule.retention != .forever,
-            NamespacePolicy.purgeLists.admits(
-                store.certificates.own, to: PurgeList.scope(for: scope))
-        else {
+        guard rule.retention != .forever, store.purges.mayList(scope) else {
             report(nil)
             return rule.interval
         }
@@ -84,7 +84,7 @@ struct ScopePurge {
         guard obstacle == nil else { return retry }
         let listing = PurgeListing(
             store: store, scope: scope, rule: try withTimeline(rule, evidence),
-            lists: ScopeLists(of: scope, try listRecords()),
+            lists: try store.purges.lists(of: scope),
             scan: try ScopeScan(scope, in: store, pause: pause), evidence: evidence)
         // A shop may be switched off at the hour at which rounds fall due.
         let mayWait = progress.listing.remaining(
@@ -116,6 +116,8 @@ struct ScopePurge {
         switch documents.first?.policy.merge {
         case .log: try listing.listEntries(olderThan: period)
         case .register, .fields:
+            let sinceLoss: Duration? = ledger.value.timeSinceLoss(at: listing.rule.now)
+            if let sinceLoss, sinceLoss < listing.rule.listingPause { return false }
             if mayWait, !listing.isEveryAuthorSettled { return false }
             return try !listing.listTombstones(olderThan: period)
         case .counter, nil: break
@@ -124,13 +126,19 @@ struct ScopePurge {
     }
 
     private mutating func sweep() throws -> Duration {
-        let (rule, records) = (rule(at: store.milliseconds), try listRecords())
+        let (rule, records) = (
+            rule(at: store.milliseconds), try store.purges.listRecords(of: scope)
+        )
         let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
         let revocations = try store.revocations.all().count
-        let input = Blake2b.hash(Array("\(policies.etag) \(etag) \(revocations)".utf8)).array
+        let isHolding: Bool = ledger.value.isHolding(under: rule)
+        let input: [UInt8] =
+            Blake2b.hash(Array("\(policies.etag) \(etag) \(revocations) \(isHolding)".utf8)).array
         let remaining = progress.sweep.remaining(of: rule.interval, now: rule.now, input: input)
         guard remaining == .zero else { return remaining }
         let lists = ScopeLists(of: scope, records)
+        // A revocation may have cut the lists since the recovery read them.
+        ledger.value.compare(with: lists, under: rule)
         let scan = try ScopeScan(scope, in: store, pause: pause)
         if let newest = lists.newest, documents.first?.policy.merge != .log {
             if rule.mustWait(
@@ -144,8 +152,15 @@ struct ScopePurge {
             }
         }
         let sweep = PurgeSweep(store: store, scope: scope, rule: rule, lists: lists, scan: scan)
-        if revocations > 0 { try sweep.restoreUnlisted() }
-        guard try sweep.run() else { return min(rule.interval, Self.retry) }
+        if revocations > 0 || !ledger.value.withdrawn.isEmpty {
+            try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
+        }
+        var findings = PurgeLedger.Findings()
+        let isComplete: Bool = try sweep.run(noting: &findings)
+        ledger.value.record(
+            findings, of: lists.listed.intersection(scan.known), delay: rule.verificationDelay,
+            now: rule.now)
+        guard isComplete else { return min(rule.interval, Self.retry) }
         progress.sweep = PurgeProgress.Round(at: rule.now, input: input)
         return rule.interval
     }

@@ -49,11 +49,37 @@ struct ScopeScan {
         logs.sort { $0.log < $1.log }
     }
 
-    /// The number of records that were written, as far as this server knows.
-    var knownCount: UInt64 {
-        let ends = sealed.merging(
-            logs.map { ($0.log.author, $0.head.frontier) }, uniquingKeysWith: max)
-        return UInt64(clamping: ends.values.reduce(UInt128(0)) { $0 + UInt128($1) })
+    private var ends: [Author: UInt64] {
+        sealed.merging(logs.map { ($0.log.author, $0.head.frontier) }, uniquingKeysWith: max)
+    }
+
+    /// The records that were written, as far as this server knows.
+    var known: DotSet { DotSet(through: ends) }
+
+    /// The size of `known`.
+    var knownCount: UInt64 { UInt64(clamping: ends.values.reduce(UInt128(0)) { $0 + UInt128($1) }) }
+
+    /// Returns a test of whether a log's records without a row were superseded, and not lost.
+    func settledTest(_ evidence: PurgeEvidence) -> (Author) -> Bool {
+        let broken = Set(
+            logs.filter { !$0.head.isWhole || !$0.head.hasBeginning }.map(\.log.author))
+        return { [store] author in
+            !broken.contains(author)
+                && (evidence.settled.contains(author.node)
+                    || store.revocations.isRevoked(author.node))
+        }
+    }
+
+    /// The members of a set that have a row, live or not.
+    func stored(among set: DotSet) throws -> DotSet {
+        var found = DotSet()
+        for (log, head) in logs {
+            try read(log, through: min(set.logs[log.author]?.last ?? 0, head.frontier)) { page in
+                for row in page.rows where set.contains(row.held.dot) { found.append(row.held.dot) }
+                return true
+            }
+        }
+        return found
     }
 
     /// Passes the rows of a log up to `end` to `body`, until it returns false.

@@ -131,9 +131,10 @@ struct ShopOperator {
         guard !states.isEmpty else { throw RunFailure(reason: "\(scope) is empty") }
         let state = pick(states)
         cluster.log.say("\(state.key) of \(scope) is erased")
+        let misdated = try chain.store(of: centre).purges.misdatedPlaces(in: scope)
         let erasure = try cluster.trust.erasure(
             of: state.key, in: scope, before: chain.trueTime,
-            places: Context(state.stored.flatMap { $0.record.context.dots + [$0.dot] }))
+            places: Context(state.stored.flatMap { $0.record.context.dots + [$0.dot] } + misdated))
         let write = Write(
             .put, erasure.key, contentType: Erasure.contentType, body: erasure.encoded)
         try chain.write(WriteRequest(scope: Erasure.scope(for: scope), writes: [write]), at: centre)
@@ -146,7 +147,6 @@ struct ShopOperator {
         let (victim, witness) = (chain.firstCentre, chain.secondCentre)
         let days = min(retentionDays / 3, 10)
         let since = pick([nil, chain.morning - UInt64(days) * 86_400_000])
-        if since != nil { clients.oracle.withdrawExpiries(since: clients.oracle.today - days) }
         let cuts = try chain.store(of: witness).revocations.planCutoffs(
             of: victim.id, before: since
         ).map(\.cut)

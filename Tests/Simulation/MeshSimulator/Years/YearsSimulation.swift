@@ -47,7 +47,6 @@ package final class YearsSimulation {
         case consumerResets = "consumer-resets"
         case tombstonesLeft = "tombstones-left"
         case removalsPostponed = "removals-postponed"
-        case expiriesWithdrawn = "expiries-withdrawn"
     }
 
     /// The result of a run.
@@ -111,7 +110,6 @@ package final class YearsSimulation {
         }
         report.counts[.consumerResets] = consumer.resets
         report.counts[.removalsPostponed] = clients.oracle.postponedCount
-        report.counts[.expiriesWithdrawn] = clients.oracle.withdrawnCount
         report.counts.merge(clients.counts, uniquingKeysWith: +)
         return report
     }
@@ -185,7 +183,8 @@ package final class YearsSimulation {
                 try workers.run(
                     at: node, of: chain.cluster.servers, now: chain.cluster.scheduler.now
                 ) {
-                    if node === chain.centre { try consume() }
+                    // On every other day, the consumer misses the keys of an erasure.
+                    if node === chain.centre, clients.oracle.today % 2 == 0 { try consume() }
                 }
             }
         }

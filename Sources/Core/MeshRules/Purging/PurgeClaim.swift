@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+
+/// A site server's request that the centre list records again which it has verified as obsolete.
+package struct PurgeClaim: Sendable {
+    /// What a central server knows of the claimed records.
+    package struct Evidence {
+        /// It has seen these in a list.
+        package var onceListed = DotSet()
+        /// Its logs reach this far.
+        package var known = DotSet()
+        /// It has rows for these, live or not.
+        package var stored = DotSet()
+        /// A record of these logs that has no row was not lost on its way.
+        package var settled: Set<Author> = []
+        /// Whether a central server was revoked within the claim period.
+        package var hasLostCentre: Bool = false
+
+        package init() {}
+    }
+
+    package static let keyPrefix: [UInt8] = Array("purged/".utf8)
+    private static let contentType: String = "application/vnd.mesh.purge-claim"
+    /// This many fit in a record even if each belongs to another log.
+    private static let rangesMax: Int = 1000
+
+    package let scope: Scope
+    package let entries: DotSet
+
+    /// Claims as many of the entries as fit in a record.
+    package init(firstOf entries: DotSet, in scope: Scope) {
+        (self.scope, self.entries) = (scope, entries.prefix(rangeCount: Self.rangesMax))
+    }
+
+    package init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        guard try reader.u8() == 1 else { throw .invalid("purge claim version") }
+        scope = try reader.scope()
+        guard !scope.isOfMesh else { throw .invalid("scope") }
+        entries = try DotSet(from: &reader)
+        try reader.finish()
+    }
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.u8(1)
+        writer.scope(scope)
+        entries.encode(to: &writer)
+        return writer.bytes
+    }
+
+    package static func key(of scope: Scope, by node: NodeID) throws(KeyError) -> RecordKey {
+        try RecordKey(validating: keyPrefix + "\(scope)/\(node)".utf8)
+    }
+
+    package func write(by node: NodeID) throws(KeyError) -> Write {
+        Write(.put, try Self.key(of: scope, by: node), contentType: Self.contentType, body: encoded)
+    }
+
+    /// The claimant may be stolen, so its word alone lists nothing.
+    ///
+    /// - Returns: what to list, and whether the centre refuses all the rest.
+    package func judge(_ evidence: Evidence) -> (confirmed: DotSet, isFinal: Bool) {
+        let seen: DotSet = entries.intersection(evidence.onceListed)
+        let absent: DotSet = entries.subtracting(seen).subtracting(evidence.stored)
+        let gaps: DotSet = absent.intersection(evidence.known)
+        guard evidence.hasLostCentre else { return (seen, gaps == absent) }
+        let certain = DotSet(gaps.logs.filter { evidence.settled.contains($0.key) })
+        return (seen.union(certain), certain == absent)
+    }
+}

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+
+/// What one server knows about the listed records of a scope, whatever becomes of the lists.
+///
+/// The article `Purging` has the rules, under "Lost lists". Times are milliseconds since 1970.
+package struct PurgeLedger: Hashable, Sendable {
+    /// The rows that a sweep has met among the listed records.
+    package struct Findings: Sendable {
+        fileprivate var expired = DotSet()
+        fileprivate var superseded = DotSet()
+        fileprivate var live = DotSet()
+
+        package init() {}
+
+        /// The rows of a log must come in order.
+        package mutating func add(_ row: StoredRow, action: PurgeRule.Action?) {
+            switch (action, row.isLive) {
+            case (.remove, true): expired.append(row.held.dot)
+            case (.remove, false): superseded.append(row.held.dot)
+            case (_, true) where row.held.record.kind != .delete: live.append(row.held.dot)
+            default: break
+            }
+        }
+    }
+
+    private struct Batch: Hashable {
+        var listedAt: UInt64
+        var entries: DotSet
+    }
+
+    /// How long after a list was lost a claim can bring its entries back.
+    package static let claimPeriod: Duration = .seconds(30 * 86_400)
+    private static let batchesMax: Int = 32
+
+    /// These records are obsolete, whoever has listed them.
+    package private(set) var verified = DotSet()
+    /// These entries have left the lists without being verified.
+    package private(set) var withdrawn = DotSet()
+    /// This server's unanswered claim has these entries.
+    package var claimed = DotSet()
+    /// See `ScopeLists.misdated`.
+    package private(set) var misdated = DotSet()
+    /// These values were live here when they were listed.
+    private var doubted = DotSet()
+    /// These entries are waiting for the end of their grace period.
+    private var batches: [Batch] = []
+    /// These verified entries are in no list.
+    package private(set) var lost = DotSet()
+    private var lostAt: UInt64?
+    private var revokedCentres: UInt64 = 0
+
+    package init() {}
+
+    private var recent: DotSet { batches.reduce(DotSet()) { $0.union($1.entries) } }
+
+    /// Every entry that this server has seen in a list.
+    package var entries: DotSet { verified.union(withdrawn).union(doubted).union(recent) }
+
+    /// The time since entries last left the lists; nil if none has within the claim period.
+    package func timeSinceLoss(at now: UInt64) -> Duration? {
+        lostAt.map { .milliseconds(now - min(now, $0)) }
+    }
+
+    /// The values that this server refuses although no list names them.
+    package func barrier(under rule: PurgeRule) -> DotSet {
+        isHolding(under: rule) ? lost.union(withdrawn) : lost
+    }
+
+    package func isHolding(under rule: PurgeRule) -> Bool {
+        timeSinceLoss(at: rule.now).map { $0 < rule.hold } ?? false
+    }
+
+    /// Finds the entries that the lists have lost or regained.
+    package mutating func compare(with lists: ScopeLists, under rule: PurgeRule) {
+        let before: DotSet = lost.union(withdrawn)
+        lost = verified.subtracting(lists.listed)
+        withdrawn = withdrawn.union(doubted).union(recent).subtracting(lists.listed)
+        misdated = misdated.union(lists.misdated)
+        updateBatches { $0.intersection(lists.listed) }
+        let hasLostMore: Bool = !lost.union(withdrawn).subtracting(before).isEmpty
+        lostAt = hasLostMore ? rule.now : lostAt.map { min($0, rule.now) }
+        // These values are restored, and a client may delete them later.
+        if !isHolding(under: rule) { doubted = doubted.subtracting(withdrawn) }
+        if timeSinceLoss(at: rule.now) ?? .zero >= Self.claimPeriod {
+            (withdrawn, lostAt) = (DotSet(), nil)
+        }
+    }
+
+    /// Records a sweep that has read every row of `listed`.
+    ///
+    /// - Parameter delay: how long an entry without a row waits to be verified.
+    package mutating func record(
+        _ findings: Findings, of listed: DotSet, delay: Duration, now: UInt64
+    ) {
+        var fresh: DotSet = listed.subtracting(verified).subtracting(doubted.union(recent))
+        if !fresh.isEmpty {
+            if batches.count == Self.batchesMax {
+                fresh = fresh.union(batches.removeLast().entries)
+            }
+            batches.append(Batch(listedAt: now, entries: fresh))
+        }
+        doubted = doubted.union(findings.live.subtracting(verified)).subtracting(findings.expired)
+        var due: DotSet = findings.expired.union(findings.superseded)
+        for index in batches.indices {
+            batches[index].listedAt = min(batches[index].listedAt, now)
+            guard .milliseconds(now - batches[index].listedAt) >= delay else { continue }
+            due = due.union(batches[index].entries)
+        }
+        verified = verified.union(due.subtracting(doubted))
+        updateBatches { $0.subtracting(due) }
+    }
+
+    /// Gives up the claimed entries that the centre has not listed. A hold covers a late list.
+    package mutating func closeClaim(at now: UInt64) {
+        let refused: DotSet = claimed.intersection(lost)
+        claimed = DotSet()
+        guard !refused.isEmpty else { return }
+        (verified, lost) = (verified.subtracting(refused), lost.subtracting(refused))
+        (withdrawn, lostAt) = (withdrawn.union(refused), now)
+    }
+
+    /// Forgets the lost entries that a revocation has cut from their logs.
+    package mutating func forgetLost(outside known: DotSet) {
+        verified = verified.subtracting(lost.subtracting(known))
+        lost = lost.intersection(known)
+    }
+
+    /// Returns the entries that a newly revoked central server may have forged, if there is a sign
+    /// that it has.
+    package mutating func suspects(revokedCentres count: Int) -> DotSet? {
+        let isNew: Bool = UInt64(count) > exchange(&revokedCentres, with: UInt64(count))
+        return isNew && !recent.intersection(doubted).isEmpty ? recent : nil
+    }
+
+    private mutating func updateBatches(_ transform: (DotSet) -> DotSet) {
+        batches = batches.map { Batch(listedAt: $0.listedAt, entries: transform($0.entries)) }
+            .filter { !$0.entries.isEmpty }
+    }
+
+    // MARK: The stored form
+
+    private static var sets: [WritableKeyPath<Self, DotSet>] {
+        [\.verified, \.withdrawn, \.claimed, \.misdated, \.doubted, \.lost]
+    }
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.u8(1)
+        for set in Self.sets { self[keyPath: set].encode(to: &writer) }
+        writer.u64(lostAt ?? 0)
+        writer.varint(revokedCentres)
+        writer.count(batches.count)
+        for batch in batches {
+            writer.u64(batch.listedAt)
+            batch.entries.encode(to: &writer)
+        }
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        guard try reader.u8() == 1 else { throw .invalid("purge ledger version") }
+        for set in Self.sets { self[keyPath: set] = try DotSet(from: &reader) }
+        let time: UInt64 = try reader.u64()
+        lostAt = time == 0 ? nil : time
+        revokedCentres = try reader.varint()
+        for _ in 0..<(try reader.count("batches", limit: Self.batchesMax)) {
+            batches.append(Batch(listedAt: try reader.u64(), entries: try DotSet(from: &reader)))
+        }
+        try reader.finish()
+    }
+}

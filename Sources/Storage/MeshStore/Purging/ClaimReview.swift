@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+
+/// Answers the purge claims of a site at a central server. `PurgeClaim.judge` decides.
+struct ClaimReview {
+    /// A stolen server may have written any number of claims, and retention has to go on.
+    private static let claimsPerRun: Int = 256
+    private static let retryMin: Duration = .seconds(2)
+    private static let retryMax: Duration = .seconds(3600)
+
+    let store: Store
+    let evidence: PurgeEvidence
+    let hasLostCentre: Bool
+    let pause: () throws -> Void
+
+    /// - Parameter home: the site's `_status` scope.
+    /// - Returns: when to look at the remaining claims again; nil if there are none.
+    func run(in home: Scope) throws -> Duration? {
+        let states: [KeyState] = try store.list(
+            home, prefix: PurgeClaim.keyPrefix, after: nil, limit: Self.claimsPerRun)
+        for state in states {
+            try pause()
+            let puts: [StoredVersion] = state.versions.filter { $0.record.kind == .put }
+            guard try puts.allSatisfy({ try review($0.record.body, from: home) }) else { continue }
+            let answer = Write(.delete, state.key, condition: .matches([state.etag]))
+            try store.purges.write([WriteRequest(scope: home, writes: [answer])])
+        }
+        let newest: FeedPosition? = states.flatMap(\.versions).map(\.position).max()
+        return newest.map { min(max($0.age(at: evidence.now) / 4, Self.retryMin), Self.retryMax) }
+    }
+
+    /// - Returns: false if this server cannot judge all of the claim yet.
+    private func review(_ body: [UInt8], from home: Scope) throws -> Bool {
+        let claim: PurgeClaim? = store.attempt("read a purge claim in \(home)") {
+            try PurgeClaim(decoding: body)
+        }
+        guard let claim, store.purges.mayList(claim.scope) else { return true }
+        if case .site = claim.scope.audience, claim.scope.audience != home.audience { return true }
+        let lists: ScopeLists = try store.purges.lists(of: claim.scope)
+        if claim.entries.subtracting(lists.listed).isEmpty { return true }
+
+        let scan = try ScopeScan(claim.scope, in: store, pause: pause)
+        let ledger: PurgeLedger = try store.read { try StoredLedger(of: claim.scope, in: $0).value }
+        var facts = PurgeClaim.Evidence()
+        facts.onceListed = ledger.entries.union(lists.listed)
+        (facts.known, facts.hasLostCentre) = (scan.known, hasLostCentre)
+        facts.stored = try scan.stored(among: claim.entries.subtracting(facts.onceListed))
+        facts.settled = Set(claim.entries.logs.keys.filter(scan.settledTest(evidence)))
+        let (confirmed, isFinal): (DotSet, Bool) = claim.judge(facts)
+        try store.purges.write(lists.requests(adding: confirmed.logs, knownCount: scan.knownCount))
+        return isFinal
+    }
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshTrust
+internal import Synchronization
+
+/// Holds the barrier of each ledger in memory, where the admission of commits reads it.
+///
+/// A scope that may have lost lists is barred by its whole ledger until the purger has compared the
+/// two, so no stale value enters in between.
+final class PurgeBarriers: Sendable {
+    /// This mark is not empty while any scope has a barrier.
+    private static let mark: String = "barriers"
+
+    private let sets: Mutex<[Scope: DotSet]> = Mutex([:])
+
+    init(_ snapshot: any RecordSnapshot) throws {
+        if try Self.isMarked(in: snapshot) { try raise(from: snapshot) { _ in true } }
+    }
+
+    var all: [Scope: DotSet] { sets.withLock { $0 } }
+
+    func set(_ barrier: DotSet, for scope: Scope) {
+        sets.withLock { $0[scope] = barrier.isEmpty ? nil : barrier }
+    }
+
+    /// Call this after a commit and before the next transaction.
+    func note(_ conclusion: Conclusion, in records: any RecordStore) throws {
+        guard !conclusion.revoked.isEmpty else { return }
+        let cut: Set<Scope> = conclusion.touched.wholeScopes
+        guard cut.contains(where: { $0.namespace == PurgeList.namespace }) else { return }
+        try records.read { snapshot in
+            try raise(from: snapshot) { cut.contains(PurgeList.scope(for: $0)) }
+        }
+    }
+
+    /// Tells the next process whether it has to read the ledgers.
+    func save(in store: Store) throws {
+        let isRaised: Bool = !all.isEmpty
+        guard try store.read(Self.isMarked) != isRaised else { return }
+        try store.purges.run(.mark(Self.mark, isRaised ? [1] : []))
+    }
+
+    private static func isMarked(in snapshot: any RecordSnapshot) throws -> Bool {
+        try snapshot.mark(mark)?.isEmpty == false
+    }
+
+    private func raise(from snapshot: any RecordSnapshot, where isAffected: (Scope) -> Bool) throws
+    {
+        for scope in try snapshot.scopes() where !scope.isOfMesh && isAffected(scope) {
+            set(try StoredLedger(of: scope, in: snapshot).value.entries, for: scope)
+        }
+    }
+}

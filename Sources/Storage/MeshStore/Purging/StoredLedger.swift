@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshRules
+
+/// The purge ledger of a scope. It is a mark of the database, so backups and standbys have it.
+struct StoredLedger {
+    private let mark: String
+    private var saved: PurgeLedger
+    var value: PurgeLedger
+
+    init(of scope: Scope, in snapshot: any RecordSnapshot) throws {
+        mark = "ledger/\(scope)"
+        // A corrupt ledger counts as absent, and the next sweep fills it from the lists.
+        saved = try snapshot.mark(mark).flatMap { try? PurgeLedger(decoding: $0) } ?? PurgeLedger()
+        value = saved
+    }
+
+    mutating func save(with jobs: PurgeJobs) throws {
+        guard value != saved else { return }
+        try jobs.run(.mark(mark, value.encoded))
+        saved = value
+    }
+}

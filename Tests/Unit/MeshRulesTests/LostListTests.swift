@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Synchronization
+import Testing
+
+/// A central server that is going to be revoked, its successor, and two servers of a site.
+@Suite final class `Lost purge lists` {
+    private final class Clock: Sendable {
+        let now = Atomic<UInt64>(1_700_000_000_000)
+    }
+
+    private let orders = Scope("orders@site/s1")!
+    private let carts = Scope("carts@site/s1")!
+    private let day: UInt64 = 86_400
+    private let mesh: TestMesh
+    private let clock: Clock
+    private let first: Store
+    private let second: Store
+    private var shop: Store
+    private let stale: Store
+
+    init() async throws {
+        let (mesh, clock) = (try TestMesh(), Clock())
+        func open(_ name: String, site: String) throws -> Store {
+            try mesh.store(
+                mesh.identity(name, site: site, central: site == "hq"),
+                clock: { clock.now.load(ordering: .relaxed) })
+        }
+        (self.mesh, self.clock) = (mesh, clock)
+        (first, second) = (try open("first", site: "hq"), try open("second", site: "hq"))
+        (shop, stale) = (try open("a", site: "s1"), try open("b", site: "s1"))
+        try await define("orders", .log, "100d")
+        try await define("carts", .register, "100d")
+        try await settle(second, first, shop, stale)
+    }
+
+    deinit { for store in [first, second, shop, stale] { store.close() } }
+
+    private func define(_ name: String, _ merge: MergeKind, _ period: String) async throws {
+        let write = try mesh.define(
+            name, NamespacePolicy(audience: .site, writers: .site, merge: merge),
+            retention: .period(RetentionPeriod(period)!), created: second.milliseconds)
+        _ = try await second.write(WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+    }
+
+    /// Lets time pass, and then the servers purge and exchange records through the first of them.
+    private func settle(after seconds: UInt64 = 0, _ servers: Store...) async throws {
+        clock.now.add(seconds * 1000, ordering: .relaxed)
+        var evidence = PurgeEvidence()
+        (evidence.now, evidence.isClockConfirmed) = (shop.milliseconds, true)
+        evidence.settled = Set(servers.map(\.author.node))
+        for _ in 0..<3 {
+            for server in servers {
+                var purger = Purger(server)
+                try purger.run(evidence) {}
+            }
+            for server in servers.dropFirst() { _ = try await server.reconcile(with: servers[0]) }
+        }
+    }
+
+    private func revokeFirst(at servers: Store...) async throws {
+        let revocation = Revocation(
+            of: first.author.node, created: shop.milliseconds, reason: "stolen", cuts: [],
+            serials: [], key: mesh.revoke, mesh: mesh.root.meshID)
+        for server in servers {
+            _ = try await withCheckedThrowingContinuation { done in
+                server.revocations.add(revocation) { done.resume(with: $0) }
+            }
+        }
+    }
+
+    private func set(_ dot: Dot) -> [Author: SequenceSet] {
+        [dot.author: SequenceSet([dot.sequence...dot.sequence])]
+    }
+
+    private func forge(_ dot: Dot) async throws {
+        for request in try ScopeLists(of: carts, []).requests(adding: set(dot), knownCount: 0) {
+            _ = try await first.write(request)
+        }
+    }
+
+    private func claims() throws -> Int {
+        try shop.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max).count
+    }
+
+    /// Leaves `stale` with a value and an order of which no other server has a row or a tombstone.
+    private func collect() async throws {
+        for scope in [carts, orders] { _ = try await shop.put(scope, "k", "x") }
+        try await settle(first, shop, stale)
+        try await shop.delete(carts, "k")
+        for days: UInt64 in [0, 101, 31] { try await settle(after: days * day, first, shop) }
+        #expect(try shop.liveCount(in: carts) + shop.liveCount(in: orders) == 0)
+    }
+
+    private func expectValue(_ value: String?, in scopes: Scope...) throws {
+        for scope in scopes {
+            #expect(
+                try [second, shop, stale].map { try $0.text(scope, "k") } == [value, value, value])
+            #expect(try Set([second, shop, stale].map { try $0.root(of: scope) }).count == 1)
+        }
+        #expect(try claims() == 0)
+    }
+
+    @Test(arguments: [false, true])
+    func `are written again for a site that has verified them`(hasSeenLists: Bool) async throws {
+        try await collect()
+        if hasSeenLists { try await settle(second, shop) }
+        try await revokeFirst(at: second, shop)
+        for _ in 0..<2 { try await settle(after: 60, second, shop) }
+        try await settle(after: day, second, shop, stale)
+        try expectValue(nil, in: carts, orders)
+    }
+
+    @Test func `stay in force at a site without a centre, also after a restart`() async throws {
+        try await collect()
+        try await revokeFirst(at: shop)
+        _ = try await stale.reconcile(with: shop)
+        #expect(try shop.text(carts, "k") == nil)
+        for _ in 0..<2 { try await settle(after: day, shop) }
+        shop.close()
+        let identity = shop.identity
+        shop = stale
+        shop = try mesh.store(identity, clock: { [clock] in clock.now.load(ordering: .relaxed) })
+        _ = try await stale.reconcile(with: shop)
+        #expect(try shop.text(carts, "k") == nil)
+    }
+
+    /// This is an exception in the manual's guarantees.
+    @Test func `yield to a value that reaches a new centre first`() async throws {
+        try await collect()
+        try await revokeFirst(at: second, shop)
+        try await settle(second, stale)
+        for _ in 0..<4 { try await settle(after: 60, second, shop, stale) }
+        try expectValue("x", in: carts)
+    }
+
+    @Test func `never keep a value hidden that only the thief has called obsolete`() async throws {
+        let receipt = try await shop.put(carts, "k", "x")
+        try await settle(first, second, shop, stale)
+        try await forge(#require(receipt.dot))
+        for days: UInt64 in [0, 31, 8] { try await settle(after: days * day, first, second, shop) }
+        #expect(try shop.text(carts, "k") == nil)
+        try await revokeFirst(at: second, shop)
+        for _ in 0..<3 { try await settle(after: 60, second, shop, stale) }
+        try expectValue("x", in: carts)
+    }
+
+    @Test func `include the thief's entries that another centre has copied`() async throws {
+        _ = try await shop.put(carts, "old", "x")
+        try await shop.delete(carts, "old")
+        let receipt = try await shop.put(carts, "k", "x")
+        for days: UInt64 in [0, 90] { try await settle(after: days * day, second, shop, stale) }
+        try await forge(#require(receipt.dot))
+        try await settle(second, first, shop, stale)
+        try await settle(after: 11 * day, second, shop, stale)
+        #expect(try second.liveCount(in: carts) == 0)
+        try await revokeFirst(at: second)
+        for _ in 0..<3 { try await settle(after: 60, second, shop, stale) }
+        try expectValue("x", in: carts)
+    }
+
+    @Test func `cannot be invented by a stolen site server`() async throws {
+        let dot = try #require(await shop.put(carts, "k", "x").dot)
+        try await revokeFirst(at: second)
+        let writes = [
+            try PurgeClaim(firstOf: DotSet(set(dot)), in: carts).write(by: stale.author.node),
+            Write(.put, try RecordKey("purged/junk"), body: [1]),
+        ]
+        _ = try await stale.write(WriteRequest(scope: CopyCodec.scope(at: "s1"), writes: writes))
+        for _ in 0..<2 { try await settle(after: 60, second, shop, stale) }
+        try expectValue("x", in: carts)
+    }
+
+    @Test func `are not the result of a longer period`() async throws {
+        try await collect()
+        try await define("orders", .log, "1000d")
+        try await settle(second, shop, stale)
+        try expectValue(nil, in: orders)
+    }
+}
