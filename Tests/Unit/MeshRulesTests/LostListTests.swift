@@ -166,6 +166,20 @@ import Testing
         try expectValue("x", in: carts)
     }
 
+    @Test func `include the future records that a thief has had another centre list`() async throws
+    {
+        try await collect()
+        for days: UInt64 in [0, 31] { try await settle(after: days * day, second, shop, stale) }
+        let last = try #require(await shop.put(carts, "other", "x").dot)
+        try await forge(Dot(author: last.author, sequence: last.sequence + 1))
+        try await settle(second, first, shop, stale)
+        try await revokeFirst(at: second)
+        for _ in 0..<3 { try await settle(after: 60, second, shop, stale) }
+        _ = try await shop.put(carts, "k", "new")
+        try await settle(second, shop, stale)
+        try expectValue("new", in: carts)
+    }
+
     @Test func `cannot be invented by a stolen site server`() async throws {
         let dot = try #require(await shop.put(carts, "k", "x").dot)
         try await revokeFirst(at: second)

@@ -158,7 +158,7 @@ struct Revoke: AsyncParsableCommand {
         }
         if cut.contains(where: { $0.namespace == PurgeList.namespace }) {
             warn(
-                "! purge lists will be discarded, and values that only they hide come back. Deletions and expiries stay in force if servers of release 0.3.0 or later have seen them, and another central server has the lists now"
+                "! purge lists will be discarded, and values that only they hide come back. Deletions and expiries stay in force if servers of release 0.3.0 or later have verified them (see Retention.md), and another central server has the lists now"
             )
         }
     }

@@ -4,8 +4,8 @@ package import MeshCore
 
 /// Sequence numbers whose records no server is to keep. The article `Purging` has the format.
 ///
-/// Central servers write the lists of a scope as records of `_ended`. Lists only grow, so
-/// concurrent versions merge by union.
+/// Central servers write the lists of a scope as records of `_ended`. Concurrent versions
+/// merge by union.
 package struct PurgeList: Hashable, Sendable {
     /// The built-in namespace of lists.
     package static let namespace = "_ended"
@@ -14,7 +14,8 @@ package struct PurgeList: Hashable, Sendable {
     /// How many consecutive sequence numbers of a log one list covers.
     package static let span: UInt64 = 16_384
     private static let buckets: UInt64 = 16
-    private static let misdatedPart: String = "misdated"
+    /// The extra segment hides these lists from release 0.2.0.
+    private static let misdatedPart: String = "0/misdated"
 
     /// The listed sequence numbers of one node, by life.
     package private(set) var logs: [Life: SequenceSet] = [:]
@@ -59,7 +60,8 @@ package struct PurgeList: Hashable, Sendable {
     /// The node that a list's key names.
     package static func node(of key: RecordKey) -> NodeID? {
         let parts = key.description.split(separator: "/")
-        return parts.count == 4 ? Hex.decode(parts[1]).flatMap { NodeID($0) } : nil
+        return parts.count == (isMisdated(key) ? 5 : 4)
+            ? Hex.decode(parts[1]).flatMap { NodeID($0) } : nil
     }
 
     /// The union of the versions of a list. Admission has refused malformed ones.

@@ -13,8 +13,10 @@ package struct PurgeClaim: Sendable {
         package var known = DotSet()
         /// It has rows for these, live or not.
         package var stored = DotSet()
-        /// A record of these logs that has no row was not lost on its way.
-        package var settled: Set<Author> = []
+        /// These are the claimant, and the authors that have left or are revoked.
+        package var represented: Set<NodeID> = []
+        /// How long the claim has waited here.
+        package var age: Duration = .zero
         /// Whether a central server was revoked within the claim period.
         package var hasLostCentre: Bool = false
 
@@ -25,6 +27,8 @@ package struct PurgeClaim: Sendable {
     private static let contentType: String = "application/vnd.mesh.purge-claim"
     /// This many fit in a record even if each belongs to another log.
     private static let rangesMax: Int = 1000
+    /// How long the centre waits for missing logs and for the claims of their authors.
+    private static let patience: Duration = .seconds(86_400)
 
     package let scope: Scope
     package let entries: DotSet
@@ -40,6 +44,9 @@ package struct PurgeClaim: Sendable {
         scope = try reader.scope()
         guard !scope.isOfMesh else { throw .invalid("scope") }
         entries = try DotSet(from: &reader)
+        guard entries.prefix(rangeCount: Self.rangesMax) == entries else {
+            throw .invalid("ranges")
+        }
         try reader.finish()
     }
 
@@ -66,8 +73,10 @@ package struct PurgeClaim: Sendable {
         let seen: DotSet = entries.intersection(evidence.onceListed)
         let absent: DotSet = entries.subtracting(seen).subtracting(evidence.stored)
         let gaps: DotSet = absent.intersection(evidence.known)
-        guard evidence.hasLostCentre else { return (seen, gaps == absent) }
-        let certain = DotSet(gaps.logs.filter { evidence.settled.contains($0.key) })
-        return (seen.union(certain), certain == absent)
+        let certain = DotSet(
+            gaps.logs.filter {
+                evidence.hasLostCentre && evidence.represented.contains($0.key.node)
+            })
+        return (seen.union(certain), certain == absent || evidence.age >= Self.patience)
     }
 }

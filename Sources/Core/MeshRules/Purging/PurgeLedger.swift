@@ -7,11 +7,10 @@ package import MeshReplication
 ///
 /// The article `Purging` has the rules, under "Lost lists". Times are milliseconds since 1970.
 package struct PurgeLedger: Hashable, Sendable {
-    /// The rows that a sweep has met among the listed records.
+    /// The rows that a sweep has removed.
     package struct Findings: Sendable {
         fileprivate var expired = DotSet()
         fileprivate var superseded = DotSet()
-        fileprivate var live = DotSet()
 
         package init() {}
 
@@ -20,7 +19,6 @@ package struct PurgeLedger: Hashable, Sendable {
             switch (action, row.isLive) {
             case (.remove, true): expired.append(row.held.dot)
             case (.remove, false): superseded.append(row.held.dot)
-            case (_, true) where row.held.record.kind != .delete: live.append(row.held.dot)
             default: break
             }
         }
@@ -43,7 +41,7 @@ package struct PurgeLedger: Hashable, Sendable {
     package var claimed = DotSet()
     /// See `ScopeLists.misdated`.
     package private(set) var misdated = DotSet()
-    /// These values were live here when they were listed.
+    /// These values were live here, or had not arrived, when they were listed.
     private var doubted = DotSet()
     /// These entries are waiting for the end of their grace period.
     private var batches: [Batch] = []
@@ -77,16 +75,27 @@ package struct PurgeLedger: Hashable, Sendable {
     package mutating func compare(with lists: ScopeLists, under rule: PurgeRule) {
         let before: DotSet = lost.union(withdrawn)
         lost = verified.subtracting(lists.listed)
+        addBatch(withdrawn.intersection(lists.listed), at: rule.now)
         withdrawn = withdrawn.union(doubted).union(recent).subtracting(lists.listed)
-        misdated = misdated.union(lists.misdated)
+        misdated = misdated.union(lists.misdated.intersection(verified))
         updateBatches { $0.intersection(lists.listed) }
         let hasLostMore: Bool = !lost.union(withdrawn).subtracting(before).isEmpty
         lostAt = hasLostMore ? rule.now : lostAt.map { min($0, rule.now) }
-        // These values are restored, and a client may delete them later.
-        if !isHolding(under: rule) { doubted = doubted.subtracting(withdrawn) }
+        if !isHolding(under: rule) {
+            // The doubted values are restored, and no claim may hide them again.
+            (doubted, withdrawn) = (doubted.subtracting(withdrawn), withdrawn.subtracting(doubted))
+        }
         if timeSinceLoss(at: rule.now) ?? .zero >= Self.claimPeriod {
             (withdrawn, lostAt) = (DotSet(), nil)
         }
+    }
+
+    /// Records listed entries of which only the list says that they are obsolete.
+    package mutating func doubt(_ entries: DotSet, at now: UInt64) {
+        if entries.isEmpty { return }
+        let fresh: DotSet = entries.subtracting(verified).subtracting(doubted)
+        addBatch(fresh, at: now)
+        doubted = doubted.union(fresh)
     }
 
     /// Records a sweep that has read every row of `listed`.
@@ -95,14 +104,8 @@ package struct PurgeLedger: Hashable, Sendable {
     package mutating func record(
         _ findings: Findings, of listed: DotSet, delay: Duration, now: UInt64
     ) {
-        var fresh: DotSet = listed.subtracting(verified).subtracting(doubted.union(recent))
-        if !fresh.isEmpty {
-            if batches.count == Self.batchesMax {
-                fresh = fresh.union(batches.removeLast().entries)
-            }
-            batches.append(Batch(listedAt: now, entries: fresh))
-        }
-        doubted = doubted.union(findings.live.subtracting(verified)).subtracting(findings.expired)
+        addBatch(listed.subtracting(verified).subtracting(doubted.union(recent)), at: now)
+        doubted = doubted.subtracting(findings.expired)
         var due: DotSet = findings.expired.union(findings.superseded)
         for index in batches.indices {
             batches[index].listedAt = min(batches[index].listedAt, now)
@@ -128,11 +131,22 @@ package struct PurgeLedger: Hashable, Sendable {
         lost = lost.intersection(known)
     }
 
-    /// Returns the entries that a newly revoked central server may have forged, if there is a sign
-    /// that it has.
-    package mutating func suspects(revokedCentres count: Int) -> DotSet? {
-        let isNew: Bool = UInt64(count) > exchange(&revokedCentres, with: UInt64(count))
-        return isNew && !recent.intersection(doubted).isEmpty ? recent : nil
+    /// Returns whether a central server was revoked since the last call, while entries are in doubt.
+    package mutating func note(revokedCentres count: Int) -> Bool {
+        UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !doubted.isEmpty
+    }
+
+    /// What may stay in the lists after that revocation; nil if there is no sign of a forgery.
+    package func trusted(among known: DotSet) -> DotSet? {
+        let old: DotSet = known.subtracting(recent)
+        return doubted.subtracting(old).isEmpty ? nil : old
+    }
+
+    private mutating func addBatch(_ entries: DotSet, at now: UInt64) {
+        if entries.isEmpty { return }
+        let isMerged: Bool = batches.count == Self.batchesMax || batches.last?.listedAt == now
+        let all: DotSet = isMerged ? batches.removeLast().entries.union(entries) : entries
+        batches.append(Batch(listedAt: now, entries: all))
     }
 
     private mutating func updateBatches(_ transform: (DotSet) -> DotSet) {

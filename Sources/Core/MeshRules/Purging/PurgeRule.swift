@@ -57,7 +57,7 @@ package struct PurgeRule: Sendable {
     package var verificationDelay: Duration { isLog || retention == .dropped ? .zero : grace }
 
     /// How long values stay purged after their list is lost, while tombstones and claims travel.
-    package var hold: Duration { min(max(verificationDelay, .seconds(10)), .seconds(60)) }
+    package var hold: Duration { min(max(verificationDelay, .seconds(20)), .seconds(60)) }
 
     /// How long restored values get to reach the centre, before it takes them for superseded.
     package var listingPause: Duration { hold + min(grace, .seconds(3600)) }

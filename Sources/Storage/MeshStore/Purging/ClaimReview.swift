@@ -3,6 +3,7 @@
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshTrust
 
 /// Answers the purge claims of a site at a central server. `PurgeClaim.judge` decides.
 struct ClaimReview {
@@ -12,7 +13,8 @@ struct ClaimReview {
     private static let retryMax: Duration = .seconds(3600)
 
     let store: Store
-    let evidence: PurgeEvidence
+    /// Milliseconds since 1970.
+    let now: UInt64
     let hasLostCentre: Bool
     let pause: () throws -> Void
 
@@ -24,21 +26,25 @@ struct ClaimReview {
         for state in states {
             try pause()
             let puts: [StoredVersion] = state.versions.filter { $0.record.kind == .put }
-            guard try puts.allSatisfy({ try review($0.record.body, from: home) }) else { continue }
+            guard try puts.allSatisfy({ try review($0) }) else { continue }
             let answer = Write(.delete, state.key, condition: .matches([state.etag]))
             try store.purges.write([WriteRequest(scope: home, writes: [answer])])
         }
         let newest: FeedPosition? = states.flatMap(\.versions).map(\.position).max()
-        return newest.map { min(max($0.age(at: evidence.now) / 4, Self.retryMin), Self.retryMax) }
+        return newest.map { min(max($0.age(at: now) / 4, Self.retryMin), Self.retryMax) }
     }
 
     /// - Returns: false if this server cannot judge all of the claim yet.
-    private func review(_ body: [UInt8], from home: Scope) throws -> Bool {
-        let claim: PurgeClaim? = store.attempt("read a purge claim in \(home)") {
-            try PurgeClaim(decoding: body)
+    private func review(_ version: StoredVersion) throws -> Bool {
+        let claimant: NodeID = version.dot.author.node
+        let claim: PurgeClaim? = store.attempt("read a purge claim") {
+            try PurgeClaim(decoding: version.record.body)
         }
-        guard let claim, store.purges.mayList(claim.scope) else { return true }
-        if case .site = claim.scope.audience, claim.scope.audience != home.audience { return true }
+        guard let claim, store.purges.mayList(claim.scope),
+            try version.record.key == PurgeClaim.key(of: claim.scope, by: claimant),
+            let certificate = try store.certificates.latest(of: claimant),
+            store.fleet.state.cumulative(certificate).allows(.read, claim.scope)
+        else { return true }
         let lists: ScopeLists = try store.purges.lists(of: claim.scope)
         if claim.entries.subtracting(lists.listed).isEmpty { return true }
 
@@ -48,7 +54,11 @@ struct ClaimReview {
         facts.onceListed = ledger.entries.union(lists.listed)
         (facts.known, facts.hasLostCentre) = (scan.known, hasLostCentre)
         facts.stored = try scan.stored(among: claim.entries.subtracting(facts.onceListed))
-        facts.settled = Set(claim.entries.logs.keys.filter(scan.settledTest(evidence)))
+        let departures: [NodeID: [UInt8]] = try store.peers.departures()
+        facts.represented = Set(claim.entries.logs.keys.map(\.node)).filter {
+            $0 == claimant || departures[$0] != nil || store.revocations.isRevoked($0)
+        }
+        facts.age = version.position.age(at: now)
         let (confirmed, isFinal): (DotSet, Bool) = claim.judge(facts)
         try store.purges.write(lists.requests(adding: confirmed.logs, knownCount: scan.knownCount))
         return isFinal

@@ -14,9 +14,10 @@ struct ListRecovery {
 
     /// - Returns: the time until it has to run again.
     func run(_ ledger: inout PurgeLedger, revokedCentres: Int) throws -> Duration {
+        let generation: Int = barriers.generation
         let lists: ScopeLists = try store.purges.lists(of: scope)
         ledger.compare(with: lists, under: rule)
-        defer { store.purging.barriers.set(ledger.barrier(under: rule), for: scope) }
+        defer { barriers.set(ledger.barrier(under: rule), for: scope, generation: generation) }
         if store.purges.mayList(scope) {
             try relist(&ledger, in: lists, revokedCentres: revokedCentres)
         } else {
@@ -27,19 +28,18 @@ struct ListRecovery {
     }
 
     /// A surviving central server usually lists the same entries within this time.
-    private var claimDelay: Duration { rule.hold / 4 }
+    private var claimDelay: Duration { rule.hold / 10 }
+    private var barriers: PurgeBarriers { store.purging.barriers }
 
     private func relist(_ ledger: inout PurgeLedger, in lists: ScopeLists, revokedCentres: Int)
         throws
     {
-        let suspects: DotSet? = ledger.suspects(revokedCentres: revokedCentres)
-        guard suspects != nil || !ledger.lost.isEmpty || ledger.misdated != lists.misdated else {
-            return
-        }
+        let mayBeForged: Bool = ledger.note(revokedCentres: revokedCentres)
+        let hasLostMisdated: Bool = !ledger.misdated.subtracting(lists.misdated).isEmpty
+        guard mayBeForged || hasLostMisdated || !ledger.lost.isEmpty else { return }
         let scan = try ScopeScan(scope, in: store, pause: pause)
-        if let suspects {
-            store.purging.barriers.set(ledger.entries, for: scope)
-            let kept: DotSet = scan.known.subtracting(suspects)
+        if mayBeForged, let kept = ledger.trusted(among: scan.known) {
+            barriers.set(ledger.entries, for: scope, generation: barriers.generation)
             try store.purges.write(lists.requests(keeping: kept, knownCount: scan.knownCount))
         }
         try store.purges.write(
@@ -52,20 +52,23 @@ struct ListRecovery {
         let (home, node): (Scope, NodeID) = (CopyCodec.scope(at: store.site), store.author.node)
         if !ledger.claimed.isEmpty {
             let name = KeyName(scope: home, key: try PurgeClaim.key(of: scope, by: node))
-            let kinds: [Record.Kind] = try store.read {
-                try $0.versions(of: name).map(\.held.record.kind)
+            let versions: [HeldVersion] = try store.read { try $0.versions(of: name).map(\.held) }
+            if versions.contains(where: { $0.dot.author.node == node }) { return }
+            let isAnswered: Bool = try versions.contains {
+                try store.certificates.latest(of: $0.dot.author.node)?.ticket.isCentral == true
             }
-            if kinds.contains(.put) { return }
             // The answer may have come with a list since the comparison.
             ledger.compare(with: try store.purges.lists(of: scope), under: rule)
-            if kinds.isEmpty { ledger.claimed = DotSet() } else { ledger.closeClaim(at: rule.now) }
+            if isAnswered { ledger.closeClaim(at: rule.now) } else { ledger.claimed = DotSet() }
         }
         guard !ledger.lost.isEmpty, ledger.timeSinceLoss(at: rule.now) ?? claimDelay >= claimDelay,
             !store.revocations.isRevoked(node)
         else { return }
         ledger.forgetLost(outside: try ScopeScan(scope, in: store, pause: pause).known)
         guard !ledger.lost.isEmpty else { return }
-        let claim = PurgeClaim(firstOf: ledger.lost, in: scope)
+        // The claims of other servers may wait for this one to vouch for its own records.
+        let own = DotSet(ledger.lost.logs.filter { $0.key.node == node })
+        let claim = PurgeClaim(firstOf: own.isEmpty ? ledger.lost : own, in: scope)
         try store.purges.write([WriteRequest(scope: home, writes: [try claim.write(by: node)])])
         ledger.claimed = claim.entries
     }

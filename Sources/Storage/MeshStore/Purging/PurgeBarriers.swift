@@ -15,6 +15,7 @@ final class PurgeBarriers: Sendable {
     private static let mark: String = "barriers"
 
     private let sets: Mutex<[Scope: DotSet]> = Mutex([:])
+    private let cutCount: Atomic<Int> = Atomic(0)
 
     init(_ snapshot: any RecordSnapshot) throws {
         if try Self.isMarked(in: snapshot) { try raise(from: snapshot) { _ in true } }
@@ -22,8 +23,14 @@ final class PurgeBarriers: Sendable {
 
     var all: [Scope: DotSet] { sets.withLock { $0 } }
 
-    func set(_ barrier: DotSet, for scope: Scope) {
-        sets.withLock { $0[scope] = barrier.isEmpty ? nil : barrier }
+    /// This changes whenever a revocation cuts lists.
+    var generation: Int { cutCount.load(ordering: .sequentiallyConsistent) }
+
+    /// Has no effect if lists were cut since `generation`, because the barrier may be too low.
+    func set(_ barrier: DotSet, for scope: Scope, generation: Int) {
+        sets.withLock {
+            if generation == self.generation { $0[scope] = barrier.isEmpty ? nil : barrier }
+        }
     }
 
     /// Call this after a commit and before the next transaction.
@@ -31,6 +38,7 @@ final class PurgeBarriers: Sendable {
         guard !conclusion.revoked.isEmpty else { return }
         let cut: Set<Scope> = conclusion.touched.wholeScopes
         guard cut.contains(where: { $0.namespace == PurgeList.namespace }) else { return }
+        cutCount.add(1, ordering: .sequentiallyConsistent)
         try records.read { snapshot in
             try raise(from: snapshot) { cut.contains(PurgeList.scope(for: $0)) }
         }
@@ -50,7 +58,9 @@ final class PurgeBarriers: Sendable {
     private func raise(from snapshot: any RecordSnapshot, where isAffected: (Scope) -> Bool) throws
     {
         for scope in try snapshot.scopes() where !scope.isOfMesh && isAffected(scope) {
-            set(try StoredLedger(of: scope, in: snapshot).value.entries, for: scope)
+            set(
+                try StoredLedger(of: scope, in: snapshot).value.entries, for: scope,
+                generation: generation)
         }
     }
 }

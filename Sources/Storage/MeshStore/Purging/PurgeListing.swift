@@ -27,8 +27,11 @@ struct PurgeListing {
 
     /// - Returns: Whether tombstones were left for another round.
     func listTombstones(olderThan period: Duration) throws -> Bool {
-        var plan = TombstonePlan(
-            rule, period: period, lives: scan.lives, isSettled: scan.settledTest(evidence))
+        let broken = Set(
+            scan.logs.filter { !$0.head.isWhole || !$0.head.hasBeginning }.map(\.log.author))
+        var plan = TombstonePlan(rule, period: period, lives: scan.lives) {
+            isSettled($0.node) && !broken.contains($0)
+        }
         return try run(&plan) && plan.isFull
     }
 

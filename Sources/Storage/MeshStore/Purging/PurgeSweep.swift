@@ -20,15 +20,26 @@ struct PurgeSweep {
     let lists: ScopeLists
     let scan: ScopeScan
 
+    /// - Parameter doubt: Receives the listed values that are live, before any is hidden.
     /// - Returns: False if a listed record was too young by this server's clock.
-    func run(noting findings: inout PurgeLedger.Findings) throws -> Bool {
+    func run(noting findings: inout PurgeLedger.Findings, doubt: (DotSet) throws -> Void) throws
+        -> Bool
+    {
         var isComplete = true
         for (log, head) in scan.logs {
             guard let listed = lists.listed.logs[log.author] else { continue }
             try scan.read(log, through: min(listed.last, head.frontier)) { page in
                 let rows = page.rows.filter { listed.contains($0.sequence) }
                 let actions = rows.compactMap { row in rule.action(for: row).map { (row, $0) } }
-                for row in rows { findings.add(row, action: rule.action(for: row)) }
+                var live = DotSet()
+                for row in rows {
+                    let action: PurgeRule.Action? = rule.action(for: row)
+                    findings.add(row, action: action)
+                    if row.isLive, action != .remove, row.held.record.kind != .delete {
+                        live.append(row.held.dot)
+                    }
+                }
+                if !live.isEmpty { try doubt(live) }
                 if rows.contains(where: { $0.isLive && rule.action(for: $0) == nil }) {
                     isComplete = false
                 }

@@ -90,10 +90,10 @@ package struct Purger: Sendable {
             return try purge?.run(evidence, revokedCentres: times.count)
         }
         let isRecent: Bool = times.contains {
-            .milliseconds(evidence.now - min(evidence.now, $0)) < PurgeLedger.claimPeriod
+            .milliseconds(max(evidence.now, $0) - min(evidence.now, $0)) < PurgeLedger.claimPeriod
         }
         return try ClaimReview(
-            store: store, evidence: evidence, hasLostCentre: isRecent, pause: pause
+            store: store, now: evidence.now, hasLostCentre: isRecent, pause: pause
         ).run(in: scope)
     }
 

@@ -52,10 +52,10 @@ struct ScopePurge {
             try ledger.save(with: store.purges)
             return wait
         }
-        let next: Duration = min(try list(evidence), try sweep(), try recovered.get())
+        let next: Duration = min(try list(evidence), try sweep())
         try ledger.save(with: store.purges)
         if progress != before { try store.purges.run(.mark(mark, progress.encoded)) }
-        return next
+        return min(next, try recovered.get())
     }
 
     private func rule(at now: UInt64) -> PurgeRule {
@@ -140,6 +140,10 @@ struct ScopePurge {
         // A revocation may have cut the lists since the recovery read them.
         ledger.value.compare(with: lists, under: rule)
         let scan = try ScopeScan(scope, in: store, pause: pause)
+        let sweep = PurgeSweep(store: store, scope: scope, rule: rule, lists: lists, scan: scan)
+        if revocations > 0 || ledger.value.timeSinceLoss(at: rule.now) != nil {
+            try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
+        }
         if let newest = lists.newest, documents.first?.policy.merge != .log {
             if rule.mustWait(
                 for: newest.list, arrived: newest.position, knownCount: scan.knownCount)
@@ -151,12 +155,14 @@ struct ScopePurge {
                 try store.purges.raiseHorizon(to: newest.position.earlier(by: period.duration))
             }
         }
-        let sweep = PurgeSweep(store: store, scope: scope, rule: rule, lists: lists, scan: scan)
-        if revocations > 0 || !ledger.value.withdrawn.isEmpty {
-            try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
+        if rule.verificationDelay > .zero {
+            ledger.value.doubt(lists.listed.subtracting(scan.known), at: rule.now)
         }
         var findings = PurgeLedger.Findings()
-        let isComplete: Bool = try sweep.run(noting: &findings)
+        let isComplete: Bool = try sweep.run(noting: &findings) { live in
+            ledger.value.doubt(live, at: rule.now)
+            try ledger.save(with: store.purges)
+        }
         ledger.value.record(
             findings, of: lists.listed.intersection(scan.known), delay: rule.verificationDelay,
             now: rule.now)

@@ -59,17 +59,6 @@ struct ScopeScan {
     /// The size of `known`.
     var knownCount: UInt64 { UInt64(clamping: ends.values.reduce(UInt128(0)) { $0 + UInt128($1) }) }
 
-    /// Returns a test of whether a log's records without a row were superseded, and not lost.
-    func settledTest(_ evidence: PurgeEvidence) -> (Author) -> Bool {
-        let broken = Set(
-            logs.filter { !$0.head.isWhole || !$0.head.hasBeginning }.map(\.log.author))
-        return { [store] author in
-            !broken.contains(author)
-                && (evidence.settled.contains(author.node)
-                    || store.revocations.isRevoked(author.node))
-        }
-    }
-
     /// The members of a set that have a row, live or not.
     func stored(among set: DotSet) throws -> DotSet {
         var found = DotSet()
