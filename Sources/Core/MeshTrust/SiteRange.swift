@@ -129,6 +129,12 @@ extension Ticket {
         site == other.site || serves(site: other.site) || (isCentral && other.isCentral)
     }
 
+    /// Whether a client may retry a request of one server at the other. They are then of one site,
+    /// or central servers of one centre, before or after any split.
+    package func sharesClients(with other: Ticket) -> Bool {
+        site == other.site || (isCentral && other.isCentral && appSite == other.appSite)
+    }
+
     /// The site of this server's applications: their tokens, and requests that name no site.
     package var appSite: String { partition?.centre ?? site }
 }

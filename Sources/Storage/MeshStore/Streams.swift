@@ -45,8 +45,8 @@ package struct CommitStreams: Sendable {
                 let log = LogName(scope: scope, author: author)
                 let certificates = try snapshot.facts(.certificates(of: author.node)).certificates
                 reader.includesHistory =
-                    certificates[author.node]?.first?.ticket.site
-                    == store.identity.certificate.ticket.site
+                    certificates[author.node]?.first?.ticket
+                    .sharesClients(with: store.identity.certificate.ticket) ?? false
                 return try reader.withEvidence(try reader.tail(log, after), of: log)
             case .backfill(let scope, let author, let after, let through):
                 reader.includesHistory = true

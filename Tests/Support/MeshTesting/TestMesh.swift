@@ -274,14 +274,15 @@ extension Store {
         for request in requests {
             var rest: StreamRequest? = request
             while let next = rest {
-                let sites = [self, other].map(\.identity.certificate.ticket.site)
-                let chunk = try self.streams.next(sites[0] == sites[1] ? next.forNeighbour : next)
+                let isNeighbour: Bool = identity.certificate.ticket.sharesClients(
+                    with: other.identity.certificate.ticket)
+                let chunk = try self.streams.next(isNeighbour ? next.forNeighbour : next)
                 for message in chunk.messages {
                     let decoded = try CommitsMessage(decoding: message.encoded)
                     let received = ReceivedCommits(
                         decoded,
                         from: decoded.author.node == author.node
-                            ? .author : sites[0] == sites[1] ? .neighbour : .otherSite)
+                            ? .author : isNeighbour ? .neighbour : .otherSite)
                     let outcomes = try await withCheckedThrowingContinuation { continuation in
                         other.ingest([received]) { continuation.resume(with: $0) }
                     }

@@ -13,6 +13,8 @@ struct Link {
     let origin: LinkOrigin
     let since: Instant
     let isSameSite: Bool
+    /// Whether clients retry at the peer, which then needs superseded records for their keys.
+    let sharesClients: Bool
     /// Whether the transport interleaves scopes and lets control messages overtake them.
     let isMultiplexed: Bool
     /// Whether either end pays for the traffic. Only a multiplexed link can be metered: traffic
@@ -103,6 +105,7 @@ struct LinkTable {
         let link = Link(
             id: id, peer: regrouped(peer), origin: origin, since: now,
             isSameSite: peer.certificate.ticket.site == own.ticket.site,
+            sharesClients: peer.certificate.ticket.sharesClients(with: own.ticket),
             isMultiplexed: isMultiplexed, isMetered: origin.isMetered && isMultiplexed)
         links[id] = link
         index.add(id, to: link.certificate)

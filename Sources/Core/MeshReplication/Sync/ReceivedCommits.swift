@@ -6,9 +6,9 @@ package struct ReceivedCommits: Sendable {
     package enum Sender: Sendable {
         /// The author, or a source on this machine.
         case author
-        /// Another server of this site, which sends the superseded records that it has.
+        /// Another server with the same clients, which sends the superseded records that it has.
         case neighbour
-        /// A server of another site, which sends live records only.
+        /// Any other server, which sends live records only.
         case otherSite
     }
 

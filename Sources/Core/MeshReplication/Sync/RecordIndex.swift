@@ -31,8 +31,8 @@ extension RecordIndex {
 package enum StreamRequest: Hashable, Sendable {
     /// What lives of a log after a sequence, up to where it is known.
     case tail(Scope, Author, after: UInt64)
-    /// The same for a server of the same site, which also gets the superseded records that carry
-    /// idempotency keys.
+    /// The same for a server with the same clients, which also gets the superseded records that
+    /// carry idempotency keys.
     case history(Scope, Author, after: UInt64)
     /// The same for a neighbour that asks for it again, because a relay left some of it out.
     case backfill(Scope, Author, after: UInt64, through: UInt64)
@@ -46,7 +46,7 @@ package enum StreamRequest: Hashable, Sendable {
     /// Commits of the peer that lost their place, after the one of a number; 0 for all.
     case losers(of: NodeID, after: UInt64 = 0)
 
-    /// The request as it is served to a server of the same site.
+    /// The request as it is served to a server with the same clients.
     package var forNeighbour: StreamRequest {
         guard case .tail(let scope, let author, let after) = self else { return self }
         return .history(scope, author, after: after)

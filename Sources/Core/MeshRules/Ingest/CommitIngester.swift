@@ -138,7 +138,7 @@ struct CommitIngester {
         guard message.isRun, let last, last.header.last > head.frontier else { return }
         outcome.hasAdvanced = true
         work.moveHead(to: last.header, last.signature, in: context.mesh, followUps: &followUps)
-        if isOwnSite(outcome.authorSite), message.author.node != context.node {
+        if message.author.node != context.node, context.isNeighbour(message.author.node, in: work) {
             outcome.needsBackfill = gaps.noteSkippedCells(
                 in: admitted, of: received, after: head.frontier, work: &work)
         }
@@ -257,6 +257,7 @@ struct CommitIngester {
         let frontier: UInt64 = work.head(first.log).frontier
         // A generation's lineage must be known before its first record is merged.
         if first.first == 1, frontier == 0 { work.inherit(first) }
+        let isOfNeighbour: Bool = context.isNeighbour(first.author.node, in: work)
         var last: Commit?
         for admitted in commits {
             let header: CommitHeader = admitted.commit.header
@@ -276,7 +277,7 @@ struct CommitIngester {
                 continue
             }
             RetryInspector(author: author).inspect(
-                admitted, isOfOwnSite: isOwnSite(outcome.authorSite), in: &work,
+                admitted, isOfNeighbour: isOfNeighbour, in: &work,
                 retries: &followUps.retries)
             let stored: HeldCommit? = overlapping.first { $0.header == header }
             if stored == nil, header.author.node == context.node {

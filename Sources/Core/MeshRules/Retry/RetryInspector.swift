@@ -3,6 +3,17 @@
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
+internal import MeshTrust
+
+extension RuleContext {
+    /// Whether this node reconciles retries with another, whose certificates must be loaded.
+    func isNeighbour(_ node: NodeID, in work: Workspace) -> Bool {
+        guard let own = certificates.first, let other = work.certificates(of: node).first else {
+            return false
+        }
+        return own.ticket.sharesClients(with: other.ticket)
+    }
+}
 
 /// Stores the requests that a neighbour's commit shows, and queues those that were applied twice.
 struct RetryInspector {
@@ -10,16 +21,16 @@ struct RetryInspector {
 
     init(author: LocalAuthor) { self.author = author }
 
-    /// Examines a commit before its records are merged. Clients retry only within their site.
+    /// Examines a commit before its records are merged.
     func inspect(
-        _ admitted: AdmittedCommit, isOfOwnSite: Bool, in work: inout Workspace,
+        _ admitted: AdmittedCommit, isOfNeighbour: Bool, in work: inout Workspace,
         retries: inout RetryRepair
     ) {
         let scope: Scope = admitted.commit.header.scope
         for record in admitted.records where record.extensions[Reassertion.tag] != nil {
             retries.keys.insert(KeyName(scope: scope, key: record.key))
         }
-        guard isOfOwnSite, !scope.isOfMesh else { return }
+        guard isOfNeighbour, !scope.isOfMesh else { return }
         // A variable that held a `RetryDetection` would make the next change copy the workspace.
         let next: Dot = author.dotAfterHead(of: scope, in: work)
         if admitted.merge == .counter {

@@ -157,9 +157,8 @@ struct RetryRepair {
     func duplicates(
         of name: KeyName, _ work: Workspace, _ context: RuleContext
     ) -> [DuplicateIncrements.Duplicate] {
-        let site = context.certificates.first?.ticket.site
         let current = currentClaims(to: name, work, context.node).filter {
-            work.certificates(of: $0.node).first?.ticket.site == site
+            context.isNeighbour($0.node, in: work)
         }
         return ((claims[name] ?? []) + current).compactMap { claim in
             life(counting: claim.increment, of: name, work, context.node).map {

@@ -77,7 +77,7 @@ struct CommitReceiver {
         guard states[link.id]?.window.received(bytes.count) == true else {
             throw .violation(.overCredit, .commitsOverCredit)
         }
-        let relay: ReceivedCommits.Sender = link.isSameSite ? .neighbour : .otherSite
+        let relay: ReceivedCommits.Sender = link.sharesClients ? .neighbour : .otherSite
         let ticket = IngestTicket(
             message: message, byteCount: bytes.count,
             sender: link.node == message.author.node ? .author : relay)

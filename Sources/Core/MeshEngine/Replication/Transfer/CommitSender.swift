@@ -121,7 +121,7 @@ struct CommitSender {
         backfill log: LogName, _ range: ClosedRange<UInt64>, on link: Link, own: Certificate,
         _ out: inout Output
     ) -> Bool {
-        guard link.isSameSite, log.author.node == own.node else {
+        guard link.sharesClients, log.author.node == own.node else {
             out.count(.streamNotGranted)
             return false
         }
@@ -147,7 +147,7 @@ struct CommitSender {
         }
         if let next, next.refused > 0 { out.count(.streamNotGranted, UInt64(next.refused)) }
         guard let stream = next?.stream else { return }
-        out.request(.readStream(link.id, link.isSameSite ? stream.forNeighbour : stream))
+        out.request(.readStream(link.id, link.sharesClients ? stream.forNeighbour : stream))
     }
 
     mutating func didRead(rest: StreamRequest?, for id: LinkID) {
