@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Writes the vectors of `delivered`, extensions, purge lists, permanent records and feed progress.
+"""Writes the vectors of `delivered`, extensions, purge lists, permanent records, key slots and feed progress.
 
 It follows the specifications and shares no code with the servers, so the vectors test both.
 """
@@ -9,6 +9,7 @@ from hashlib import blake2b
 from pathlib import Path
 from struct import pack
 
+from nacl.bindings import crypto_aead_xchacha20poly1305_ietf_encrypt
 from nacl.signing import SigningKey
 
 VECTORS = Path(__file__).resolve().parents[2] / "Tests/Unit/VectorTests/Vectors"
@@ -239,6 +240,32 @@ def write_event_ids() -> None:
     (VECTORS / "event-ids").write_text("\n".join(lines) + "\n")
 
 
+def digit_groups(data: bytes, first: int) -> str:
+    values = [int.from_bytes(data[start : start + 2], "big") for start in range(0, len(data), 2)]
+    return "-".join(f"{13 * value + position:06}" for position, value in enumerate(values, first))
+
+
+def write_offline_unlock() -> None:
+    def mac(key: bytes, size: int, text: bytes) -> bytes:
+        return blake2b(text, key=key, digest_size=size).digest()
+
+    key, nonce, box_nonce = bytes(range(32, 64)), bytes([1, 2, 3, 4]), bytes(24)
+    key_id = digest(b"MESH1 storage" + key)
+    secret = blake2b(key=key, digest_size=32, salt=u64(1), person=b"MESH1ulk").digest()
+    challenge = nonce + mac(secret, 16, b"challenge" + NODE + nonce)[:2]
+    code = mac(secret, 16, b"code" + NODE + nonce)
+    slot_key = mac(code, 32, b"MESH1 slot" + key_id + challenge)
+    box = b"\1" + box_nonce + crypto_aead_xchacha20poly1305_ietf_encrypt(key, None, box_nonce, slot_key)
+    slot = b"\1" + challenge + box
+    lines = [
+        "# The challenge, code and key slot of node 00 01 … 1f, with the key 20 21 … 3f and the nonce 01 02 03 04.",
+        digit_groups(challenge, 9),
+        digit_groups(code, 1),
+        (slot + mac(key_id, 16, slot)).hex(),
+    ]
+    (VECTORS / "offline-unlock").write_text("\n".join(lines) + "\n")
+
+
 if __name__ == "__main__":
     write_delivered()
     write_record_extensions()
@@ -247,3 +274,4 @@ if __name__ == "__main__":
     write_permanent_records()
     write_feed_progress()
     write_event_ids()
+    write_offline_unlock()

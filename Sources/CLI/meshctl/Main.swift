@@ -18,7 +18,7 @@ struct Main: AsyncParsableCommand {
             with --url or --context. Run 'meshctl help COMMAND' for options and examples.
 
             Exit codes: 0 success, 1 error, 2 degraded, behind or partial, 3 blocked, 4 not found, 64 usage \
-            error, 69 server unreachable.
+            error, 69 server unreachable or locked.
             """,
         version: "0.3.0",
         groupedSubcommands: [
@@ -118,6 +118,9 @@ struct Failure: Error {
     /// What an error says to a person; nil for one of the command line itself.
     init?(of error: any Error) {
         switch error {
+        case let problem as Problem where problem.code == ErrorCode.locked.rawValue:
+            // Scripts know this exit code from releases in which a locked server did not listen.
+            self.init(problem.detail, code: 69)
         case let problem as Problem:
             self.init(
                 problem.detail, code: problem.status == 404 ? 4 : problem.status == 507 ? 3 : 1)

@@ -188,6 +188,11 @@ extension ErrorCode {
         .secretRefused: Entry(
             422, "Secret refused",
             meaning: "The server could not verify the new mesh secret."),
+        .unlockRefused: Entry(
+            422, "Unlock refused",
+            meaning:
+                "The challenge or the code is mistyped or does not match, or the server may not be unlocked."
+        ),
         .releaseRefused: Entry(
             422, "Release refused", meaning: "The server could not verify the signed release."),
         .policyConflict: Entry(
@@ -245,6 +250,11 @@ extension ErrorCode {
             meaning:
                 "The server is leaving the mesh and accepts no writes. Use another server of the site.",
             remains: .nothing, again: .operators),
+        .locked: Entry(
+            503, "Server locked",
+            meaning:
+                "The server is waiting for its encryption key. Use another server of the site, or unlock it.",
+            remains: .nothing, again: .same),
         .damaged: Entry(
             503, "Repair in progress",
             meaning:

@@ -84,6 +84,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case rootRefused = "root_refused"
     case fleetChangeRefused = "fleet_change_refused"
     case secretRefused = "secret_refused"
+    case unlockRefused = "unlock_refused"
     case releaseRefused = "release_refused"
     case rateLimited = "rate_limited"
     case headTooLarge = "head_too_large"
@@ -93,6 +94,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case tooManyFeeds = "too_many_feeds"
     case indexIncomplete = "index_incomplete"
     case leaving
+    case locked
     case unanswered
     case partitionUnavailable = "partition_unavailable"
     case damaged

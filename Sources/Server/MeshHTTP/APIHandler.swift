@@ -63,6 +63,8 @@ struct APIHandler: RequestHandler {
     private func verdict(_ request: Request, headers: inout Fields) throws -> Admission.Verdict {
         if request.path == "/healthz" { return .respond(.plain("ok\n")) }
         if audience == .monitors { return try verdictForMonitor(request) }
+        // A neighbour may have unlocked this server while someone was typing a code.
+        if request.path == UnlockPage.path { return .respond(UnlockPage.unlocked) }
         if let fields = try gate.preflight(request) {
             return .respond(Response(status: .noContent, headers: fields))
         }

@@ -63,18 +63,23 @@ struct Gatekeeper: Sendable {
     /// of another origin (CSRF) says so in `Origin`.
     func checkHost(_ request: Request) throws {
         let authority = request.authority
-        let host = Self.host(of: authority)
-        let isAddress =
-            (try? SocketAddress(ipAddress: host, port: 0)) != nil || host == "localhost"
-        guard isAddress || configuration.hosts.contains(host) else {
-            throw Problem(
-                .hostRefused, "'\(host)' is not a name of this server (set http.hosts to add one)")
-        }
+        try Self.check(authority, isAmong: configuration.hosts)
         guard let origin = request.headers[.origin], try allowedOrigin(request) == nil else {
             return
         }
         let stripped = origin.split(separator: "/", omittingEmptySubsequences: true).last ?? ""
         guard origin != "null", stripped == authority else { throw Problem.originRefused }
+    }
+
+    /// Accepts addresses and `localhost` besides the names.
+    static func check(_ authority: String, isAmong names: [String]) throws {
+        let host = Self.host(of: authority)
+        let isAddress =
+            (try? SocketAddress(ipAddress: host, port: 0)) != nil || host == "localhost"
+        guard isAddress || names.contains(host) else {
+            throw Problem(
+                .hostRefused, "'\(host)' is not a name of this server (set http.hosts to add one)")
+        }
     }
 
     /// A browser does not name the origin of a page that only shows something of ours, as an image,

@@ -1,11 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Logging
-internal import Mesh
 internal import MeshAPI
-internal import MeshCore
 internal import MeshHTTPServer
-internal import MeshTLS
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -41,27 +38,10 @@ package struct UnavailableServer: Sendable {
 
     /// Serves until the task is cancelled.
     package func run() async throws {
-        let encryption: HTTPServer.Encryption? = try configuration.tls.map { files in
-            let tls = try ServerTLS(certificate: files.certificate, key: files.key) { [logger] in
-                logger.log(.certificateUnread, "http.tls: \($0)")
-            }
-            return { @Sendable in try tls.handler() }
-        }
-        let limits = APILimits(requestsPerSecond: nil) { _ in }
-        let listeners: [(address: String?, encryption: HTTPServer.Encryption?)] = [
-            (configuration.listen, encryption), (configuration.contentListen, encryption),
-            (configuration.metricsListen, nil),
-        ]
+        let listeners = StartupListeners(configuration: configuration, logger: logger)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
-            for listener in listeners {
-                guard let address = listener.address.flatMap({ Address($0) }) else { continue }
-                let host: String = address.bareHost == "localhost" ? "127.0.0.1" : address.bareHost
-                let server = HTTPServer(
-                    name: "meshd", handler: Handler(), executor: globalConcurrentExecutor,
-                    connections: limits.connections, encryption: listener.encryption)
-                tasks.addTask {
-                    try await server.run(on: .tcp(host: host, port: Int(address.port))) {}
-                }
+            for audience: APIHandler.Audience in [.apps, .content, .monitors] {
+                tasks.addTask { try await listeners.serve(audience, with: Handler()) }
             }
             while try await tasks.next() != nil {}
         }

@@ -55,6 +55,8 @@ struct ServerProcess {
             StandardStream.errors.write(
                 "meshd: locked; waiting for a server that holds the encryption key\n".utf8)
             Supervisor.tellWaiting("locked: waiting for the encryption key")
+        } whileLocked: { [api = settings.api] lock in
+            await LockedAPIServer(lock: lock, configuration: api, logger: logger).run()
         }
         let node = try await settings.store.open(
             settings.mesh, api: settings.api, key: key, logger: logger)

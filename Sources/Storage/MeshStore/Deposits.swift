@@ -44,9 +44,10 @@ package struct Deposits: Sendable {
         Set(try notes.all(.deposit).compactMap { NodeID(Array($0.name.prefix(32))) })
     }
 
-    /// The intact keys that are kept for a server.
+    /// The intact keys that are kept for a server, the earliest first.
     package func keys(of node: NodeID) throws -> [Bytes32] {
-        try notes.all(.deposit, of: node.array).compactMap { note in
+        let held = try notes.all(.deposit, of: node.array)
+        return try held.sorted { Self.order($0.value) < Self.order($1.value) }.compactMap { note in
             try Digest(Array(note.name.dropFirst(32))).flatMap { try key($0, of: node) }
         }
     }

@@ -120,7 +120,7 @@ def carry_a_sealed_server_off(bed):
     expect(done.returncode != 0 and "192.0.2.1" in done.stderr, "a word for a host that has not asked")
     expect(until(lambda: "s1/safe is locked" in centre.ctl("peers").stdout), "the centre does not say so")
     locked = safe.start_locked()
-    expect(not until(lambda: safe.http("GET", "/healthz")[0], 5) and locked.poll() is None, "it serves without its key, or ends")
+    expect(not until(lambda: safe.http("GET", "/healthz")[0] not in (0, None, 503), 5) and locked.poll() is None, "it serves without its key, or ends")
     # Another's word is of no use to it.
     done = centre.ctl("unlock", "s2/other", "--confirm", "other")
     expect(done.returncode != 0, "a key is handed out that is not there")

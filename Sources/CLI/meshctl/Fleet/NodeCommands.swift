@@ -134,7 +134,8 @@ struct Status: AsyncParsableCommand {
         abstract: "Show the state and health of this server.",
         discussion: """
             'unsent' counts the records written at this site that have not reached the centre. Lines \
-            that start with ! are problems; the exit code is then 2.
+            that start with ! are problems; the exit code is then 2. A locked server shows its \
+            challenge for 'meshctl unlock' instead, and the exit code is 69.
 
             Example:
               meshctl status
@@ -146,7 +147,29 @@ struct Status: AsyncParsableCommand {
     func run() async throws {
         let client = try connection.client()
         try await output.show {
-            try Self.show(try await client.status(), output)
+            do {
+                return try Self.show(try await client.status(), output)
+            } catch let problem as Problem where problem.code == ErrorCode.locked.rawValue {
+                // The route vanishes if the server gets its key between the two requests.
+                guard let lock = try? await client.lockStatus() else { throw problem }
+                try show(lock)
+                return ExitCode(69)
+            }
+        }
+    }
+
+    private func show(_ lock: LockView) throws {
+        switch output.output {
+        case .json, .ndjson: try Console.json(lock)
+        case .name: Console.line(lock.node)
+        case .table, .wide:
+            let name: String = "\(lock.site)/\(lock.node)"
+            guard lock.locked else { return Console.line("\(name) is unlocked and is starting") }
+            Console.line("! \(name) is locked and waits for its encryption key")
+            if let reason = lock.reason { Console.line("! no code can unlock it: \(reason)") }
+            guard let challenge = lock.challenge else { return }
+            Console.line("at the centre, run: meshctl unlock \(name) --challenge \(challenge)")
+            Console.line("then, here:         meshctl unlock --code CODE")
         }
     }
 

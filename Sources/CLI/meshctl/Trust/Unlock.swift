@@ -3,7 +3,7 @@
 import ArgumentParser
 import MeshClient
 
-/// An operator's word that a locked server gets the key of its records.
+/// Gives a locked server its storage key, over a link or by a one-time code.
 struct Unlock: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Release the escrowed key of a locked, encrypted server.",
@@ -16,21 +16,79 @@ struct Unlock: AsyncParsableCommand {
 
             Run this against a server that holds the key and that the locked server can reach. \
             'meshctl peers' on that server lists the locked servers that are waiting.
+
+            If the site is offline, use the phone. The locked server shows a challenge on its page \
+            /unlock and in 'meshctl status'. At the centre, --challenge prints a one-time code, \
+            which someone on site types into that page or passes to --code. A thief can read the \
+            challenge too, so call the site back on a number that you know.
+
+            Examples:
+              meshctl unlock shop1/a
+              meshctl unlock shop1/a --challenge 003363-010046-211755
+              meshctl unlock --code -
             """)
 
     @OptionGroup var connection: Connection
-    @Argument(help: "The server: NAME, SITE/NAME or its node ID.") var server: String
+    @Argument(help: "The server: NAME, SITE/NAME or its node ID. Required except with --code.")
+    var server: String?
     @Option(
         help:
             "The host that may receive the key. Required if requests come from several hosts, which means that one has a copy of the disk."
     )
     var from: String?
     @Option(help: "Confirm without a prompt by repeating the server's name.") var confirm: String?
+    @Option(help: "Print the one-time code for this challenge of the locked server.")
+    var challenge: String?
+    @Option(
+        help:
+            "Unlock the connected server with this one-time code; '-' reads a line from standard input."
+    )
+    var code: String?
+
+    func validate() throws {
+        if code != nil {
+            guard server == nil, challenge == nil, from == nil, confirm == nil else {
+                throw ValidationError(
+                    "--code unlocks the connected server, so it takes no server name, --challenge, --from or --confirm"
+                )
+            }
+        } else if server == nil {
+            throw ValidationError("name the server to unlock, or give --code")
+        } else if challenge != nil, from != nil {
+            throw ValidationError("--from does not apply to --challenge: a code works on any host")
+        }
+    }
 
     func run() async throws {
         let client = try connection.client()
+        if let code { try await submit(code, to: client) }
+        if let server { try await release(server, at: client) }
+    }
+
+    private func submit(_ code: String, to client: NodeClient) async throws {
+        if code == "-", Console.isInteractive {
+            Console.complain("type the code, then press Enter")
+        }
+        guard let text: String = code == "-" ? readLine() : code else {
+            throw Failure("standard input has no code")
+        }
+        do {
+            let view: LockView = try await client.unlock(code: text)
+            Console.line("\(view.site)/\(view.node) is unlocked and is starting")
+        } catch let problem as Problem where problem.status == 404 || problem.status == 401 {
+            // Only a locked server has the route, and it asks for no token.
+            throw Failure("the connected server is not locked")
+        }
+    }
+
+    private func release(_ server: String, at client: NodeClient) async throws {
         let name = server.split(separator: "/").last.map(String.init) ?? server
         try Console.demand(name, given: confirm, to: "release the key of \(server)")
+        if let challenge {
+            Console.line(try await client.unlockCode(for: server, challenge: challenge))
+            return Console.complain(
+                "read this code only to someone who you know is at the site; it works once")
+        }
         let view = try await client.unlock(server, from: from)
         Console.complain(
             "\(view.site)/\(view.node) at \(view.host) may fetch its key once within \(Console.age(view.holdsSeconds))"

@@ -39,6 +39,9 @@ package enum LogCode: String, CaseIterable, Sendable {
     case ticketUsedTwice = "ticket_used_twice"
     case locked
     case keyHanded = "key_handed"
+    case unlockCodeIssued = "unlock_code_issued"
+    case unlockCodeUsed = "unlock_code_used"
+    case keySlotNotKept = "key_slot_not_kept"
 
     // Records and their disk.
     case retentionFailed = "retention_failed"
@@ -102,7 +105,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .links
         case .rootChanged, .rootNotKept, .secretChanged, .secretRefused, .secretNotKept, .approved,
             .approvalRefused, .approvalNotKept, .approvalWanted, .revoked, .ticketUsedTwice,
-            .locked, .keyHanded:
+            .locked, .keyHanded, .unlockCodeIssued, .unlockCodeUsed, .keySlotNotKept:
             .trust
         case .gatewayBypassed, .gatewayRestored: .links
         case .addressCacheFailed, .keepAliveShortened: .links
@@ -131,6 +134,8 @@ package enum LogCode: String, CaseIterable, Sendable {
         switch self {
         case .connectionFailed, .dialFailed, .secretRefused, .approvalRefused: .debug
         case .linkUp, .linkEnded, .memberChanged: .info
+        case .unlockCodeIssued, .unlockCodeUsed: .notice
+        case .keySlotNotKept: .error
         case .rootChanged, .secretChanged, .approved, .approvalWanted, .locked, .keyHanded,
             .clockCorrected, .addressTaken, .addressGiven, .releaseComplete, .releaseActive,
             .settingsRead:

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Logging
 package import MeshAPI
 internal import MeshCore
 internal import MeshEngine
@@ -14,6 +15,7 @@ package import MeshTrust
 package struct EnrolmentDesk: Sendable {
     let store: Store
     let engine: EngineHandle
+    let logger: Logger
 
     /// The unapproved servers that have contacted this one.
     package func waiting() async -> [EnrolmentView] {
@@ -75,7 +77,9 @@ package struct EnrolmentDesk: Sendable {
         guard let chosen = host ?? hosts.first, hosts.contains(chosen) else {
             let origin = host.map { " from \($0)" } ?? ""
             throw MeshError(
-                .notFound, "\(name) has not asked for its key here\(origin) in the last 15 minutes")
+                .notFound,
+                "\(name) has not asked for its key here\(origin) in the last 15 minutes; if its site is offline, use --challenge"
+            )
         }
         guard host != nil || hosts.count == 1 else {
             throw MeshError(
@@ -87,5 +91,36 @@ package struct EnrolmentDesk: Sendable {
         return UnlockView(
             node: name, site: server.ticket.site, id: server.node.description, host: chosen,
             holdsSeconds: KeyKeeping.patience.seconds)
+    }
+
+    /// Derives the one-time code for a locked server's challenge from its escrowed key.
+    package func unlockCode(for server: Certificate, challenge text: String) throws
+        -> UnlockCodeBody
+    {
+        let name: String = "\(server.ticket.site)/\(server.ticket.node)"
+        guard !store.revocations.isRevoked(server) else {
+            throw MeshError(.unlockRefused, "\(name) was revoked, so it gets no code")
+        }
+        guard try store.peers.departures()[server.node] == nil else {
+            throw MeshError(.unlockRefused, "\(name) has left the mesh, so it gets no code")
+        }
+        let challenge: UnlockChallenge
+        do throws(DigitGroups.Typo) { challenge = try UnlockChallenge(parsing: text) } catch {
+            throw MeshError(.unlockRefused, "the challenge is mistyped: \(error)")
+        }
+        let keys: [Bytes32] = try store.deposits.keys(of: server.node)
+        guard !keys.isEmpty else {
+            throw MeshError(.notFound, "this server holds no key of \(name); try another one")
+        }
+        guard let key = keys.first(where: { challenge.belongs(to: server.node, key: $0) }) else {
+            throw MeshError(
+                .unlockRefused,
+                "this is not a challenge of \(name); check the digits and the name, and whether the server was replaced"
+            )
+        }
+        logger.log(
+            .unlockCodeIssued, "Issued a one-time unlock code",
+            metadata: ["server": "\(name)", "challenge": "\(challenge)"])
+        return UnlockCodeBody(code: challenge.code(of: server.node, key: key).digits)
     }
 }

@@ -50,11 +50,12 @@ public final class Unlocking: Sendable {
 
     private let configuration: MeshConfiguration
     private let logger: Logger
+    private let lock: ServerLock
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let started = ContinuousClock.now
 
-    private init(_ configuration: MeshConfiguration, _ logger: Logger) {
-        (self.configuration, self.logger) = (configuration, logger)
+    private init(_ configuration: MeshConfiguration, _ lock: ServerLock, _ logger: Logger) {
+        (self.configuration, self.lock, self.logger) = (configuration, lock, logger)
     }
 
     /// Finds the key of a data directory's records.
@@ -70,14 +71,32 @@ public final class Unlocking: Sendable {
         _ configuration: MeshConfiguration, known: UnlockedKey? = nil, logger: Logger,
         waits: @escaping @Sendable () -> Void
     ) async throws -> UnlockedKey? {
+        try await key(
+            configuration, known: known, logger: logger, waits: waits, whileLocked: { _ in })
+    }
+
+    /// Finds the key, and also accepts a one-time code.
+    ///
+    /// - Parameter whileLocked: offers the lock to people. It runs while this process has the data
+    ///   directory to itself, and is cancelled and awaited once the search ends.
+    package static func key(
+        _ configuration: MeshConfiguration, known: UnlockedKey?, logger: Logger,
+        waits: @escaping @Sendable () -> Void,
+        whileLocked: @escaping @Sendable (ServerLock) async -> Void
+    ) async throws -> UnlockedKey? {
         try Sodium.start()
         let directory = configuration.directory
         guard directory.isJoined else { return nil }
         let want: KeySearch.Want
+        var keyID: Digest?
         switch try directory.sealing() {
         case .none: return nil
         case .under(let name):
-            if let known, known.seal.name == name { return known }
+            if let known, known.seal.name == name {
+                try ServerLock(directory, keyID: name, logger: logger).open(key: known.seal.key)
+                return known
+            }
+            keyID = name
             want = .key(name)
         case .new:
             guard !FileManager.default.fileExists(atPath: directory.database) else {
@@ -91,18 +110,23 @@ public final class Unlocking: Sendable {
             want = .keeper(of: key)
         }
         try configuration.checkDirectory()
-        let lock = try directory.lock()
-        defer { withExtendedLifetime(lock) {} }
+        let directoryLock = try directory.lock()
+        defer { withExtendedLifetime(directoryLock) {} }
+        let lock = try ServerLock(directory, keyID: keyID, logger: logger)
         waits()
-        let unlocking = Unlocking(configuration, logger)
+        let offering = Task { await whileLocked(lock) }
+        let unlocking = Unlocking(configuration, lock, logger)
         let result: Result<Bytes32, any Error>
         do { result = .success(try await unlocking.run(want)) } catch { result = .failure(error) }
+        offering.cancel()
+        await offering.value
         try? await unlocking.group.shutdownGracefully()
         let key = try result.get()
         // Only now: a key that nobody else keeps would be lost with the process.
         if case .keeper = want {
             try directory.write(sealing: .under(StorageSeal.name(of: key)))
         }
+        lock.open(key: key)
         return UnlockedKey(key)
     }
 
@@ -148,6 +172,7 @@ public final class Unlocking: Sendable {
                 default: perform(effect, port, connections: connections, own: identity.certificate)
                 }
             }
+            if let key = lock.key { outcome = .found(key) }
             if case .anew = item { break loop }
             if case .found = outcome { break loop }
         }
@@ -207,6 +232,7 @@ public final class Unlocking: Sendable {
                 "This server is locked, and a peer that it asked does not hold its encryption key",
                 metadata: ["peer": "\(peer)"])
         case .note(.revoked(let reason)):
+            lock.noteRevocation()
             logger.log(
                 .revoked, "This server was revoked, so no peer will release its encryption key",
                 metadata: ["reason": "\(reason)"])

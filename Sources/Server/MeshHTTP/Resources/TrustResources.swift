@@ -6,7 +6,7 @@ internal import MeshHTTPServer
 internal import MeshTrust
 internal import NIOHTTP1
 
-/// `/v1/enrolments`, `/v1/certificates` and `/v1/unlock`.
+/// `/v1/enrolments`, `/v1/certificates`, `/v1/unlock` and `/v1/unlock-codes`.
 struct EnrolmentResource: Sendable {
     let enrolments: EnrolmentDesk
 
@@ -29,6 +29,11 @@ struct EnrolmentResource: Sendable {
         let view = try await enrolments.unlock(server, from: call.request.parameter("from"))
         return try .json(view, status: .accepted)
     }
+
+    func unlockCode(_ server: Certificate, _ call: Call) throws -> Response {
+        let challenge: String = call.request.parameter("challenge") ?? ""
+        return try .json(try enrolments.unlockCode(for: server, challenge: challenge))
+    }
 }
 
 extension EnrolmentResource {
@@ -44,6 +49,17 @@ extension EnrolmentResource {
             ],
             responses: [.json(202, "The server receives the key at its next request.")],
             handler: .task { try await $0.enrolments.unlock(try await $0.fleet.server($1), $1) }),
+        Route(
+            .POST, "/v1/unlock-codes/\(rest: .server)",
+            summary: "Issue a one-time code for a locked server that is offline.",
+            permission: .adminSocket, placement: .server, disk: .reads,
+            parameters: [
+                .query(
+                    "challenge", "The digits that the locked server shows.",
+                    schema: ["type": "string", "minLength": 1])
+            ],
+            responses: [.ok()],
+            handler: .task { try $0.enrolments.unlockCode(try await $0.fleet.server($1), $1) }),
         Route(
             .GET, "/v1/certificates",
             summary: "List all known certificates.",

@@ -91,6 +91,9 @@ def _health(answer: Answer, server: str, health: Any) -> Iterator[Claim]:
 
 def _status(answer: Answer, body: Any) -> Iterator[Claim]:
     yield from _exit_code(answer, site_of(answer.observer))
+    if "locked" in body:
+        yield Claim(answer, answer.observer, False, "locked", "locked")
+        return
     yield from (_issue(answer, issue) for issue in body["issues"])
     if not body["issues"]:
         yield Claim(answer, site_of(answer.observer), True, "no issues")

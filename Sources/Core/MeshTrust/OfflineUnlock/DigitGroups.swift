@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Writes bytes as groups of six digits for reading aloud. Each group has its own check, so that an
+/// error names the group to repeat. See the article `OfflineUnlock`.
+package struct DigitGroups: Sendable {
+    /// Why a text cannot be read.
+    package enum Typo: Error, Equatable, CustomStringConvertible {
+        case character(Unicode.Scalar)
+        case length(Int, expected: Int)
+        /// The groups are numbered from 1.
+        case groups([Int])
+
+        /// A phrase for the person who typed the text.
+        package var description: String {
+            switch self {
+            case .character(let scalar): "'\(scalar.escaped(asASCII: true))' is not a digit"
+            case .length(let count, let expected): "it needs \(expected) digits, but has \(count)"
+            case .groups(let numbers):
+                (numbers.count == 1 ? "check group " : "check groups ")
+                    + numbers.map { String($0) }.joined(separator: ", ")
+            }
+        }
+    }
+
+    static let code: DigitGroups = DigitGroups(remainders: 1...8)
+    static let challenge: DigitGroups = DigitGroups(remainders: 9...11)
+
+    private static let width: Int = 6
+    private static let modulus: Int = 13
+
+    /// The remainder of each group, which ties it to its position.
+    let remainders: ClosedRange<Int>
+
+    /// - Parameter bytes: two for each group.
+    func format(_ bytes: [UInt8]) -> String {
+        remainders.enumerated().map { (index: Int, remainder: Int) -> String in
+            let value: Int = Int(bytes[2 * index]) << 8 | Int(bytes[2 * index + 1])
+            let digits: String = String(value * Self.modulus + remainder)
+            return String(repeating: "0", count: Self.width - digits.count) + digits
+        }.joined(separator: "-")
+    }
+
+    func parse(_ text: String) throws(Typo) -> [UInt8] {
+        var bytes: [UInt8] = []
+        var wrong: [Int] = []
+        for (index, digits) in try groups(in: text).enumerated() {
+            guard let value: UInt16 = value(of: digits, at: index) else {
+                wrong.append(index + 1)
+                continue
+            }
+            bytes += [UInt8(value >> 8), UInt8(value & 0xff)]
+        }
+        guard wrong.isEmpty else { throw .groups(wrong) }
+        return bytes
+    }
+
+    private func value(of digits: [Int], at index: Int) -> UInt16? {
+        guard digits.count == Self.width else { return nil }
+        let number: Int = digits.reduce(0) { $0 * 10 + $1 }
+        guard number % Self.modulus == remainders.lowerBound + index else { return nil }
+        return UInt16(exactly: number / Self.modulus)
+    }
+
+    /// The typist's spacing matters only if it locates a missing or an extra digit.
+    private func groups(in text: String) throws(Typo) -> [[Int]] {
+        var typed: [[Int]] = []
+        for word in text.unicodeScalars.split(whereSeparator: Self.isSeparator) {
+            var digits: [Int] = []
+            for scalar in word { digits.append(try Self.digit(scalar)) }
+            typed.append(digits)
+        }
+        let all: [Int] = Array(typed.joined())
+        let expected: Int = remainders.count * Self.width
+        guard all.count == expected else {
+            if typed.count == remainders.count { return typed }
+            throw .length(all.count, expected: expected)
+        }
+        return stride(from: 0, to: expected, by: Self.width).map {
+            Array(all[$0...].prefix(Self.width))
+        }
+    }
+
+    private static func isSeparator(_ scalar: Unicode.Scalar) -> Bool {
+        let properties: Unicode.Scalar.Properties = scalar.properties
+        return properties.isWhitespace || properties.isDash || scalar == "." || scalar == ","
+            || properties.isDefaultIgnorableCodePoint
+    }
+
+    private static func digit(_ scalar: Unicode.Scalar) throws(Typo) -> Int {
+        if "Oo".unicodeScalars.contains(scalar) { return 0 }
+        if "IiLl".unicodeScalars.contains(scalar) { return 1 }
+        guard scalar.properties.numericType == .decimal,
+            let value: Int = Character(scalar).wholeNumberValue
+        else { throw .character(scalar) }
+        return value
+    }
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Logging
+package import Mesh
+
+/// Serves the status of a locked server, and takes its one-time code.
+package struct LockedAPIServer: Sendable {
+    private static let retryInterval: Duration = .seconds(5)
+
+    private let lock: ServerLock
+    private let listeners: StartupListeners
+
+    /// Opens no port yet.
+    package init(lock: ServerLock, configuration: APIConfiguration, logger: Logger) {
+        self.lock = lock
+        listeners = StartupListeners(configuration: configuration, logger: logger)
+    }
+
+    /// Serves until the task is cancelled. The content port stays closed, as it is for public screens.
+    package func run() async {
+        await withDiscardingTaskGroup { tasks in
+            for audience: APIHandler.Audience in [.operators, .apps, .monitors] {
+                tasks.addTask { await serve(audience) }
+            }
+        }
+    }
+
+    /// After a power cut, the host may get its address later than this process starts.
+    private func serve(_ audience: APIHandler.Audience) async {
+        let handler = LockedHandler(
+            lock: lock, audience: audience, hosts: listeners.configuration.hosts,
+            bodies: listeners.limits.bodies)
+        var hasFailed: Bool = false
+        while !Task.isCancelled {
+            do { return try await listeners.serve(audience, with: handler) } catch {
+                if !hasFailed {
+                    listeners.logger.log(
+                        .locked, "Cannot listen for \(audience) while locked; retrying: \(error)")
+                }
+                hasFailed = true
+            }
+            try? await Task.sleep(for: Self.retryInterval)
+        }
+    }
+}

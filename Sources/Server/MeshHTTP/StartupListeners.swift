@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import Logging
+internal import Mesh
+internal import MeshCore
+internal import MeshHTTPServer
+internal import MeshTLS
+internal import NIOCore
+
+/// Opens the API's endpoints for a server that has no node yet.
+struct StartupListeners: Sendable {
+    let configuration: APIConfiguration
+    let logger: Logger
+    let limits: APILimits = APILimits(requestsPerSecond: nil) { _ in }
+
+    /// Serves until the task is cancelled, or returns at once if the endpoint is not configured.
+    func serve(_ audience: APIHandler.Audience, with handler: some RequestHandler) async throws {
+        let listen: String?
+        switch audience {
+        case .operators: return try await serveSocket(with: handler)
+        case .apps: listen = configuration.listen
+        case .content: listen = configuration.contentListen
+        case .monitors: listen = configuration.metricsListen
+        }
+        guard let address = listen.flatMap({ Address($0) }) else { return }
+        if let refusal = configuration.refusal { throw APIError(reason: refusal) }
+        let host: String = address.bareHost == "localhost" ? "127.0.0.1" : address.bareHost
+        let server = HTTPServer(
+            name: "meshd", handler: handler, executor: globalConcurrentExecutor,
+            connections: limits.connections, encryption: try encryption(for: audience))
+        try await server.run(on: .tcp(host: host, port: Int(address.port))) {}
+    }
+
+    private func encryption(for audience: APIHandler.Audience) throws -> HTTPServer.Encryption? {
+        guard audience != .monitors, let files = configuration.tls else { return nil }
+        let tls = try ServerTLS(certificate: files.certificate, key: files.key) { [logger] in
+            logger.log(.certificateUnread, "http.tls: \($0)")
+        }
+        return { @Sendable in try tls.handler() }
+    }
+
+    /// The handler must grant nothing by the socket alone, which is restricted only once it is open.
+    private func serveSocket(with handler: some RequestHandler) async throws {
+        let path: String = configuration.adminSocket
+        let server = HTTPServer(
+            name: "meshd", handler: handler, executor: globalConcurrentExecutor, connections: nil,
+            encryption: nil)
+        unlink(path)
+        try await server.run(on: .unix(path: path)) { _ = chmod(path, 0o600) }
+    }
+}
