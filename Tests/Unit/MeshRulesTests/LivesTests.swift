@@ -181,6 +181,19 @@ private let all: [String: NamespacePolicy] = ["prices": .prices, "menu": .menu, 
         }
     }
 
+    /// The hashes of the two commits decide, so each attempt draws anew.
+    @Test func `with a machine's memory can lose a write while its clock is wrong`() async throws {
+        for _ in 0..<40 {
+            let site = try await Self()
+            let till = try await site.reverted()
+            try await till.put(prices, "tea", "after")
+            for _ in 0..<3 { _ = try await till.reconcile(with: site.centre) }
+            #expect(try till.values(prices, "tea") == site.centre.values(prices, "tea"))
+            if try till.values(prices, "tea") == ["centre"] { return }
+        }
+        Issue.record("no write was lost, so Guarantees.md can drop this exception")
+    }
+
     @Test func `with a machine's memory takes its own deletion if it has written nothing since`()
         async throws
     {

@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshRules
+import MeshSQLite
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+private let prices = Scope("prices@site/s1")!
+private let orders = Scope("orders@site/s1")!
+
+/// Each test produces an anomaly that Guarantees.md admits. If one stops doing so, update that page.
+@Suite struct `An exception to the guarantees` {
+    private let mesh: TestMesh
+    private let one: Store
+    private let other: Store
+
+    init() async throws {
+        mesh = try TestMesh()
+        let centre = try await mesh.centre(["prices": .prices, "orders": .orders])
+        one = try mesh.store(mesh.identity("one"), clock: { 1_700_000_060_000 })
+        other = try mesh.store(mesh.identity("other"), clock: { 1_700_000_030_000 })
+        for store in [one, other] { #expect(try await store.reconcile(with: centre) != nil) }
+        #expect(try await one.reconcile(with: other) != nil)
+    }
+
+    private func write(_ text: String) throws -> Write {
+        Write(.put, try RecordKey("tea"), contentType: "text/plain", body: Array(text.utf8))
+    }
+
+    @Test func `lets a stolen server undo an overwrite for good`() async throws {
+        let overwrite = WriteRequest(
+            scope: prices, writes: [try write("new")], idempotency: ("a", .zero))
+        try await one.put(prices, "tea", "old")
+        _ = try await one.write(overwrite)
+        // The other server's clock is behind, so its attempt seems the earlier one.
+        _ = try await other.write(overwrite)
+        for _ in 0..<2 { #expect(try await one.reconcile(with: other) != nil) }
+        let revocation = Revocation(
+            of: other.author.node, created: 1, reason: "", cuts: [], key: mesh.revoke,
+            mesh: mesh.root.meshID)
+        _ = try await withCheckedThrowingContinuation { continuation in
+            one.revocations.add(revocation) { continuation.resume(with: $0) }
+        }
+        #expect(try one.values(prices, "tea") == ["old"])
+    }
+
+    @Test func `shows one namespace of a batch before the other`() async throws {
+        let parts = try [prices, orders].map {
+            WriteRequest.Part(scope: $0, writes: [try write("1")])
+        }
+        _ = try await one.write(WriteRequest(parts[0], [parts[1]]))
+        try other.certificates.add(one.identity.certificate)
+        for message in try one.streams.next(.tail(prices, one.author, after: 0)).messages {
+            _ = try await other.take(message)
+        }
+        #expect(try [prices, orders].map { try other.values($0, "tea") } == [["1"], []])
+        #expect(try await one.reconcile(with: other) != nil)
+        #expect(try other.values(orders, "tea") == ["1"])
+    }
+
+    @Test(arguments: [false, true])
+    func `revives a value that only a lost first commit replaced`(isLost: Bool) async throws {
+        let (till, peer) = (mesh.identity("till"), PeerWriter(mesh.identity("peer")))
+        let (first, second) = (PeerWriter(till, life: 1), PeerWriter(till, life: 2))
+        for identity in [till, peer.identity] { try one.certificates.add(identity.certificate) }
+        _ = try await one.take(first.message(prices, [first.record("tea", "old")]))
+        // The commit waits for a record that never arrives, so only its header is kept.
+        let unknown: [Dot] = isLost ? [PeerWriter(mesh.identity("gone")).dot(1)] : []
+        _ = try await one.take(
+            second.message(
+                prices, [second.record("tea", "lost", seen: unknown)],
+                inherits: [Inheritance(life: Life(1), through: 1)]))
+        _ = try await one.take(
+            peer.message(prices, [peer.record("tea", "new", seen: [second.dot(1)])]))
+        #expect(try one.values(prices, "tea").sorted() == (isLost ? ["new", "old"] : ["new"]))
+    }
+
+    enum Oversale: CaseIterable {
+        case noFloor, retriedAddition, inheritedRights, outdatedDisk
+    }
+
+    @Test(arguments: Oversale.allCases)
+    func `sells the last item twice`(cause: Oversale) async throws {
+        let site = try await MergeSite()
+        var seller: Store = site.other
+        _ = try await site.one.add("a", 1, "in")
+        if cause != .retriedAddition { try await site.meet() }
+        switch cause {
+        case .noFloor: break
+        case .retriedAddition: _ = try await seller.add("a", 1, "in")
+        case .inheritedRights:
+            seller.setSuccession(
+                RightsSuccession(
+                    former: [site.one.author.node], present: [(seller.author.node, [1])]))
+        case .outdatedDisk:
+            seller = try Store(
+                path: site.mesh.path(site.one.identity) + ".copy", identity: site.one.identity,
+                lock: nil, wallMilliseconds: { 1_700_000_000_000 })
+            #expect(try await seller.reconcile(with: site.other) != nil)
+        }
+        _ = try await site.one.add("a", -1, "first", hasFloor: true)
+        _ = try await seller.add("a", -1, "second", hasFloor: cause != .noFloor)
+        if cause == .outdatedDisk { #expect(try await seller.reconcile(with: site.other) != nil) }
+        try await site.meet()
+        #expect(try site.other.shown(stock, "a") == #"{"value":-1}"#)
+    }
+}
