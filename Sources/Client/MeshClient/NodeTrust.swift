@@ -30,10 +30,7 @@ extension NodeClient {
 
     /// Brings a signed revocation in.
     public func revoke(_ document: [UInt8]) async throws -> RevokedView {
-        let call = Call(
-            method: "POST", path: "/v1/revocations",
-            headers: [("Content-Type", "application/octet-stream")], body: document)
-        return try Self.decode(try await connection.answer(call))
+        try await submit(document, "POST", to: "/v1/revocations")
     }
 
     /// The boxes that called the node and wait to be approved.
@@ -41,10 +38,7 @@ extension NodeClient {
 
     /// Brings an approved certificate in.
     public func approve(_ certificate: [UInt8]) async throws -> EnrolledView {
-        let call = Call(
-            method: "POST", path: "/v1/enrolments",
-            headers: [("Content-Type", "application/octet-stream")], body: certificate)
-        return try Self.decode(try await connection.answer(call))
+        try await submit(certificate, "POST", to: "/v1/enrolments")
     }
 
     /// Allows that a locked server gets its key from the node; only over the admin socket.
@@ -59,19 +53,28 @@ extension NodeClient {
     /// The root document that holds at the node.
     public func root() async throws -> RootView { try await get("/v1/root") }
 
+    /// Like `root`, but the server may leave the retained-signature list empty.
+    package func minimalRoot() async throws -> RootView {
+        let call = Call(path: "/v1/root", headers: [("Prefer", "return=minimal")])
+        return try Self.decode(try await connection.answer(call))
+    }
+
     /// Brings a further version of the root document in.
     public func bring(root document: [UInt8]) async throws -> RootView {
-        let call = Call(
-            method: "PUT", path: "/v1/root",
-            headers: [("Content-Type", "application/octet-stream")], body: document)
-        return try Self.decode(try await connection.answer(call))
+        try await submit(document, "PUT", to: "/v1/root")
     }
 
     /// Brings a change of the mesh's secret in; only over the admin socket.
     public func bring(secret document: [UInt8]) async throws -> SecretView {
+        try await submit(document, "PUT", to: "/v1/secret")
+    }
+
+    private func submit<View: Decodable>(
+        _ document: [UInt8], _ method: String, to path: String
+    ) async throws -> View {
         let call = Call(
-            method: "PUT", path: "/v1/secret",
-            headers: [("Content-Type", "application/octet-stream")], body: document)
+            method: method, path: path, headers: [("Content-Type", "application/octet-stream")],
+            body: document)
         return try Self.decode(try await connection.answer(call))
     }
 }

@@ -9,9 +9,11 @@ package enum LinkSpecification {
     /// The first four bytes of a connection.
     package static let magic: [UInt8] = Array("MSH1".utf8)
     /// The lowest and highest protocol version of this program.
-    package static let versions: ClosedRange<UInt8> = 1...3
+    package static let versions: ClosedRange<UInt8> = 1...4
     /// The first version whose servers apply signed changes of groups and seeds.
     package static let fleetChangesVersion: UInt8 = 3
+    /// The first version whose servers accept more than `Honours.legacyCountMax` retained signatures.
+    package static let largeRootVersion: UInt8 = 4
     /// Bytes before the handshake: magic, versions, epoch of the mesh secret, what the end offers.
     package static let preambleByteCount = 12
     /// Longest handshake message, in bytes.
@@ -54,6 +56,8 @@ package enum LinkError: Error, Hashable {
     case rootWasTaken(UInt32)
     /// The peer's root document does not follow from this node's.
     case root(String)
+    /// The peer's program cannot read this server's retained-signature list.
+    case rootTooLarge(peer: String, program: String)
     /// A length outside its limits.
     case badLength(Int)
     /// A frame that is not authentic, in order and once.
@@ -90,6 +94,8 @@ extension LinkError: CustomStringConvertible {
         case .rootWasTaken(let version):
             "received version \(version) of the root document from the peer"
         case .root(let reason): "the peer's root document was refused: \(reason)"
+        case .rootTooLarge(let peer, let program):
+            "\(peer) runs \(program), which cannot read a key rotation of more than \(Honours.legacyCountMax) documents; upgrade it"
         case .badLength(let count): "invalid length \(count)"
         case .badFrame: "a frame was corrupt, replayed or out of order"
         case .badPacking: "a compressed message is corrupt, or compression is not allowed for it"
@@ -110,7 +116,7 @@ extension LinkError: CustomStringConvertible {
     package var code: Code {
         switch self {
         case .notAPeer, .webServer: .notAPeer
-        case .noCommonVersion: .noCommonVersion
+        case .noCommonVersion, .rootTooLarge: .noCommonVersion
         case .unknownEpoch: .unknownEpoch
         case .handshake: .handshake
         case .turnedAway: .turnedAway

@@ -11,18 +11,23 @@ package import MeshCrypto
 /// Layout: the article `TrustDocuments`.
 package struct Honours: Hashable, Sendable {
     /// Most entries.
-    package static let countMax = 16_384
+    package static let countMax = 524_288
+    /// The most entries that servers before wire version 4 accept.
+    package static let legacyCountMax = 16_384
 
-    private let entries: Set<Digest>
+    /// The entries in ascending order, as they are stored and sent.
+    package let encoded: [UInt8]
 
     /// The hash that a root document names; of an empty list too.
     package let hash: Digest
 
     /// Makes a list; the caller has checked the count.
     package init(_ entries: some Sequence<Digest>) {
-        self.entries = Set(entries)
-        precondition(self.entries.count <= Self.countMax, "the caller checks the count")
-        hash = Blake2b.hash(Self.encode(self.entries))
+        var writer = WireWriter()
+        for entry in Set(entries).sorted() { writer.append(entry) }
+        encoded = writer.bytes
+        hash = Blake2b.hash(encoded)
+        precondition(count <= Self.countMax, "the caller checks the count")
     }
 
     /// Decodes a list: its entries ascending, and nothing else.
@@ -32,20 +37,18 @@ package struct Honours: Hashable, Sendable {
                 "list of retained signatures",
                 .tooLong("entries", bytes.count / 32, limit: Self.countMax))
         }
-        var list: Set<Digest> = []
         do throws(WireError) {
             var reader = WireReader(bytes)
             var last: Digest?
             while reader.left > 0 {
                 let entry: Digest = try reader.bytes32()
                 if let last, last >= entry { throw .unordered("entries") }
-                list.insert(entry)
                 last = entry
             }
         } catch {
             throw .malformed("list of retained signatures", error)
         }
-        entries = list
+        encoded = bytes
         hash = Blake2b.hash(bytes)
     }
 
@@ -55,20 +58,24 @@ package struct Honours: Hashable, Sendable {
     }
 
     /// How many entries there are.
-    package var count: Int { entries.count }
+    package var count: Int { encoded.count / 32 }
 
     /// Whether something stands.
-    package func contains(_ name: Digest) -> Bool { entries.contains(name) }
+    package func contains(_ name: Digest) -> Bool {
+        var (low, high): (Int, Int) = (0, count)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if self[middle] < name { low = middle + 1 } else { high = middle }
+        }
+        return low < count && self[low] == name
+    }
 
-    /// The list as it is stored and carried.
-    package var encoded: [UInt8] { Self.encode(entries) }
+    package var entries: [Digest] { (0..<count).map { self[$0] } }
 
-    /// A list with more entries.
-    package func adding(_ more: some Sequence<Digest>) -> Set<Digest> { entries.union(more) }
-
-    private static func encode(_ entries: Set<Digest>) -> [UInt8] {
-        var writer = WireWriter()
-        for entry in entries.sorted() { writer.append(entry) }
-        return writer.bytes
+    private subscript(index: Int) -> Digest {
+        guard let entry = Digest(encoded[index * 32..<index * 32 + 32]) else {
+            preconditionFailure("a digest has 32 bytes")
+        }
+        return entry
     }
 }

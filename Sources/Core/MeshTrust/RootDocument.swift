@@ -212,8 +212,11 @@ package struct RootDocument: Sendable {
     }
 
     /// Whether a document goes on where this one ends.
-    package func isSucceeded(by other: RootDocument) -> Bool {
-        other.meshID == meshID && other.isWhole
+    package func isSucceeded(by other: RootDocument) -> Bool { other.isWhole && lacks(other) }
+
+    /// Whether a document would succeed this one if it had its list.
+    package func lacks(_ other: RootDocument) -> Bool {
+        other.meshID == meshID
             && (other.version > version || (other.version == version && !isWhole))
             && zip(versions, other.versions).allSatisfy { $0.body == $1.body }
     }

@@ -52,6 +52,13 @@ struct Call: Sendable {
     /// Whether the `Accept` header names a media type.
     func accepts(_ type: String) -> Bool { Accept.names(type, in: request.headers[.accept]) }
 
+    /// Whether the client has asked for a short response (RFC 7240, §4.2).
+    var prefersMinimal: Bool {
+        (request.headers[.prefer]?.split(separator: ",") ?? []).contains {
+            $0.drop { $0 == " " } == "return=minimal"
+        }
+    }
+
     /// Decodes the rest of a path as the name of a server, scope or address.
     static func subject(_ text: String) throws -> String {
         guard let subject = text.removingPercentEncoding else {

@@ -38,7 +38,7 @@ package final class LinkConnection: Sendable {
     package struct Limits: Sendable {
         /// How long each step of the handshake may take, plus an allowance for the round trip.
         package var handshake = TimeAmount.seconds(5)
-        /// How long a root document may take after that.
+        /// How long each frame of a root document may take after that.
         package var settling = TimeAmount.seconds(60)
         /// How long bytes may wait for a peer that does not read.
         package var write = TimeAmount.seconds(30)

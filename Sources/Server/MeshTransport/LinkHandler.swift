@@ -42,6 +42,8 @@ final class LinkHandler: ChannelDuplexHandler {
     /// Called once with the result of a dial's handshake; nil for success. It replaces the callback
     /// `closed` for a connection that was never established.
     var onHandshake: ((DialError?) -> Void)?
+    /// Called when this end starts to send a root document of several frames.
+    var onSendingRoot: (() -> Void)?
     private let opened = ContinuousClock.now
     private var machine: LinkMachine
     private let callbacks: LinkCallbacks
@@ -155,6 +157,7 @@ final class LinkHandler: ChannelDuplexHandler {
         case .send(let bytes):
             if !isSettling { expectHandshakeStep(context) }
             write(bytes, context)
+            if isSettling, machine.isSendingRoot { continueRootWhenDrained(context) }
         case .established(let peer):
             deadline?.cancel()
             deadline = nil
@@ -171,12 +174,39 @@ final class LinkHandler: ChannelDuplexHandler {
             }
         case .settling:
             isSettling = true
+            reason = "the transfer of the root document was interrupted"
             expect(within: limits.settling, context)
+            guard machine.isSendingRoot else { return }
+            onSendingRoot?()
+            // A small buffer bounds the kernel's memory, and makes completed writes show progress.
+            _ = context.channel.setOption(.socketOption(.so_sndbuf), value: 128 << 10)
         case .newRoot(let root): callbacks.newRoot(root)
         case .ended(let error):
             failure = error
             reason = "\(error)"
             close(context)
+        }
+    }
+
+    private func continueRootWhenDrained(_ context: ChannelHandlerContext) {
+        // The kernel takes more only after it has delivered several frames.
+        expect(within: limits.settling * 8, context)
+        let loopBound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
+        context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenSuccess {
+            // A write can complete at once, so a direct call would recurse for every frame.
+            loopBound.eventLoop.execute {
+                let (handler, context) = loopBound.value
+                handler.continueRoot(context)
+            }
+        }
+    }
+
+    private func continueRoot(_ context: ChannelHandlerContext) {
+        guard context.channel.isActive else { return }
+        do throws(LinkError) {
+            for event in try machine.continueRoot() { try handle(event, context) }
+        } catch {
+            fail(error, context)
         }
     }
 
@@ -306,7 +336,7 @@ final class LinkHandler: ChannelDuplexHandler {
     func channelInactive(context: ChannelHandlerContext) {
         retireMultiplexer()
         // A responder that cannot open the first message says nothing: it does not know to whom.
-        if deadline != nil, dialled != nil, failure == nil, !isLate {
+        if deadline != nil, dialled != nil, failure == nil, !isLate, !isSettling {
             failure = .turnedAway
             reason = "\(LinkError.turnedAway)"
         }

@@ -16,6 +16,9 @@ package final class LinkPort: Sendable {
         package var halfOpen = 64
         /// The same, from one address.
         package var halfOpenPerHost = 4
+        /// How many of them may receive a root document without counting towards `halfOpen`.
+        /// Otherwise a few slow sites would keep all others out after a key rotation.
+        package var rootTransfers = 512
         /// The shortest connect timeout; see `DialHistory`.
         package var dial = TimeAmount.seconds(2)
         /// Limits of one connection.
@@ -28,6 +31,8 @@ package final class LinkPort: Sendable {
     private struct State {
         var nextNumber: UInt64 = 1
         var halfOpen: [UInt64: String] = [:]
+        /// The members of `halfOpen` that are being sent a root document.
+        var rootTransfers: Set<UInt64> = []
         var refused: UInt64 = 0
         var epochs = EpochChoice()
         var mayDial = true
@@ -158,8 +163,9 @@ package final class LinkPort: Sendable {
         let host = channel.remoteAddress?.ipAddress ?? ""
         let number: UInt64? = state.withLock { state in
             let sameHost = state.halfOpen.values.count { $0 == host }
+            let capacity = limits.halfOpen + min(state.rootTransfers.count, limits.rootTransfers)
             if dialled == nil,
-                state.halfOpen.count >= limits.halfOpen || sameHost >= limits.halfOpenPerHost
+                state.halfOpen.count >= capacity || sameHost >= limits.halfOpenPerHost
             {
                 state.refused += 1
                 return nil
@@ -170,7 +176,10 @@ package final class LinkPort: Sendable {
         }
         guard let number else { return channel.close() }
         channel.closeFuture.whenComplete { _ in
-            self.state.withLock { $0.halfOpen[number] = nil }
+            self.state.withLock {
+                $0.halfOpen[number] = nil
+                $0.rootTransfers.remove(number)
+            }
         }
         let secret = Bytes32(Sodium.random(32)) ?? .zero
         let known = identity.secrets.all.count
@@ -194,6 +203,10 @@ package final class LinkPort: Sendable {
                     dialler.history.withLock {
                         $0.stalled(attempt.route.key, after: age, bytesDelivered: bytes)
                     }
+                }
+            } else {
+                handler.onSendingRoot = {
+                    self.state.withLock { _ = $0.rootTransfers.insert(number) }
                 }
             }
             try channel.pipeline.syncOperations.addHandler(handler)

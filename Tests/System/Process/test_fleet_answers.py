@@ -2,6 +2,7 @@
 """An answer at the centre covers the whole fleet, or says which partitions and sites it lacks."""
 
 import json
+import shutil
 import signal
 import unittest
 from contextlib import suppress
@@ -159,7 +160,13 @@ class Partitioned(unittest.TestCase):
         self.p1.ctl("content", "publish", "kiosk", "web", f"--to=site:{LOW}", "--keys=keys")
         eventually(lambda: self.low.http("GET", "/content/kiosk/").body == b"local", "the release")
         eventually(lambda: LOW in self.ctl("content", "status", "kiosk").stdout, "the site's status")
-        self.assertEqual(self.ctl("content", "prune").returncode, 0)
+        for words in ([], ["kiosk"]):
+            pruned = json.loads(self.p2.ctl("content", "prune", *words, "--json").stdout)
+            self.assertEqual([view["channel"] for view in pruned["channels"]], ["kiosk"])
+        # Another copy of the key directory knows the channel only from the fleet.
+        shutil.copytree(self.fleet.mesh.keys, self.sandbox.path / "copy", ignore=shutil.ignore_patterns("*kiosk*"))
+        self.assertIn("kiosk, epoch 1", self.p2.ctl("keys", "rotate", "root", "--keys=copy", "--dry-run").stdout)
+        self.assertEqual(self.p2.ctl("content", "rotate", "kiosk", "--keys=copy").stdout, "kiosk epoch 2\n")
 
     def test_sql_is_refused_unless_one_partition_can_answer(self):
         for command in (["sql", TOTAL], ["sql", TOTAL, "--csv"], ["statement", "run", "total"]):
@@ -181,12 +188,15 @@ class Partitioned(unittest.TestCase):
                 self.ctl("namespace", "schema", "sales", "schema.json", "--dry-run"),
                 self.retire("sales", "--delete"),
                 self.change("tabs"),
+                self.ctl("keys", "rotate", "root", "--keys=keys", "--dry-run"),
+                self.ctl("keys", "rotate", "enrol", "--keys=keys", "--dry-run"),
             ):
                 self.assertNotEqual(result.returncode, 0, result.args)
                 self.assertRegex(result.stderr, "p1 .*(unavailable|unreachable)")
                 self.assertEqual(result.stdout, "")
             self.assertEqual(self.p2.http("GET", "/v1/enrolments").json()["missing"][0]["partition"], "p1")
             self.assertIn('"key":"sales"', self.p2.ctl("export", "prices", "--site=*").stdout)
+            self.assertEqual(self.ctl("content", "prune").returncode, 2)
             self.assertEqual(self.ctl("sites", HIGH).returncode, 0)
             self.p1.start("--http-sql-partial", wait=False)
             self.assertEqual(eventually(self.first_response, "p1 to listen")[0].headers["Mesh-Partial"], "8000-ffff")

@@ -113,7 +113,9 @@ struct Pair: ~Copyable {
             for var bytes in right {
                 change(number, &bytes)
                 number += 1
-                for event in try listener.receive(bytes) {
+                var events = try listener.receive(bytes)
+                while listener.isSendingRoot { events += try listener.continueRoot() }
+                for event in events {
                     switch event {
                     case .send(let reply): toDialler.append(reply)
                     case .established(let peer): wireVersions.append(peer.wireVersion)
@@ -127,7 +129,9 @@ struct Pair: ~Copyable {
             for var bytes in left {
                 change(number, &bytes)
                 number += 1
-                for event in try dialler.receive(bytes) {
+                var events = try dialler.receive(bytes)
+                while dialler.isSendingRoot { events += try dialler.continueRoot() }
+                for event in events {
                     switch event {
                     case .send(let reply): toListener.append(reply)
                     case .established(let peer): wireVersions.append(peer.wireVersion)

@@ -30,6 +30,44 @@ import Testing
         #expect((dialled ? pair.ended.listener : pair.ended.dialler) == .rootIsOlder(1))
     }
 
+    private func entries(_ count: Int) -> [Digest] {
+        (0..<count).map { Blake2b.hash(Array("\($0)".utf8)) }
+    }
+
+    @Test(arguments: [(16_384, 3), (40_000, 4)] as [(Int, UInt8)])
+    func `carries a long list to a peer that can read it`(count: Int, wire: UInt8) throws {
+        let (mesh, list) = (try TestMesh(), entries(count + 1))
+        let new = try mesh.rotated(enrol: [TestMesh.key(90, 1)], honours: list.dropLast())
+        var pair = Pair(mesh, roots: (mesh.root, new), versions: (1...wire, 1...4))
+        try pair.run()
+        let received = pair.taken.dialler
+        let taken = try #require(received)
+        #expect(list.filter { !taken.honours.contains($0) } == [list[count]])
+    }
+
+    @Test func `names a peer that is too old for the list`() throws {
+        let mesh = try TestMesh()
+        let new = try mesh.rotated(
+            enrol: [TestMesh.key(90, 1)], honours: listed(mesh) + entries(16_383))
+        var pair = Pair(mesh, roots: (mesh.root, new), versions: (1...3, 1...4))
+        #expect(throws: LinkError.self) { try pair.run() }
+        #expect(pair.ended.listener == .rootTooLarge(peer: "s1/a", program: "9"))
+    }
+
+    @Test func `refuses a fork before its list has arrived`() throws {
+        let mesh = try TestMesh()
+        let fork = try mesh.rotated(enrol: [TestMesh.key(90, 2)]).next(
+            created: 1, threshold: 2, roots: mesh.roots.map(\.publicKey.id),
+            enrol: [TestMesh.key(90, 3).publicKey.id], revoke: [], honours: Honours(entries(8000)),
+            signers: mesh.roots)
+        var pair = Pair(mesh, roots: (try mesh.rotated(enrol: [TestMesh.key(90, 1)]), fork))
+        var byteCount = 0
+        #expect(throws: LinkError.root("it is not a successor of this server's version")) {
+            try pair.run { _, bytes in byteCount += bytes.count }
+        }
+        #expect(byteCount < 80_000)
+    }
+
     @Test func `of the same version is judged by it`() throws {
         let mesh = try TestMesh()
         let stands = try mesh.rotated(enrol: [TestMesh.key(90, 1)], honours: listed(mesh))

@@ -45,6 +45,14 @@ enum RotationVectors {
         writer.long([UInt8](repeating: 0, count: 32))
         try vector("root-carried", "other-list", refused(.wrongHonours), writer.bytes).write(
             "The same with another list than it names.")
+        writer = WireWriter()
+        writer.long(second.encoded)
+        writer.u32(524_289 * 32)
+        let tooLong = WireError.tooLong(
+            "list of retained signatures", 524_289 * 32, limit: 524_288 * 32)
+        try vector(
+            "root-carried", "long-list", refused(.malformed("root document", tooLong)), writer.bytes
+        ).write("The same with only the length of a list that has one entry too many.")
         try vector("certificate-later", "listed-ok", "ok", listed.encoded).write(
             "A certificate by the retired key that the second version lists.")
         let unlisted = TestMesh.copy(of: mesh)

@@ -86,7 +86,8 @@ struct NamespaceRestore {
         }
         let root = try RootDocument(carried: Hex.decode(try await client.root().document) ?? [])
         let erasures = Dictionary(
-            grouping: try await ErasureDocuments(client: client, root: root).all(), by: \.scope)
+            grouping: try await ErasureDocuments(partitions: PartitionClients(client), root: root)
+                .all(), by: \.scope)
         var all: [(Scope, Counts)] = []
         for scope in scopes {
             var counts = Counts()

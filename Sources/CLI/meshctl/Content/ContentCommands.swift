@@ -346,9 +346,9 @@ struct Rotate: AsyncParsableCommand {
     func run() async throws {
         try Sodium.start()
         let folder = try keys.folder(for: connection)
-        let latest = try await Publication.latest(
-            try connection.client(), channel, root: try folder.root())
-        let known = max(latest?.charter.epoch ?? 0, try folder.charter(channel)?.epoch ?? 0)
+        let latest = try await FleetCharters(client: connection.client(), root: folder.root())
+            .latest(of: [channel])
+        let known = max(latest.map(\.epoch).max() ?? 0, try folder.charter(channel)?.epoch ?? 0)
         guard known < .max else {
             throw Failure("channel '\(channel)' has used all key epochs; publish to a new channel")
         }

@@ -11,6 +11,8 @@ struct Prune: AsyncParsableCommand {
             Keeps the active release, its rollback, and releases that are scheduled, staged or still \
             needed by other sites. A server also does this by itself when a new release needs the space.
 
+            A channel that only another partition of the centre holds is pruned there.
+
             Examples:
               meshctl content prune --dry-run
               meshctl content prune signage
@@ -27,17 +29,18 @@ struct Prune: AsyncParsableCommand {
 
     func run() async throws {
         let client = try connection.client()
-        let known = try await client.acceptingPartial.content().channels.map(\.channel)
-        if let channel, !known.contains(channel) { throw Failure.unknownChannel(channel) }
+        let content: ContentView = try await client.acceptingPartial.content()
+        let chosen: [ChannelView] = content.channels.filter { $0.channel == channel ?? $0.channel }
+        if let missing = content.missing, channel == nil || chosen.isEmpty {
+            PartialResponses.note(missing: missing.map(\.range).joined(separator: ", "))
+        }
+        if let channel, chosen.isEmpty { throw Failure.unknownChannel(channel) }
         var views: [PruneView] = []
-        for name in known where name == channel ?? name {
-            do { views.append(try await client.pruneContent(name, dryRun: dryRun)) } catch let
-                problem as Problem
-                where problem.code == ErrorCode.unknownContent.rawValue && channel == nil
-            {
-                // Only another partition holds this channel.
-                continue
-            }
+        for view in chosen {
+            // This is the connected server's site, unless only another partition has the channel.
+            var holder: NodeClient = client
+            holder.partition = view.own.site
+            views.append(try await holder.pruneContent(view.channel, dryRun: dryRun))
         }
         if json { return try Console.json(Summary(channels: views)) }
         for view in views {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import MeshClient
 import MeshCore
 import MeshCrypto
 import MeshSetup
@@ -38,10 +37,11 @@ struct EnrolmentEntry {
     /// Finds the untrusted enrolments that the values of `--include` refer to.
     static func identifiers(of words: [String], among all: [EnrolmentEntry]) throws -> Set<String> {
         var chosen: Set<String> = []
+        let byName: [String: [EnrolmentEntry]] = Dictionary(grouping: all, by: \.name)
+        let byPrefix: [Substring: [EnrolmentEntry]] = Dictionary(grouping: all) { $0.id.prefix(8) }
         for word in words {
-            let matches: [EnrolmentEntry] = all.filter {
-                $0.name == word || (word.count >= 8 && $0.id.hasPrefix(word))
-            }
+            let matches: [EnrolmentEntry] =
+                byName[word] ?? byPrefix[word.prefix(8)]?.filter { $0.id.hasPrefix(word) } ?? []
             guard !matches.isEmpty else {
                 throw Failure("--include: no server or ticket is called '\(word)'")
             }
@@ -55,13 +55,5 @@ struct EnrolmentEntry {
             chosen.formUnion(untrusted)
         }
         return chosen
-    }
-}
-
-extension NodeClient {
-    /// The certificates that verify, including those of retired keys.
-    func allCertificates(under root: RootDocument) async throws -> [Certificate] {
-        try await allCertificates().certificates.compactMap { Hex.decode($0) }
-            .compactMap { try? Certificate(decoding: $0, root: root, mayLack: .goodKey) }
     }
 }

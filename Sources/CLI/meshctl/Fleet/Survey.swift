@@ -37,6 +37,8 @@ struct Survey {
     private var kept: [String: Set<Line>] = [:]
     private var dropped: [String: Set<Line>] = [:]
     private var notes: [String] = []
+    private let exceptByPrefix: [Substring: [String]]
+    /// The members of `except` that have matched a document.
     private var excepted: Set<String> = []
 
     init(
@@ -45,13 +47,14 @@ struct Survey {
     ) {
         (self.role, self.root, self.issued, self.takesAll) = (role, root, issued, takesAll)
         (self.also, self.except) = (Set(also), Set(except))
-        stands = root.honours.adding([])
+        stands = Set(root.honours.entries)
+        exceptByPrefix = Dictionary(grouping: except) { $0.prefix(8) }
     }
 
     /// Why the choice cannot be followed; nil if it can.
     var fault: String? {
         if role != .enrol, !also.isEmpty { return "--include applies only to 'rotate enrol'" }
-        let unknown = except.filter { word in !excepted.contains { $0.hasPrefix(word) } }
+        let unknown = except.subtracting(excepted)
         return unknown.sorted().first.map { "--exclude: no listed entry starts with \($0)" }
     }
 
@@ -59,15 +62,17 @@ struct Survey {
     mutating func look(_ client: NodeClient, _ folder: KeyFolder) async throws {
         switch role {
         case .enrol:
-            try await lookAtServers(client, folder)
+            let partitions: PartitionClients = try await PartitionClients(client)
+            try await lookAtServers(partitions, folder)
             try await lookAtPolicies(client)
-            for erasure in try await ErasureDocuments(client: client, root: root).all() {
+            for erasure in try await ErasureDocuments(partitions: partitions, root: root).all() {
                 note(
                     "erasures", erasure.body, context: .erasure,
                     text: "\(erasure.scope), \(Console.date(erasure.before)): \(erasure.id)")
             }
             // Superseded changes too: they admit what a site wrote while it was in a group.
-            for change in try await FleetOverview.state(at: client, root: root).changes.values {
+            let fleet: FleetState = try await FleetOverview.state(at: partitions.home, root: root)
+            for change in fleet.changes.values {
                 note(
                     "changes of groups and seeds", change.document.body, context: .fleet,
                     text: "\(Console.date(change.created)): \(change.setting)")
@@ -90,8 +95,10 @@ struct Survey {
         }
     }
 
-    private mutating func lookAtServers(_ client: NodeClient, _ folder: KeyFolder) async throws {
-        let certificates: [Certificate] = try await client.allCertificates(under: root)
+    private mutating func lookAtServers(_ partitions: PartitionClients, _ folder: KeyFolder)
+        async throws
+    {
+        let certificates: [Certificate] = try await partitions.certificates(under: root)
         let recorded: Set<Digest> = Set(issued.compactMap(\.document))
         let servers: [EnrolmentEntry] = certificates.map {
             EnrolmentEntry($0, recorded: recorded, root: root)
@@ -177,7 +184,8 @@ struct Survey {
                 "changes of the secret", change.body, context: .secret,
                 text: "epoch \(change.secret.epoch)")
         }
-        let missing: [UInt32] = history.missingEpochs(upTo: try await client.root().secretEpoch)
+        let missing: [UInt32] = history.missingEpochs(
+            upTo: try await client.minimalRoot().secretEpoch)
         guard !missing.isEmpty else { return }
         notes.append(
             "\(folder.path) lacks the mesh secret of epoch \(missing.map { "\($0)" }.joined(separator: ", ")); an offline server that has missed it could accept no later one, so run 'meshctl keys refresh' first"
@@ -187,12 +195,7 @@ struct Survey {
     private mutating func lookAtChannels(
         _ client: NodeClient, _ folder: KeyFolder
     ) async throws {
-        var charters: [Charter] = []
-        for channel in try await client.content().channels.map(\.channel) {
-            if let signed = try await Publication.latest(client, channel, root: root) {
-                charters.append(signed.charter)
-            }
-        }
+        var charters: [Charter] = try await FleetCharters(client: client, root: root).latest()
         for name in try folder.channels() {
             if let charter = try folder.charter(name) { charters.append(charter) }
         }
@@ -213,10 +216,10 @@ struct Survey {
     private mutating func sort(
         _ kind: String, _ document: Digest, name: String, text: String, isKept: Bool
     ) {
-        let isExcepted = except.contains { $0.count >= 8 && name.hasPrefix($0) }
-        if isExcepted { excepted.insert(name) }
+        let words: [String] = exceptByPrefix[name.prefix(8)]?.filter { name.hasPrefix($0) } ?? []
+        excepted.formUnion(words)
         let line = Line(name: String(name.prefix(8)), text: text)
-        if isKept, !isExcepted {
+        if isKept, words.isEmpty {
             stands.insert(document)
             kept[kind, default: []].insert(line)
         } else {

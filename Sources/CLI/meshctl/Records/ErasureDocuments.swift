@@ -8,28 +8,28 @@ import MeshTrust
 
 /// Fetches and verifies signed erasures.
 struct ErasureDocuments {
-    let client: NodeClient
+    let partitions: PartitionClients
     let root: RootDocument
 
     /// The valid erasures of a server, or of all partitions if it is one.
     ///
     /// Needs the admin socket if there are any. Throws unless every partition responds.
     func all() async throws -> [Erasure] {
-        let status = try await client.status()
-        guard status.role == "central", status.centre != nil else {
-            let namespaces = status.scopes.compactMap { Scope($0.scope)?.namespace }
-            guard namespaces.contains(Erasure.namespace) else { return [] }
-            return try await read(client.signedExport(Erasure.namespace))
-        }
-        guard try await client.erasures().total > 0 else { return [] }
         var erasures: [String: Erasure] = [:]
-        for partition in try await client.partitions().partitions.map(\.partition) {
+        for client in partitions.all {
+            if client.partition == nil {
+                let namespaces = partitions.status.scopes.compactMap { Scope($0.scope)?.namespace }
+                guard namespaces.contains(Erasure.namespace) else { continue }
+            }
             do {
-                let export = try await client.signedExport(Erasure.namespace, partition: partition)
+                let export: AnswerLines = try await client.signedExport(Erasure.namespace)
                 for erasure in try await read(export) { erasures[erasure.id] = erasure }
             } catch let problem as Problem where problem.status == 404 {
                 // None concerns its sites.
                 continue
+            } catch let problem as Problem where problem.status == 403 {
+                // The list examines every holder of every erasure, so it is the last resort.
+                guard try await client.erasures().total == 0 else { throw problem }
             }
         }
         return Array(erasures.values)

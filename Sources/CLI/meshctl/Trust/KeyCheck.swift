@@ -41,7 +41,9 @@ struct KeyCheck: Sendable {
 
     /// Returns nil if the server declines, as it does for a token without `_mesh:r`.
     private func servedRoot() async throws -> RootView? {
-        do { return try await client.root() } catch let problem as Problem where use != .rotation {
+        do { return try await client.minimalRoot() } catch let problem as Problem
+            where use != .rotation
+        {
             // The server itself refuses any other document that a retired key has signed.
             if use == .tickets {
                 Console.complain(

@@ -55,7 +55,7 @@ struct KeysCommand: AsyncParsableCommand {
                 Console.line("\(role):".padding(toLength: 10, withPad: " ", startingAt: 0) + text)
             }
             do {
-                let view = try await connection.client().root()
+                let view = try await connection.client().minimalRoot()
                 let isOther = view.meshId != root.meshID.description
                 Console.line(
                     isOther
@@ -102,10 +102,10 @@ struct KeysCommand: AsyncParsableCommand {
             try Sodium.start()
             let (folder, client) = (try keys.folder(for: connection), try connection.client())
             let root = try folder.root()
-            try await client.take(root)
+            try await client.take(root, within: connection.timeout)
             let hasSecret = FileManager.default.fileExists(atPath: "\(folder.path)/mesh.secret")
             if connection.url == nil, hasSecret {
-                try await client.take(try folder.secrets(of: root))
+                try await client.take(try folder.secrets(of: root), within: connection.timeout)
             }
         }
     }
@@ -113,12 +113,14 @@ struct KeysCommand: AsyncParsableCommand {
 
 extension NodeClient {
     /// Hands a root document over, and waits until the server serves by it.
-    func take(_ root: RootDocument) async throws {
+    func take(_ root: RootDocument, within seconds: Int) async throws {
         let answer = try await bring(root: root.carried)
         guard answer.isNew == true else {
             return Console.complain("the server already has version \(root.version)")
         }
-        try await wait("the server accepted version \(root.version)") { $0.version >= root.version }
+        try await wait("the server accepted version \(root.version)", seconds: seconds) {
+            $0.version >= root.version
+        }
         Console.complain(
             "the server now has version \(root.version) of the root document and will replicate it to its peers"
         )
@@ -128,14 +130,15 @@ extension NodeClient {
     ///
     /// - Returns: the changes that the server accepted as new.
     @discardableResult
-    func take(_ secrets: MeshSecrets) async throws -> [SecretDocument] {
-        var epoch: UInt32 = try await root().secretEpoch
+    func take(_ secrets: MeshSecrets, within seconds: Int) async throws -> [SecretDocument] {
+        var epoch: UInt32 = try await minimalRoot().secretEpoch
         var accepted: [SecretDocument] = []
         for change in secrets.changes where change.secret.epoch > epoch {
             let next: UInt32 = change.secret.epoch
             // A server that has a change from a peer reports the old epoch until it restarts.
             if try await bring(secret: change.encoded).isNew {
-                try await wait("the server accepted the secret of epoch \(next)") {
+                try await wait("the server accepted the secret of epoch \(next)", seconds: seconds)
+                {
                     $0.secretEpoch >= next
                 }
                 accepted.append(change)
@@ -154,11 +157,12 @@ extension NodeClient {
         return accepted
     }
 
-    /// Asks a server that begins anew until it serves by what it took, for at most 20 seconds.
-    private func wait(_ done: String, _ holds: (RootView) -> Bool) async throws {
-        for _ in 0..<100 {
+    /// Polls a restarting server until it uses what it has accepted.
+    private func wait(_ done: String, seconds: Int, _ holds: (RootView) -> Bool) async throws {
+        let deadline: ContinuousClock.Instant = .now + .seconds(seconds)
+        while ContinuousClock.now < deadline {
             try await Task.sleep(for: .milliseconds(200))
-            if let view = try? await root(), holds(view) { return }
+            if let view = try? await minimalRoot(), holds(view) { return }
         }
         throw Failure("\(done) but has not confirmed that it is in use; check the server's log")
     }
@@ -185,6 +189,9 @@ extension KeysCommand {
                 Unused tickets become invalid. A server that joined at an offline site still \
                 appears as an unused ticket, so keep it with --include. If you miss it, rotate \
                 again with --include: it is readmitted and delivers its writes.
+
+                Releases before 0.3.0 cannot read a rotation that keeps more than 16,384 \
+                documents, so it is refused while any server may run one.
 
                 Roles:
                   enrol   Signs tickets and policies. Rotate it if the operator's
@@ -221,8 +228,18 @@ extension KeysCommand {
             help: "Invalidate a document: a prefix of a name that --dry-run shows. Repeatable.")
         var except: [String] = []
         @Flag(help: "Keep every certificate that the server reports.") var all = false
+        @Flag(help: "Rotate even if older servers cannot link until they are upgraded.")
+        var force = false
+        @Option(help: "For the secret: accept this epoch from the server without proof.")
+        var afterEpoch: UInt32?
         @Flag(help: "Show what would remain valid, and change nothing.") var dryRun = false
         @Option(help: "Confirm without a prompt by repeating the mesh's name.") var confirm: String?
+
+        func validate() throws {
+            guard afterEpoch == nil || role == .secret else {
+                throw ValidationError("--after-epoch applies only to 'rotate secret'")
+            }
+        }
 
         func run() async throws {
             try Sodium.start()
@@ -231,7 +248,7 @@ extension KeysCommand {
             let client = try connection.client()
             if role == .secret { return try await changeSecret(folder, root, client: client) }
             var survey = try await look(client, folder, root: root)
-            survey.show()
+            try await review(survey, at: client)
             if dryRun { return }
             let signers = try folder.rootKeys(of: root, for: "a new root document")
             while true {
@@ -241,7 +258,7 @@ extension KeysCommand {
                 if now.stands == survey.stands { break }
                 survey = now
                 Console.line("The server's state changed while waiting for confirmation:")
-                survey.show()
+                try await review(survey, at: client)
                 if confirm != nil {
                     throw Failure("nothing was done; review the changes and run the command again")
                 }
@@ -250,7 +267,13 @@ extension KeysCommand {
             try folder.write(next)
             Console.complain(
                 "wrote version \(next.version) of the root document to \(folder.path)/root")
-            try await client.take(next)
+            try await client.take(next, within: connection.timeout)
+        }
+
+        private func review(_ survey: Survey, at client: NodeClient) async throws {
+            survey.show()
+            try await RotationCapacity(count: survey.stands.count, root: survey.root)
+                .check(at: client, isForced: force)
         }
 
         private func look(
@@ -274,7 +297,15 @@ extension KeysCommand {
             }
             var history: SecretHistory = try SecretHistory(folder, root: root)
             let own: UInt32 = history.secrets.newest.epoch
-            let served: UInt32 = try await client.root().secretEpoch
+            let served: UInt32 = try await client.minimalRoot().secretEpoch
+            if let afterEpoch, afterEpoch != served {
+                throw Failure(
+                    "--after-epoch is \(afterEpoch), but the server reports secret epoch \(served); nothing was done"
+                )
+            }
+            if afterEpoch == nil {
+                try history.verify(served: served, by: ServerSecrets(connection))
+            }
             if own < served {
                 Console.complain(
                     "! \(SecretHistory.problem(in: folder.path, epoch: own, served: served)). The new secret will follow the server's"
@@ -286,7 +317,9 @@ extension KeysCommand {
             let epoch: UInt32 = change.secret.epoch
             try history.save()
             Console.complain("wrote the secret of epoch \(epoch) to \(folder.path)/secrets")
-            guard try await client.take(history.secrets).contains(change) else {
+            guard
+                try await client.take(history.secrets, within: connection.timeout).contains(change)
+            else {
                 throw Failure(
                     "the server did not accept the new secret, because it has another of epoch \(epoch) or refused an earlier one; run 'meshctl keys refresh', and rotate again"
                 )
@@ -302,11 +335,6 @@ extension KeysCommand.Rotate {
         of root: RootDocument, keeping stands: Set<Digest>, signers: [SigningKey],
         in folder: KeyFolder
     ) throws -> RootDocument {
-        guard stands.count <= Honours.countMax else {
-            throw Failure(
-                "\(stands.count) documents would remain valid, but the limit is \(Honours.countMax); leave some out with --exclude"
-            )
-        }
         let (number, current) = (root.version + 1, root.current)
         var signers = signers
         var (roots, enrol, revoke) = (current.rootKeys, current.enrolKeys, current.revokeKeys)

@@ -6,7 +6,6 @@ import MeshClient
 import MeshContent
 import MeshCore
 import MeshCrypto
-import MeshIdentity
 import MeshSetup
 import MeshTrust
 
@@ -96,11 +95,15 @@ struct KeysRefresh: AsyncParsableCommand {
         in folder: KeyFolder, root: RootDocument, _ client: NodeClient
     ) async throws -> [String] {
         var problems: [String] = []
-        for channel in try folder.channels() {
-            guard let latest = try await Publication.latest(client, channel, root: root),
-                latest.charter.epoch > (try folder.charter(channel)?.epoch ?? 0)
+        let channels: [String] = try folder.channels()
+        guard !channels.isEmpty else { return [] }
+        let charters: [Charter] = try await FleetCharters(client: client, root: root)
+            .latest(of: channels)
+        for channel in channels {
+            guard let epoch = charters.filter({ $0.channel == channel }).map(\.epoch).max(),
+                epoch > (try folder.charter(channel)?.epoch ?? 0)
             else { continue }
-            let prefix: String = "publish-\(channel)-\(latest.charter.epoch)-"
+            let prefix: String = "publish-\(channel)-\(epoch)-"
             guard try folder.signingKeys(prefix).isEmpty else { continue }
             problems.append(
                 "the publish keys of '\(channel)' were replaced, and a private key cannot be fetched: copy \(prefix)*.key from the directory that rotated them, or run 'meshctl content rotate \(channel)'"
@@ -114,11 +117,10 @@ struct KeysRefresh: AsyncParsableCommand {
     ) throws -> [String] {
         var history: SecretHistory = try SecretHistory(folder, root: root)
         let old: MeshSecrets = history.secrets
-        if let path = try serverSecretsFile() {
-            do {
-                let bytes: [UInt8] = try DataDirectory.readSecret(path, isBrought: true)
-                history.merge(try SecretHistory.changes(in: bytes, root: root))
-            } catch { return ["cannot take the mesh secret from \(path): \(error)"] }
+        if let file = try ServerSecrets(connection) {
+            do { history.merge(try file.changes(under: root)) } catch {
+                return ["cannot take the mesh secret from \(file.path): \(error)"]
+            }
         }
         if history.secrets != old { try history.save() }
         let epoch: UInt32 = history.secrets.newest.epoch
@@ -127,31 +129,16 @@ struct KeysRefresh: AsyncParsableCommand {
                 + (epoch == old.newest.epoch ? "" : " (was \(old.newest.epoch))"))
         guard epoch < served else { return [] }
         return [
-            "the mesh secret of epoch \(served) is missing: run this on a server's host with --data, or run 'meshctl keys rotate secret'"
+            "the mesh secret of epoch \(served) is missing: run this on a server's host with --data, or run 'meshctl keys rotate secret' with --after-epoch"
         ]
-    }
-
-    /// Nil unless the connected server runs on this host and its secret has ever changed.
-    private func serverSecretsFile() throws -> String? {
-        let directory: String
-        switch try Target(connection) {
-        case .url, .context: return nil
-        case .socket(let path): directory = DataDirectory.folder(of: path)
-        case .installed: directory = Target.installedData
-        case .development(let mesh): directory = mesh.runningNode ?? mesh.path
-        }
-        let path: String = "\(directory)/\(SecretHistory.file)"
-        return FileManager.default.fileExists(atPath: path) ? path : nil
     }
 
     private func refreshTickets(
         in folder: KeyFolder, root: RootDocument, _ client: NodeClient
     ) async throws -> [String] {
         let recorded: Set<Digest> = Set(try folder.issuedTickets().compactMap(\.document))
-        let servers: [EnrolmentEntry] = try await client.allCertificates(under: root).filter(
-            \.stands
-        )
-        .map { EnrolmentEntry($0, recorded: recorded, root: root) }
+        let servers: [EnrolmentEntry] = try await PartitionClients(client).certificates(under: root)
+            .filter(\.stands).map { EnrolmentEntry($0, recorded: recorded, root: root) }
         let included: Set<String> = try EnrolmentEntry.identifiers(of: include, among: servers)
         let unknown: [EnrolmentEntry] = servers.filter { !$0.isRecorded }.sorted {
             $0.name < $1.name

@@ -40,17 +40,34 @@ struct SecretHistory {
             .filter { $0 > secrets.first.epoch && secrets[$0] == nil }.sorted()
     }
 
+    /// Throws unless a valid signature proves an epoch above the directory's.
+    ///
+    /// Servers accept no gap, so they would refuse every secret that follows a false epoch.
+    func verify(served: UInt32, by file: ServerSecrets?) throws {
+        let own: UInt32 = secrets.newest.epoch
+        guard served > own else { return }
+        func refusal(_ reason: String) -> Failure {
+            Failure(
+                "the server reports secret epoch \(served) and \(folder.path) has epoch \(own), but \(reason); nothing was done. Run 'meshctl keys refresh' on the host of a server that you trust, or confirm the epoch with 'meshctl keys status' at other servers and pass it as --after-epoch"
+            )
+        }
+        // A stolen enrol key can sign any epoch, and must not be able to exhaust them.
+        guard served - own <= UInt32(MeshSecrets.epochsMax) else {
+            throw refusal("they are more than \(MeshSecrets.epochsMax) apart")
+        }
+        let changes: [SecretDocument]
+        do { changes = try file?.changes(under: root) ?? [] } catch {
+            throw refusal("the server's secrets cannot be verified: \(error)")
+        }
+        guard changes.contains(where: { $0.secret.epoch == served && $0.isGood(under: root) })
+        else { throw refusal("no valid signature on this host proves the server's") }
+    }
+
     /// Signs a new secret that follows both the directory's newest epoch and the server's.
     mutating func rotate(after served: UInt32) throws -> SecretDocument {
         let epoch: UInt32 = max(served, secrets.newest.epoch)
         guard epoch < .max else {
             throw Failure("cannot rotate the mesh secret: its epoch is at the maximum")
-        }
-        // Nothing proves the server's epoch, so a stolen server must not be able to exhaust them.
-        guard epoch - secrets.newest.epoch <= UInt32(MeshSecrets.epochsMax) else {
-            throw Failure(
-                "the server reports secret epoch \(served), more than \(MeshSecrets.epochsMax) above that of \(folder.path); nothing was done. Run 'meshctl keys refresh' on the host of a server that you trust"
-            )
         }
         let change: SecretDocument = SecretDocument(
             MeshSecret(epoch: epoch + 1, value: try KeyFolder.randomBytes32()),

@@ -268,7 +268,9 @@ struct TrustCommand: AsyncParsableCommand {
                 throw Failure("\(file): the root document is malformed")
             }
             guard root.version > 1 else { return }
-            do { try await client.take(root) } catch let problem as Problem {
+            do { try await client.take(root, within: connection.timeout) } catch let problem
+                as Problem
+            {
                 throw Failure("\(file): the root document: \(problem.detail)")
             }
         }

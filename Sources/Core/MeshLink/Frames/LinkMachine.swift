@@ -18,7 +18,7 @@ package struct LinkMachine: ~Copyable {
         /// A whole message.
         case message([UInt8])
         /// The peer holds the mesh's secret, and one end has a root document for the other: it may
-        /// take its time over a thin line.
+        /// take its time over a thin line. The receiver repeats this as the document arrives.
         case settling
         /// The peer has sent a root document that goes on where this node's ends.
         case newRoot(RootDocument)
@@ -58,6 +58,8 @@ package struct LinkMachine: ~Copyable {
     private let codec: Zstd?
     private var peerPacks = false
     private var packing: Packing?
+    private var rootSender: RootSender?
+    private var rootReceiver: RootReceiver?
 
     /// Begins one end.
     ///
@@ -266,29 +268,35 @@ package struct LinkMachine: ~Copyable {
             return events.append(.established(peer))
         }
         events.append(.settling)
-        guard givesRoot else { return phase = .waitingForRoot }
-        phase = .open
-        events.append(.send(try seal(LinkMessage.root(root.carried).encoded)))
-        events.append(.ended(.rootIsOlder(hello.rootVersion)))
-        phase = .closed
+        if givesRoot {
+            phase = .closed
+            rootSender = RootSender(root, to: hello, wireVersion: wireVersion)
+            events += try continueRoot()
+        } else {
+            phase = .waitingForRoot
+            rootReceiver = RootReceiver(own: root)
+        }
+    }
+
+    /// Whether `continueRoot` has more to send.
+    package var isSendingRoot: Bool { rootSender != nil }
+
+    /// Sends the next frame of the root document. Call it once the socket has taken the last one.
+    package mutating func continueRoot() throws(LinkError) -> [Event] {
+        guard var sender = rootSender.take() else { return [] }
+        var bytes: [UInt8] = []
+        let frame: [UInt8] = sender.nextFrame()
+        try seal(frame[...], hasMore: sender.hasMore, into: &bytes)
+        guard sender.hasMore else { return [.send(bytes), .ended(sender.outcome)] }
+        rootSender = sender
+        return [.send(bytes)]
     }
 
     /// The peer's root document is newer than this node's: it sends it, and nothing before.
     private mutating func readRoot(_ events: inout [Event]) throws(LinkError) -> Bool {
-        var frames: [Event] = []
-        let isRead = try readFrame(&frames)
-        guard case .message(let bytes)? = frames.first else { return isRead }
-        guard let message = try? LinkMessage(decoding: bytes), case .root(let carried) = message
-        else { throw .unexpected("a message other than the root document") }
-        let root: RootDocument
-        do throws(TrustError) {
-            root = try RootDocument(carried: carried, of: identity.root.meshID)
-        } catch {
-            throw .root("\(error)")
-        }
-        guard identity.root.isSucceeded(by: root) else {
-            throw .root("it is not a successor of this server's version")
-        }
+        guard let (bytes, hasMore) = try openFrame() else { return false }
+        if try rootReceiver?.append(bytes) == true { events.append(.settling) }
+        guard !hasMore, let root = try rootReceiver.take()?.finish() else { return true }
         events.append(.newRoot(root))
         events.append(.ended(.rootWasTaken(root.version)))
         phase = .closed
@@ -327,11 +335,11 @@ package struct LinkMachine: ~Copyable {
         return Salt(handshake.handshakeHash)
     }
 
-    private mutating func readFrame(_ events: inout [Event]) throws(LinkError) -> Bool {
-        guard received.count - consumed >= 2 else { return false }
+    private mutating func openFrame() throws(LinkError) -> (ArraySlice<UInt8>, hasMore: Bool)? {
+        guard received.count - consumed >= 2 else { return nil }
         let count = Int(received[consumed]) << 8 | Int(received[consumed + 1])
         guard count > ChaChaPoly.tagByteCount else { throw .badLength(count) }
-        guard let frame = take(2 + count)?.dropFirst(2) else { return false }
+        guard let frame = take(2 + count)?.dropFirst(2) else { return nil }
         let plain: [UInt8]
         do throws(NoiseError) {
             plain = try receiving?.open(Array(frame)) ?? []
@@ -342,11 +350,16 @@ package struct LinkMachine: ~Copyable {
             throw .badFrame
         }
         guard let flag = plain.first, flag <= 1 else { throw .badFrame }
-        partial += plain.dropFirst()
+        return (plain.dropFirst(), flag == 1)
+    }
+
+    private mutating func readFrame(_ events: inout [Event]) throws(LinkError) -> Bool {
+        guard let (bytes, hasMore) = try openFrame() else { return false }
+        partial += bytes
         guard partial.count <= LinkSpecification.messageBytesMax else {
             throw .badLength(partial.count)
         }
-        if flag == 0 {
+        if !hasMore {
             events.append(.message(try packing?.unpack(partial) ?? partial))
             partial = []
         }
@@ -367,21 +380,26 @@ package struct LinkMachine: ~Copyable {
         repeat {
             let count = min(LinkSpecification.fragmentBytesMax, message.count - offset)
             let hasMore = offset + count < message.count
-            let plain = [hasMore ? 1 : 0] + message[offset..<offset + count]
-            do throws(NoiseError) {
-                let sealed = try sending?.seal(Array(plain)) ?? []
-                out.append(UInt8(truncatingIfNeeded: sealed.count >> 8))
-                out.append(UInt8(truncatingIfNeeded: sealed.count))
-                out += sealed
-                if let messages = sending?.messages, messages % LinkSpecification.framesPerKey == 0
-                {
-                    sending?.rekey()
-                }
-            } catch {
-                throw .badFrame
-            }
+            try seal(message[offset..<offset + count], hasMore: hasMore, into: &out)
             offset += count
         } while offset < message.count
         return out
+    }
+
+    private mutating func seal(
+        _ frame: ArraySlice<UInt8>, hasMore: Bool, into out: inout [UInt8]
+    ) throws(LinkError) {
+        let plain: [UInt8] = [hasMore ? 1 : 0] + frame
+        do throws(NoiseError) {
+            let sealed = try sending?.seal(plain) ?? []
+            out.append(UInt8(truncatingIfNeeded: sealed.count >> 8))
+            out.append(UInt8(truncatingIfNeeded: sealed.count))
+            out += sealed
+            if let messages = sending?.messages, messages % LinkSpecification.framesPerKey == 0 {
+                sending?.rekey()
+            }
+        } catch {
+            throw .badFrame
+        }
     }
 }

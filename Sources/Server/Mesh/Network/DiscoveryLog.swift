@@ -109,7 +109,7 @@ extension LinkError {
         switch self {
         case .selfConnect: .ownAddress
         case .webServer: .webServer
-        case .noCommonVersion: .noCommonVersion
+        case .noCommonVersion, .rootTooLarge: .noCommonVersion
         case .certificate, .keyMismatch, .root: .certificateRefused
         case .notAPeer, .unknownEpoch, .handshake, .turnedAway: .wrongMesh
         case .rootIsOlder, .rootWasTaken: .unreachable

@@ -15,6 +15,13 @@ package struct TrustRoot: Sendable {
 
     package var current: RootView { view(of: root, isNew: nil) }
 
+    /// Omits the retained signatures, which take megabytes in a large fleet.
+    package func currentWithoutList() throws -> RootView {
+        var view: RootView = view(of: try root.with(Honours([])), isNew: nil)
+        view.isWhole = root.isWhole
+        return view
+    }
+
     /// Stores the next version of the root document. Blocks.
     ///
     /// - Returns: the document, and whether it is the one that is already in force.

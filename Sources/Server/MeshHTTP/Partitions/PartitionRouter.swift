@@ -53,7 +53,7 @@ struct PartitionRouter: Sendable {
             return forward(call, toOwnerOf: resources.erasures.service.site(of: call.request.body))
         case .gathered(let merge):
             return .later { try await Gathering.response(to: call, forwarding, merge: merge) }
-        case .local, .replicated, .feed: return nil
+        case .local, .selected, .replicated, .feed: return nil
         }
     }
 

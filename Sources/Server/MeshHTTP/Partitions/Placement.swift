@@ -13,6 +13,8 @@ enum Placement: Sendable {
     case checkedByHandler
     /// This server, because the route is about it alone. Other partitions may not forward it.
     case local
+    /// This server, or a server of the partition that the request selects.
+    case selected
     /// This server, because every partition holds the same. Other partitions may not forward it.
     case replicated
     /// Without a site, this server, for its default site. With the site `*`, like `partial`.

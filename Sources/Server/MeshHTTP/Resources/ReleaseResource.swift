@@ -135,7 +135,7 @@ extension ReleaseResource {
         Route(
             .GET, "/v1/content/latest/\(.channel)",
             summary: "Get the latest release of a channel.",
-            permission: .readsContent, placement: .local,
+            permission: .readsContent, placement: .selected,
             responses: [.binary],
             handler: .task { try await $0.releases.latest($1) }),
         Route(
@@ -176,7 +176,7 @@ extension ReleaseResource {
         Route(
             .POST, "/v1/content/prune/\(.channel)",
             summary: "Remove a channel's old releases from disk.",
-            permission: .operatorGrant(.write), placement: .local,
+            permission: .operatorGrant(.write), placement: .selected,
             parameters: [
                 .query(
                     "dry_run", "Whether only to report what would be done.", schema: .trueOrFalse)

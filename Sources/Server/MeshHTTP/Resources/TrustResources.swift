@@ -149,7 +149,9 @@ extension RevocationResource {
 struct RootResource: Sendable {
     let root: TrustRoot
 
-    func get() throws -> Response { try .json(root.current) }
+    func get(_ call: Call) throws -> Response {
+        try .json(call.prefersMinimal ? try root.currentWithoutList() : root.current)
+    }
 
     func put(_ call: Call) throws -> Response {
         let (view, isCurrent) = try root.adopt(
@@ -169,13 +171,18 @@ extension RootResource {
             .GET, "/v1/root",
             summary: "Get the root document.",
             permission: .readsMesh, placement: .replicated,
+            parameters: [
+                .header(
+                    "Prefer", "Leave the document's retained-signature list empty.",
+                    schema: .string(matching: "return=minimal"))
+            ],
             responses: [.ok()],
-            handler: .task { api, _ in try api.root.get() }),
+            handler: .task { try $0.root.get($1) }),
         Route(
             .PUT, "/v1/root",
             summary: "Submit the next version of the root document.",
             permission: .writesMesh, placement: .replicated,
-            body: .binary(),
+            body: .binary(limit: .root),
             responses: [.documentKnown, .documentAccepted(202)],
             handler: .task { try $0.root.put($1) }),
         Route(

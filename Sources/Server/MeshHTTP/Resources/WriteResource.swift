@@ -56,10 +56,8 @@ struct WriteResource: Sendable {
         options.site = batch.site ?? options.site
         let prepared = try writer.prepare(
             batch: batch.writes, content: call.request.body, options, as: call.access)
-        // A bulk loader does not want a result for each write (RFC 7240, §4.2).
-        let isMinimal = (call.request.headers[.prefer]?.split(separator: ",") ?? []).contains {
-            $0.drop { $0 == " " } == "return=minimal"
-        }
+        // A bulk loader does not want a result for each write.
+        let isMinimal = call.prefersMinimal
         let warning = try sites.warning(about: options.site)
         return submit(prepared) { result in
             var headers: Fields = [:]

@@ -23,10 +23,9 @@ struct RequestBody: Sendable {
 
 extension BodyLimit {
     /// A document that is signed elsewhere, or what an operator sends.
-    static let document = Self(
-        bytes: max(
-            65_536, RootDocument.carriedBytesMax, Revocation.byteCountMax,
-            Certificate.byteCountMax, PolicyDocument.byteCountMax))
+    static let document = Self(bytes: 573_448)
+    /// A root document with its retained-signature list.
+    static let root = Self(bytes: RootDocument.carriedBytesMax)
     /// The value of a record.
     static let record = Self(bytes: Record.bodyBytesMax)
     /// JSON escapes and Base64 make a batch longer than its records.

@@ -359,6 +359,9 @@ final class SimulatedNetwork {
         case .bytes(let bytes):
             do throws(LinkError) {
                 for event in try end.machine.receive(bytes) { try handle(event, at: end) }
+                while end.machine.isSendingRoot {
+                    for event in try end.machine.continueRoot() { try handle(event, at: end) }
+                }
                 pump(end)
             } catch {
                 if error == .badFrame { log.mark(.bytesChanged) }

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshClient
+import MeshTrust
+
+/// Checks that the fleet can read the retained-signature list of a rotation.
+struct RotationCapacity {
+    private static let legacyReleases: Set<String> = ["0.1.0", "0.2.0"]
+
+    /// How many documents the rotation keeps.
+    let count: Int
+    let root: RootDocument
+
+    /// Lists the servers that would be cut off, and throws if there are any, unless forced.
+    func check(at client: NodeClient, isForced: Bool) async throws {
+        guard count <= Honours.countMax else {
+            throw Failure(
+                "\(count) documents would remain valid, but the limit is \(Honours.countMax); leave some out with --exclude"
+            )
+        }
+        // After one large rotation, the next cuts off no further server.
+        guard count > Honours.legacyCountMax, root.honours.count <= Honours.legacyCountMax else {
+            return
+        }
+        let cause: String =
+            "this rotation keeps \(count) documents, and releases before 0.3.0 can read only \(Honours.legacyCountMax)"
+        let partitions: PartitionClients = try await PartitionClients(client)
+        guard !Self.legacyReleases.contains(partitions.status.version) else {
+            throw Failure("\(cause); nothing was done. Upgrade the connected server first")
+        }
+        guard partitions.isCentral || isForced else {
+            throw Failure(
+                "\(cause); nothing was done. Only a central server knows every server's release, so run this there, or pass --force"
+            )
+        }
+        let outdated: [String] = try await Self.outdatedServers(partitions)
+        guard !outdated.isEmpty else { return }
+        Console.line("! servers that cannot link until they run 0.3.0 or later:")
+        for line in outdated { Console.line("  \(line)") }
+        guard isForced else {
+            throw Failure(
+                "\(cause); nothing was done. Upgrade the \(Console.count(outdated.count, "server")) listed above, or pass --force"
+            )
+        }
+    }
+
+    /// The members that no partition knows to be upgraded.
+    private static func outdatedServers(_ partitions: PartitionClients) async throws -> [String] {
+        var peers: [PeerView] = []
+        for client in partitions.all { peers += try await client.peers().peers }
+        return Dictionary(grouping: peers, by: \.id).values.compactMap { views -> String? in
+            let versions: [String] = views.compactMap(\.version)
+            guard let peer = views.first, versions.allSatisfy(legacyReleases.contains),
+                views.allSatisfy({ $0.state.isMember })
+            else { return nil }
+            return "\(peer.site)/\(peer.node)  \(versions.max() ?? "release unknown")"
+        }.sorted()
+    }
+}

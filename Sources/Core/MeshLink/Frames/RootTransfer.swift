@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshTrust
+
+/// Cuts the `root` message into frames on demand, so that all connections share one copy of the list.
+struct RootSender {
+    static let frameByteCount: Int = 16 << 10
+
+    /// Why the connection ends after the last frame.
+    let outcome: LinkError
+    private var head: ArraySlice<UInt8>
+    private var list: ArraySlice<UInt8>
+
+    init(_ root: RootDocument, to hello: LinkHello, wireVersion: UInt8) {
+        var writer = WireWriter()
+        writer.long(root.encoded)
+        writer.u32(UInt32(clamping: root.honours.encoded.count))
+        head = LinkMessage.root(writer.bytes).encoded[...]
+        if wireVersion >= LinkSpecification.largeRootVersion
+            || root.honours.count <= Honours.legacyCountMax
+        {
+            (list, outcome) = (root.honours.encoded[...], .rootIsOlder(hello.rootVersion))
+        } else {
+            // The length alone makes the peer report the cause, and saves a download at each dial.
+            let ticket: Ticket? = try? Certificate(decoding: hello.certificate, root: root).ticket
+            let name: String = ticket.map { "\($0.site)/\($0.node)" } ?? "the peer"
+            (list, outcome) = ([], .rootTooLarge(peer: name, program: hello.version))
+        }
+    }
+
+    var hasMore: Bool { !head.isEmpty || !list.isEmpty }
+
+    mutating func nextFrame() -> [UInt8] {
+        let first: ArraySlice<UInt8> = head.prefix(Self.frameByteCount)
+        let second: ArraySlice<UInt8> = list.prefix(Self.frameByteCount - first.count)
+        (head, list) = (head.dropFirst(first.count), list.dropFirst(second.count))
+        return Array(first) + second
+    }
+}
+
+/// Collects and verifies the `root` message of a peer whose certificate is not verified yet.
+struct RootReceiver {
+    /// This many bytes contain the type and the longest document without its list.
+    private static let headByteCountMax: Int = 5 + RootDocument.chainBytesMax
+    private static let notASuccessor: LinkError = .root(
+        "it is not a successor of this server's version")
+
+    private let own: RootDocument
+    private var bytes: [UInt8] = []
+
+    init(own: RootDocument) { self.own = own }
+
+    /// - Returns: whether the peer has made enough progress to earn a new deadline.
+    mutating func append(_ frame: ArraySlice<UInt8>) throws(LinkError) -> Bool {
+        let before: Int = bytes.count
+        bytes += frame
+        guard bytes.count <= 1 + RootDocument.carriedBytesMax else { throw .badLength(bytes.count) }
+        if before < Self.headByteCountMax, bytes.count >= Self.headByteCountMax { try verifyHead() }
+        return bytes.count / RootSender.frameByteCount > before / RootSender.frameByteCount
+    }
+
+    func finish() throws(LinkError) -> RootDocument {
+        let carried: [UInt8] = try payload()
+        let root: RootDocument
+        do throws(TrustError) { root = try RootDocument(carried: carried, of: own.meshID) } catch {
+            throw .root("\(error)")
+        }
+        guard own.isSucceeded(by: root) else { throw Self.notASuccessor }
+        return root
+    }
+
+    /// Without this, anyone with the mesh secret could fill the memory with invented lists.
+    private func verifyHead() throws(LinkError) {
+        var reader = WireReader(try payload())
+        let root: RootDocument
+        do {
+            let chain: [UInt8] = try reader.long("root document", limit: RootDocument.chainBytesMax)
+            root = try RootDocument(decoding: chain, of: own.meshID)
+        } catch { throw .root("\(error)") }
+        guard own.lacks(root) else { throw Self.notASuccessor }
+    }
+
+    private func payload() throws(LinkError) -> [UInt8] {
+        guard bytes.first == LinkMessage.Tag.root.rawValue else {
+            throw .unexpected("a message other than the root document")
+        }
+        return Array(bytes.dropFirst())
+    }
+}
