@@ -26,6 +26,10 @@ struct Main {
             let name = words.count == 5 ? words[4] : "crowd"
             let crowd = try Crowd(data: words[0], keys: words[1], port: words[2], name: name)
             return try await crowd.run(count)
+        case "enrol":
+            let words = Array(arguments.dropFirst())
+            guard words.count == 3, let count = Int(words[2]), count > 0 else { exit(64) }
+            return try await EnrolledFleet(data: words[0], keys: words[1]).fill(sites: count)
         default:
             FileHandle.standardError.write(
                 Data("bench reconcile|logs|restarts|write|apply|start|idle|fleet|chunk\n".utf8))
