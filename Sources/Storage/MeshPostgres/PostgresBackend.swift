@@ -83,8 +83,7 @@ package struct PostgresBackend: StorageBackend {
             // next start only discards the query indexes needlessly.
             try? request.directory.remoteStore.write(lastTerm: expected.term + 1)
             let storage = PostgresStorage(
-                store: store, backups: StoreExport(lease: records.lease),
-                directory: request.directory)
+                store: store, records: records, directory: request.directory)
             storage.identityChanged()
             return storage
         } catch {
@@ -104,20 +103,22 @@ private final class PostgresStorage: NodeStorage {
     }
 
     let store: Store
-    let backups: (any BackupSource)?
     let journal: any RecoveryStatus = NeverRebuilt()
+    private let records: PostgresRecords
     private let directory: DataDirectory
     private let isIdentityUnsaved = Mutex(false)
 
-    init(store: Store, backups: StoreExport, directory: DataDirectory) {
-        (self.store, self.backups, self.directory) = (store, backups, directory)
+    init(store: Store, records: PostgresRecords, directory: DataDirectory) {
+        (self.store, self.records, self.directory) = (store, records, directory)
     }
 
+    var backups: (any BackupSource)? { StoreExport(lease: records.lease) }
     var corruption: Corruption? { nil }
     var needsRestart: Bool { false }
 
-    func maintain(isIdle: Bool) {
+    func maintain(isIdle: Bool) throws {
         if isIdentityUnsaved.withLock({ $0 }) { identityChanged() }
+        try records.adaptToSnapshots()
     }
 
     func identityChanged() {

@@ -54,9 +54,17 @@ enum StoreKind: String, CaseIterable, Sendable {
     func open(
         _ mesh: TestMesh, _ identity: DataDirectory.Identity, on shared: (any RecordStore)? = nil
     ) throws -> Store {
-        try Store(
-            records: shared ?? records(mesh, identity),
+        let records: any RecordStore = try shared ?? records(mesh, identity)
+        let store = try Store(
+            records: records,
             notes: SQLiteNotes(path: mesh.path(identity) + "-notes"), identity: identity, lock: nil,
             seal: seal, wallMilliseconds: { 1_700_000_000_000 })
+        #if Postgres
+            // The overlay is independent of encryption, so one kind covers both.
+            if self == .sealedPostgres, let postgres = records as? PostgresRecords {
+                try postgres.resetOverlay(isActive: true)
+            }
+        #endif
+        return store
     }
 }

@@ -31,7 +31,7 @@ struct StoreExport: BackupSource {
             guard let table: String = tables.popFirst() else { return nil }
             let columns: [TableColumn] = try TableColumn.all(of: table, in: transaction)
             let query: SQL = """
-                SELECT \(SQL.list(columns.map(\.sql))) FROM holdfast.\(identifier: table)
+                SELECT \(SQL.list(columns.map(\.sql))) FROM \(transaction.overlay.merged(table)) t
                 WHERE store = \(transaction.store)
                 """
             return (

@@ -255,12 +255,13 @@ final class Lease: Sendable {
             if known.isClosed || known.row.token.isEmpty || known.outage?.kind == .timedOut {
                 return
             }
-            // If this fails, the lease expires.
+            // If this fails, or an overlay remains that 0.2.0 cannot read, the lease expires.
             try? Transaction.run(.write, on: writer) { transaction in
                 transaction.queue(
                     """
                     UPDATE holdfast.store SET holder = NULL, beats = beats + 1
                     WHERE store = \(transaction.store) AND holder = \(known.row.token)
+                    AND lease_seconds < \(Overlay.leaseFlag)
                     """)
                 try transaction.commit()
             }

@@ -15,7 +15,7 @@ struct LeaseSighting: Equatable, Sendable {
     init(_ row: Row) {
         holder = row.cells[0]
         beats = row.int(1)
-        duration = .seconds(Int32(clamping: row.int(2)))
+        duration = .seconds(Int32(clamping: row.int(2) % Overlay.leaseFlag))
         term = row.int(3)
     }
 }

@@ -149,6 +149,7 @@ final class ChangeWriter {
             state.undo.add(rows: sign, bytes: sign * entry.byteCount, to: share)
         } else {
             buffer.tallies[place.log.scope, default: 0] += sign
+            state.liveRecords.note(place, of: entry.key, isLive: sign > 0)
             markDirty(place.log, place.number...place.number)
         }
     }
@@ -205,6 +206,7 @@ final class ChangeWriter {
             WHERE \(condition)
             """)
         records.forget(place)
+        state.liveRecords = LiveRecordCache()
         markDirty(place.log, place.number...place.number)
     }
 
@@ -248,6 +250,7 @@ final class ChangeWriter {
 
     private func removeLog(_ log: LogName) {
         buffer.heads[log] = nil
+        if state.usesOverlay { session.transaction.overlay.removeEntry(of: log) }
         session.queue("DELETE FROM holdfast.log WHERE \(session.within(log))")
         ForkTables(session: session).removeEvidence(of: log)
         markDirty(log, 1...1)

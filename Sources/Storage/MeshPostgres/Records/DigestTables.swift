@@ -37,7 +37,7 @@ struct DigestTables {
         session.queue(
             """
             SELECT scope, author, frontier, root, CASE WHEN \(LogQueries.isSeal) THEN header END
-            FROM holdfast.log WHERE store = \(session.store)
+            FROM \(session.logs) l WHERE store = \(session.store)
             """
         ).map { rows in
             try rows.map { row in

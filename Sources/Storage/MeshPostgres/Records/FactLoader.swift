@@ -15,8 +15,10 @@ struct FactLoader {
     private let records: RecordQueries
     private let commits: CommitQueries
     private let logs: LogQueries
+    private let liveRecords: LiveRecordCache
 
-    init(_ session: Session) {
+    init(_ session: Session, liveRecords: LiveRecordCache = LiveRecordCache()) {
+        self.liveRecords = liveRecords
         self.session = session
         records = RecordQueries(session: session)
         commits = CommitQueries(session: session)
@@ -57,7 +59,7 @@ struct FactLoader {
 
     private func queueIndependent(_ needs: Needs) -> [Step] {
         let answers = AnswerTable(session: session)
-        let versions = records.versions(of: Array(needs.keys))
+        let versions = records.versions(of: Array(needs.keys), cache: liveRecords)
         let losers = ForkTables(session: session).losers(named: Array(needs.losers))
         var steps: [Step] = [
             step(versions.map { $0.mapValues { $0.map(\.held) } }, into: \.keys),

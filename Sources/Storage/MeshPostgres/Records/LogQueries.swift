@@ -28,7 +28,7 @@ struct LogQueries {
         return """
             SELECT scope, author, frontier, header, signature, head,
             (SELECT sequence FROM holdfast.hole WHERE \(sameLog) ORDER BY sequence LIMIT 1),
-            \(beginning) FROM holdfast.log l WHERE \(condition)
+            \(beginning) FROM \(session.logs) l WHERE \(condition)
             """
     }
 
@@ -82,7 +82,7 @@ struct LogQueries {
     func frontiers(of node: NodeID) -> Deferred<[LogName: UInt64]> {
         session.queue(
             """
-            SELECT scope, author, frontier FROM holdfast.log WHERE store = \(session.store)
+            SELECT scope, author, frontier FROM \(session.logs) l WHERE store = \(session.store)
             AND substring(author FOR 32) = \(node.array) AND frontier > 0
             """
         ).map { try $0.reduce(into: [:]) { $0[try $1.log()] = $1.unsigned(2) } }

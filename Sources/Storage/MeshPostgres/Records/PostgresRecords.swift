@@ -15,6 +15,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         /// The number of the current `WriterLease`.
         var term: UInt64?
         var state: WriterState?
+        var overlay: OverlayPolicy = OverlayPolicy()
     }
 
     private struct Outcome {
@@ -126,9 +127,11 @@ package final class PostgresRecords: RecordStore, LeasedStore {
                     let changes = ChangeWriter(
                         session, state: try state.take() ?? WriterState(loading: session),
                         wall: rules.input.wall, expectsLeftovers: attempts > 1)
+                    session.mayHaveOverlay = changes.state.usesOverlay
                     return try run(rules, changes, in: session)
                 }
                 writer.state = outcome.state
+                writer.overlay.noteCommit(to: outcome.dirty.lazy.map(\.log))
                 revoked.withLock { $0 = outcome.revoked }
                 digests.markDirty(outcome.dirty)
                 return outcome.committed
@@ -175,7 +178,9 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     ) throws -> Facts {
         let rows = TrustTables(session: session)
         session.damage = []
-        var facts = try FactLoader(session).load(needs, families: &state.families)
+        var facts = try FactLoader(session, liveRecords: state.liveRecords)
+            .load(needs, families: &state.families)
+        if state.usesOverlay, session.damage.isEmpty { state.liveRecords.remember(facts.keys) }
         facts.revoked = try trust.revokedLogs(rows)
         for node in needs.certificates {
             facts.certificates[node] = try trust.certificates(of: node, rows)
@@ -213,6 +218,28 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         if digests.dirtyLeaves > Self.dirtyLeavesMax { try refreshDigests(of: digests.staleScopes) }
     }
 
+    /// Starts or ends the `Overlay` as long snapshots come and go. Call about once a second.
+    func adaptToSnapshots() throws {
+        guard availability == .available, writer.withLock({ $0.overlay.isCheckDue }) else { return }
+        let horizon: Int? = try lease.read { try $0.rows(OverlayPolicy.horizonQuery).first?.int(0) }
+        if let isActive: Bool = writer.withLock({ $0.overlay.check(horizon: horizon) }) {
+            try resetOverlay(isActive: isActive)
+        }
+    }
+
+    /// Merges the `Overlay`, and begins a new one if `isActive`.
+    package func resetOverlay(isActive: Bool) throws {
+        try writer.withLock { writer in
+            try lease.write { transaction in
+                try transaction.overlay.merge()
+                if isActive { transaction.overlay.begin() }
+            }
+            writer.overlay.noteReset(isActive: isActive)
+            writer.state?.usesOverlay = isActive
+            if !isActive { writer.state?.liveRecords = LiveRecordCache() }
+        }
+    }
+
     package func keep(_ certificate: Certificate) throws {
         try writer.withLock { _ in
             try lease.write { try trust.keep(certificate, TrustTables(session: session($0))) }
@@ -221,6 +248,8 @@ package final class PostgresRecords: RecordStore, LeasedStore {
 
     package func close() {
         queue.sync {}
+        // If this fails, the next holder merges the overlay.
+        if writer.withLock({ $0.overlay.isActive }) { try? resetOverlay(isActive: false) }
         lease.release()
     }
 }

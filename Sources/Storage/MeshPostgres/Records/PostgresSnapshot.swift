@@ -137,7 +137,7 @@ final class PostgresSnapshot: RecordSnapshot {
         let pending = seals(in: nil)
         var ends: [Scope: [Dot]] = [:]
         for row in try session.rows(
-            "SELECT scope, author, frontier FROM holdfast.log WHERE store = \(store)")
+            "SELECT scope, author, frontier FROM \(session.logs) l WHERE store = \(store)")
         {
             let log = try row.log()
             ends[log.scope, default: []].append(Dot(author: log.author, sequence: row.unsigned(2)))
@@ -223,8 +223,8 @@ final class PostgresSnapshot: RecordSnapshot {
     // MARK: Counts
 
     func liveCount(in scope: Scope) throws -> Int {
-        try session.rows("SELECT live FROM holdfast.tally WHERE \(within(scope))").first?.int(0)
-            ?? 0
+        let tallies: SQL = session.transaction.overlay.tallies
+        return try session.rows("SELECT live FROM \(tallies) t WHERE \(within(scope))").first?.int(0) ?? 0
     }
 
     func holeCount(in scope: Scope?) throws -> Int {

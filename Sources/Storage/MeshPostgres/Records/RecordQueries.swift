@@ -50,12 +50,19 @@ struct RecordQueries {
     }
 
     /// The live versions of keys. Every key has an entry.
-    func versions(of names: [KeyName]) -> Deferred<[KeyName: [RecordRow]]> {
-        lookUp(
-            names,
-            as: "unnest(\(each: names.map(\.scope)), \(each: names.map(\.key.utf8))) u(scope, key)",
+    func versions(
+        of names: [KeyName], cache: LiveRecordCache = LiveRecordCache()
+    ) -> Deferred<[KeyName: [RecordRow]]> {
+        let places: [Place] = names.flatMap { Array(cache[$0] ?? []) }
+        let cached: Deferred<[Row]> = lookUp(
+            places, as: .batch(places), where: "\(session.withinEach) AND sequence = u.number")
+        let others: [KeyName] = names.filter { cache[$0] == nil }
+        return lookUp(
+            others,
+            as: "unnest(\(each: others.map(\.scope)), \(each: others.map(\.key.utf8))) u(scope, key)",
             where: "store = \(session.store) AND scope = u.scope AND key = u.key AND gone IS NULL"
-        ).map { rows in
+        ).map { found in
+            let rows: [Row] = try found + cached.get()
             var versions = Dictionary(names.map { ($0, [RecordRow]()) }) { first, _ in first }
             for row in try rows.compactMap(verify).sorted(by: { $0.position < $1.position }) {
                 versions[KeyName(scope: row.log.scope, key: row.held.record.key)]?.append(row)

@@ -15,6 +15,8 @@ final class Session {
     private let seal: StorageSeal?
     /// Corrupt rows that were read.
     var damage: Set<Damage> = []
+    /// The writer knows when there is no `Overlay`, and saves the join.
+    var mayHaveOverlay: Bool = true
 
     init(_ transaction: Transaction, trust: TrustDirectory, seal: StorageSeal?) {
         self.transaction = transaction
@@ -24,6 +26,9 @@ final class Session {
     }
 
     var store: SQL { transaction.store }
+
+    /// The table `log` with its current heads.
+    var logs: SQL { mayHaveOverlay ? transaction.overlay.logs : "holdfast.log" }
 
     @discardableResult
     func queue(_ statement: SQL) -> Deferred<[Row]> { transaction.queue(statement) }

@@ -29,6 +29,7 @@ struct Takeover {
         let sighting = try Standby.sight(
             in: session.transaction, of: node, store: settings.store, isLocking: true)
         guard expected == nil || expected == sighting else { throw StoreError.leaseLost }
+        try session.transaction.overlay.merge()
         let frontiers = LogQueries(session: session).frontiers(of: node)
         let marks: Deferred<[Row]> = session.queue(CommitMark.query(store: settings.store))
         let row = try session.rows(

@@ -23,7 +23,8 @@ struct WriteBuffer {
     mutating func flush(to session: Session, state: inout WriterState) {
         defer { self = WriteBuffer() }
         writeCommits(session)
-        writeHeads(session, lastNumber: &state.logNumber)
+        let overlay: Overlay? = state.usesOverlay ? session.transaction.overlay : nil
+        writeHeads(session, to: overlay, lastNumber: &state.logNumber)
         AnswerTable(session: session).add(answers, counters: &state.answers)
         session.queue(
             for: notices,
@@ -33,14 +34,18 @@ struct WriteBuffer {
             \(each: notices.keys.map(\.key)))
             ON CONFLICT (store, scope, key) DO UPDATE SET arrival = excluded.arrival
             """)
+        writeTallies(session, to: overlay)
+    }
+
+    private func writeTallies(_ session: Session, to overlay: Overlay?) {
         let changed = tallies.filter { $0.value != 0 }
-        session.queue(
-            for: changed,
-            """
-            INSERT INTO holdfast.tally AS t SELECT \(session.store), *
-            FROM unnest(\(each: Array(changed.values)), \(each: Array(changed.keys)))
+        if changed.isEmpty { return }
+        let batch: SQL = "unnest(\(each: Array(changed.values)), \(each: Array(changed.keys)))"
+        let inPlace: SQL = """
+            INSERT INTO holdfast.tally AS t SELECT \(session.store), * FROM \(batch)
             ON CONFLICT (store, scope) DO UPDATE SET live = t.live + excluded.live
-            """)
+            """
+        session.queue(overlay?.addToTallies(batch) ?? inPlace)
     }
 
     private func writeCommits(_ session: Session) {
@@ -66,19 +71,21 @@ struct WriteBuffer {
     }
 
     /// Every row is offered a new number, which only a new log takes.
-    private func writeHeads(_ session: Session, lastNumber: inout Int) {
+    private func writeHeads(_ session: Session, to overlay: Overlay?, lastNumber: inout Int) {
+        if heads.isEmpty { return }
         let numbers = (0..<heads.count).map { [lastNumber] in lastNumber + 1 + $0 }
         lastNumber += heads.count
-        session.queue(
-            for: heads,
-            """
-            INSERT INTO holdfast.log SELECT \(session.store), * FROM unnest(\(each: numbers),
-            \(each: heads.values.map(\.head.frontier)), \(SQL.columns(of: Array(heads.keys))),
-            \(each: heads.values.map(\.signed.header.encoded)),
+        let batch: SQL = """
+            unnest(\(each: numbers), \(each: heads.values.map(\.head.frontier)),
+            \(SQL.columns(of: Array(heads.keys))), \(each: heads.values.map(\.signed.header.encoded)),
             \(each: heads.values.map(\.signed.signature.bytes)),
-            \(each: heads.values.map(\.head.id.array))) ON CONFLICT (store, scope, author)
-            DO UPDATE SET frontier = excluded.frontier, header = excluded.header,
-            signature = excluded.signature, head = excluded.head
-            """)
+            \(each: heads.values.map(\.head.id.array)))
+            """
+        let inPlace: SQL = """
+            INSERT INTO holdfast.log SELECT \(session.store), * FROM \(batch)
+            ON CONFLICT (store, scope, author) DO UPDATE SET frontier = excluded.frontier,
+            header = excluded.header, signature = excluded.signature, head = excluded.head
+            """
+        session.queue(overlay?.setHeads(batch) ?? inPlace)
     }
 }

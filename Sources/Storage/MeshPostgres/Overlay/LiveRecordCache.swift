@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Where the live records of recently overwritten keys are.
+///
+/// Under a long snapshot the index `record_key` keeps an entry for every superseded record, so a
+/// lookup of a busy counter would get slower with each increment. One by primary key does not.
+struct LiveRecordCache: Sendable {
+    private struct Key: Hashable {
+        let scope: Scope
+        let bytes: [UInt8]
+    }
+
+    private var places: [Key: Set<Place>] = [:]
+    /// The number of cached places.
+    private var weight: Int = 0
+
+    subscript(name: KeyName) -> Set<Place>? { places[Key(scope: name.scope, bytes: name.key.utf8)] }
+
+    /// - Parameter versions: All live versions of each key, as just read.
+    mutating func remember(_ versions: [KeyName: [HeldVersion]]) {
+        if max(weight, places.count) > StoreLimits.cached { self = LiveRecordCache() }
+        for (name, live) in versions where !live.isEmpty && self[name] == nil {
+            weight += live.count
+            places[Key(scope: name.scope, bytes: name.key.utf8)] = Set(
+                live.map {
+                    Place(LogName(scope: name.scope, author: $0.dot.author), $0.dot.sequence)
+                })
+        }
+    }
+
+    mutating func note(_ place: Place, of key: [UInt8], isLive: Bool) {
+        let key = Key(scope: place.log.scope, bytes: key)
+        guard var live: Set<Place> = places.removeValue(forKey: key) else { return }
+        weight -= live.count
+        if isLive { live.insert(place) } else { live.remove(place) }
+        weight += live.count
+        places[key] = live
+    }
+}

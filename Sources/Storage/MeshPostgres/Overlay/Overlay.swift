@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Holds the newest values of `log` and `tally` rows while a long snapshot is open.
+///
+/// PostgreSQL then keeps every version of a row, and an update visits all versions of its key.
+/// An overlay entry is a row of `mark` whose name ends in the ID of the writing transaction, so a
+/// backward index scan meets the current version first. A row has at most one entry.
+///
+/// The mark `overlay` holds the prefix of all entries. Without it there are none.
+struct Overlay {
+    /// The overlay adds this to `lease_seconds`. Release 0.2.0 would read outdated rows, and this
+    /// makes it wait instead of taking over.
+    static let leaseFlag: Int = 1 << 32
+
+    let transaction: Transaction
+
+    private var store: SQL { transaction.store }
+    private var prefixRow: SQL { "holdfast.mark WHERE store = \(store) AND name = 'overlay'" }
+
+    /// The name of the entry of a log `r`, without the transaction ID.
+    private var logKey: SQL { key(endingIn: "'\\x00'::bytea || r.author") }
+    private var tallyKey: SQL { key(endingIn: "'\\x01'::bytea") }
+
+    private func key(endingIn suffix: SQL) -> SQL {
+        "(SELECT value FROM \(prefixRow)) || textsend(r.scope) || \(suffix)"
+    }
+
+    /// Joins the entry `o` of a key, if it has one.
+    private func joinEntry(of key: SQL) -> SQL {
+        """
+        LEFT JOIN LATERAL (SELECT ctid, value FROM holdfast.mark WHERE store = \(store)
+        AND name > \(key) AND name < \(key) || '\\xff'::bytea ORDER BY name DESC LIMIT 1) o ON true
+        """
+    }
+
+    /// The number with which the value of the entry `o` starts.
+    private var number: SQL { "('x' || encode(substring(o.value FOR 8), 'hex'))::bit(64)::bigint" }
+
+    /// The table `log` with its current values. A query must select this store's rows.
+    var logs: SQL {
+        """
+        (SELECT store, number, scope, author, root, o.ctid AS entry,
+        coalesce(\(number), frontier) AS frontier,
+        coalesce(substring(o.value FROM 9 FOR 32), head) AS head,
+        coalesce(substring(o.value FROM 41 FOR 64), signature) AS signature,
+        coalesce(substring(o.value FROM 105), header) AS header
+        FROM holdfast.log r \(joinEntry(of: logKey)))
+        """
+    }
+
+    /// The table `tally` with its current values. An entry holds the difference from its row.
+    var tallies: SQL {
+        """
+        (SELECT store, scope, o.ctid AS entry, live + coalesce(\(number), 0) AS live
+        FROM holdfast.tally r \(joinEntry(of: tallyKey)))
+        """
+    }
+
+    /// Any table as it would be after `merge`, apart from the lease flag.
+    func merged(_ table: String) -> SQL {
+        switch table {
+        case "log": logs
+        case "tally": tallies
+        case "mark": "(SELECT * FROM holdfast.mark WHERE name < 'overlay' OR name >= 'overlay0')"
+        default: "holdfast.\(identifier: table)"
+        }
+    }
+
+    func exists() -> Deferred<Bool> {
+        transaction.queue("SELECT 1 FROM \(prefixRow)").map { !$0.isEmpty }
+    }
+
+    /// Starts an empty overlay. Its new prefix keeps lookups away from earlier ones' dead rows.
+    func begin() {
+        transaction.queue(
+            """
+            INSERT INTO holdfast.mark
+            VALUES(\(store), 'overlay', 'overlay/'::bytea || int8send(txid_current()))
+            """)
+        setLeaseFlag(to: Self.leaseFlag)
+    }
+
+    /// Moves the entries into their rows, and ends the overlay if there is one.
+    func merge() throws {
+        guard try exists().get() else { return }
+        merge(
+            logs,
+            by: """
+                UPDATE holdfast.log t SET frontier = c.frontier, head = c.head,
+                signature = c.signature, header = c.header
+                FROM c WHERE t.store = c.store AND t.scope = c.scope AND t.author = c.author
+                """)
+        merge(
+            tallies,
+            by: """
+                UPDATE holdfast.tally t SET live = c.live
+                FROM c WHERE t.store = c.store AND t.scope = c.scope
+                """)
+        transaction.queue("DELETE FROM \(prefixRow)")
+        setLeaseFlag(to: 0)
+    }
+
+    private func merge(_ table: SQL, by update: SQL) {
+        transaction.queue(
+            """
+            WITH c AS (SELECT * FROM \(table) t WHERE store = \(store) AND entry IS NOT NULL),
+            merged AS (\(update)) DELETE FROM holdfast.mark WHERE ctid = ANY(ARRAY(SELECT entry FROM c))
+            """)
+    }
+
+    private func setLeaseFlag(to flag: Int) {
+        transaction.queue(
+            """
+            UPDATE holdfast.store SET lease_seconds = lease_seconds % \(Self.leaseFlag) + \(flag)
+            WHERE store = \(store)
+            """)
+    }
+
+    /// - Parameter batch: Rows with the columns of `log` from `number` to `head`.
+    func setHeads(_ batch: SQL) -> SQL {
+        upsert(
+            "\(batch) r(number, frontier, scope, author, header, signature, head)", key: logKey,
+            value: "int8send(frontier) || head || signature || header", table: "log",
+            newRow: "number, frontier, scope, author, header, signature, head")
+    }
+
+    /// - Parameter batch: Rows of a difference and a scope.
+    func addToTallies(_ batch: SQL) -> SQL {
+        upsert(
+            "\(batch) r(difference, scope)", key: tallyKey,
+            value: "int8send(coalesce(\(number), 0) + difference)", table: "tally",
+            newRow: "0, scope")
+    }
+
+    /// Replaces entries. A first entry also creates the row through which readers find it.
+    private func upsert(_ batch: SQL, key: SQL, value: SQL, table: String, newRow: SQL) -> SQL {
+        """
+        WITH c AS (SELECT r.*, o.ctid AS entry, \(key) || int8send(txid_current()) AS name,
+            \(value) AS value FROM \(batch) \(joinEntry(of: key))),
+        replaced AS (UPDATE holdfast.mark m SET name = c.name, value = c.value
+            FROM c WHERE m.ctid = c.entry),
+        added AS (INSERT INTO holdfast.mark SELECT \(store), name, value FROM c WHERE entry IS NULL)
+        INSERT INTO holdfast.\(identifier: table) SELECT \(store), \(newRow) FROM c
+        WHERE entry IS NULL ON CONFLICT DO NOTHING
+        """
+    }
+
+    /// Call before the log's row is deleted.
+    func removeEntry(of log: LogName) {
+        transaction.queue(
+            """
+            DELETE FROM holdfast.mark WHERE ctid = (SELECT entry FROM \(logs) l
+            WHERE store = \(store) AND scope = \(log.scope) AND author = \(log.author))
+            """)
+    }
+}
+
+extension Transaction {
+    var overlay: Overlay { Overlay(transaction: self) }
+}

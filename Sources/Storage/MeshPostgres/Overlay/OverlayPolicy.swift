@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// Decides when a store uses the `Overlay`: while one snapshot outlasts many of its commits.
+struct OverlayPolicy {
+    /// Selects the oldest transaction ID whose row versions a session or a replica still needs.
+    /// Every role may read these columns. Autovacuum has no role, and holds nothing back.
+    static let horizonQuery: SQL = """
+        SELECT id::text::bigint FROM (
+            SELECT unnest(ARRAY[backend_xmin, backend_xid]) FROM pg_stat_activity
+            WHERE usesysid IS NOT NULL AND pid <> pg_backend_pid()
+            AND (datname = current_database() OR datname IS NULL)
+            UNION ALL SELECT xmin FROM pg_replication_slots) held(id)
+        WHERE id IS NOT NULL ORDER BY age(id) DESC LIMIT 1
+        """
+
+    private static let commitsPerCheck: Int = 32
+    /// An overlay of more logs is merged and begun again, which keeps a merge short.
+    private static let logsMax: Int = 16_384
+
+    private(set) var isActive: Bool = false
+    private var logs: Set<LogName> = []
+    private var commits: Int = 0
+    private var lastHorizon: Int?
+
+    var isCheckDue: Bool { isActive || commits >= Self.commitsPerCheck }
+
+    mutating func noteCommit(to changed: some Sequence<LogName>) {
+        commits += 1
+        if isActive { logs.formUnion(changed) }
+    }
+
+    mutating func noteReset(isActive: Bool) { (self.isActive, logs) = (isActive, []) }
+
+    /// - Returns: Whether a new overlay follows the merge; nil if nothing is to change.
+    mutating func check(horizon: Int?) -> Bool? {
+        let isHeld: Bool = horizon != nil && horizon == lastHorizon
+        (lastHorizon, commits) = (horizon, 0)
+        return isHeld != isActive || logs.count > Self.logsMax ? isHeld : nil
+    }
+}
