@@ -94,6 +94,11 @@ package struct ErasureJob: Sendable {
             return .announce(batch.map(\.scope))
         case .publishReceipts: break
         }
+        // A receipt covers the standbys' files too. Until they are done, each run ends here.
+        guard try store.leased?.haveStandbysErased() ?? true else {
+            running = nil
+            return nil
+        }
         try publishReceipts(goal.outcome)
         (running, reached, retry) = (nil, goal, nil)
         return nil

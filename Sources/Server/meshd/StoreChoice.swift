@@ -72,7 +72,9 @@ enum StoreChoice {
                 let standby = Standby(settings) { logger.log(.housekeepingFailed, "\($0)") }
                 let responder = MissingStoreResponder(configuration: api, logger: logger)
                 while true {
-                    let backend = try await standby.wait(in: mesh.directory) { obstacle in
+                    let backend = try await standby.wait(in: mesh.directory) { store in
+                        await StandbyIndex.follow(store, in: mesh.directory, logger: logger)
+                    } waiting: { obstacle in
                         switch obstacle {
                         case .storeMissing: await responder.start()
                         case .leaseHeld: await responder.stop()

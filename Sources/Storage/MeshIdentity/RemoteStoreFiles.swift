@@ -27,7 +27,6 @@ package struct RemoteStoreFiles: Sendable {
 
     private var path: String { directory.path }
     private var numberFile: String { path + "/" + Self.numberName }
-    private var termFile: String { path + "/store.term" }
 
     /// The folder in which the tables of a restored backup wait to be loaded into the database.
     package var restoredTables: String { path + "/restored-tables" }
@@ -52,13 +51,7 @@ package struct RemoteStoreFiles: Sendable {
         try set(.createStore, to: false)
     }
 
-    /// The term in which this directory last held the lease; nil if that is not known.
-    package func lastTerm() throws -> Int? { try read(numberIn: termFile) }
-
-    /// Records the term of the lease that was just taken.
-    package func write(lastTerm: Int) throws { try write(lastTerm, to: termFile) }
-
-    /// Removes the query indexes, which must not be open. The next query rebuilds them.
+    /// Removes the query indexes, which must not be open.
     package func discardQueryIndex() throws {
         for suffix in ["-wal", "-shm", ""] { try removeIfPresent(directory.queryIndex + suffix) }
     }

@@ -27,7 +27,7 @@ extension FieldIndex {
     package func prepare(for query: Query) throws {
         try query.check { try definition(of: $0) }
         for name in query.namespaces {
-            _ = try index(name)
+            _ = try follower.index(name)
         }
     }
 
@@ -35,7 +35,7 @@ extension FieldIndex {
     package func statistics(of namespace: String) throws -> FieldStatistics {
         try explainingErrors(in: namespace) {
             try catchUp()
-            let (index, database) = try index(namespace)
+            let (index, database) = try follower.index(namespace)
             try catchUp()
             return try database.read { try index.tables.statistics(of: namespace, $0) }
         }
@@ -51,7 +51,7 @@ extension FieldIndex {
             case .SQLITE_INTERRUPT:
                 throw QueryRefusal("the query exceeded its time limit; add filters to narrow it")
             case .SQLITE_CORRUPT, .SQLITE_NOTADB:
-                discard()
+                follower.discard()
                 throw IndexIncomplete(namespace: namespace, count: 0)
             case .SQLITE_ERROR where limits.contains(where: message.hasPrefix):
                 throw QueryRefusal("the query is too complex (\(message)); use fewer conditions")
@@ -69,8 +69,8 @@ extension FieldIndex {
         try store.repairs.requireComplete(namespaces: query.namespaces, site: site)
         // In a new epoch this gives up the indexes, which must not be taken before.
         try catchUp()
-        let (index, database) = try index(query.namespace, patience)
-        let joined = try query.join.map { try self.index($0.namespace, patience).0.tables }
+        let (index, database) = try follower.index(query.namespace, patience)
+        let joined = try query.join.map { try follower.index($0.namespace, patience).0.tables }
         try catchUp()
         return try database.unsafeRead { db in
             Self.limitStatementCache(db)

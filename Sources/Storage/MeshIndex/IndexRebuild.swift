@@ -20,23 +20,23 @@ package struct IndexRebuild {
     /// The definition changed or the index was discarded, which dropped the old tables.
     private struct Superseded: Error {}
 
-    private let index: FieldIndex
+    private let index: IndexFollower
     private let namespace: String
-    private var store: Store { index.store }
+    private var store: any IndexSource { index.store }
 
     /// Prepares a rebuild.
-    package init(of namespace: String, in index: FieldIndex) {
+    package init(of namespace: String, in index: IndexFollower) {
         self.index = index
         self.namespace = namespace
     }
 
     /// Afterwards, the index files hold nothing of records that were removed before the call.
-    package func run() async throws(CancellationError) {
+    package func run() async throws {
         do {
             try await replaceTables()
             while try !truncateLog() { try await Task.sleep(for: .milliseconds(500)) }
         } catch {
-            if let cancellation = error as? CancellationError { throw cancellation }
+            if error is CancellationError || isOutage(error) { throw error }
             // Removing the files needs neither free space nor intact pages.
             index.discard()
         }
@@ -70,6 +70,8 @@ package struct IndexRebuild {
     private func create(like old: IndexTables, _ database: any DatabaseWriter) throws -> IndexTables
     {
         try database.write { db in
+            // An outage may have interrupted an earlier rebuild.
+            try IndexFollower.drop("WHERE name LIKE '% rebuild%'", db)
             try db.execute(
                 sql: "INSERT INTO namespace VALUES(NULL, ?, ?, ?, 0)",
                 arguments: [spareName, Data(old.definition.encoded), old.audience])
@@ -88,7 +90,10 @@ package struct IndexRebuild {
             let isDone = try index.pausingUpdates { current in
                 guard current === database, index.tables(serving: namespace)?.number == old.number
                 else { return false }
-                try current.write(body)
+                try current.write { db in
+                    try body(db)
+                    try IndexCheckpoint.noteRead(from: store, in: db)
+                }
                 finish()
                 return true
             }
@@ -99,17 +104,20 @@ package struct IndexRebuild {
             var page: [KeyState] = []
             repeat {
                 page = try store.list(
-                    scope, prefix: [], after: page.last?.key, limit: Self.batchSize)
+                    scope, after: page.last?.key, limit: Self.batchSize)
                 try step { db in
                     var writer = IndexWriter(new, db)
                     for state in page { try writer.put(state, of: state.key, in: scope) }
                     try writer.finish()
                 }
+                // On a standby, the next erasure can make the feed forget what is left for later.
+                let end = store.lastPosition
+                while position < end {
+                    try step { position = try replay(after: position, into: new, $0) }
+                }
                 await Task.yield()
             } while page.count == Self.batchSize
         }
-        let end = store.lastPosition
-        while position < end { try step { position = try replay(after: position, into: new, $0) } }
         try step { db in
             let end = store.lastPosition
             while position < end { position = try replay(after: position, into: new, db) }

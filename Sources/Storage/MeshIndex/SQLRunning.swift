@@ -34,7 +34,7 @@ extension FieldIndex {
         _ call: SQLCall, over namespaces: [String], into sink: inout some RowSink,
         admit: (Set<String>) throws -> Void
     ) throws -> [FieldWarning] {
-        guard let path else {
+        guard let path = follower.path else {
             throw InsightRefusal(
                 reason:
                     "SQL is not available on a server with encryption at rest, which keeps its indexes in memory; use another server"
@@ -48,7 +48,7 @@ extension FieldIndex {
         for name in namespaces where text.contains(name.lowercased()) {
             guard try definition(of: name) != nil else { continue }
             try store.repairs.requireComplete(namespace: name, site: nil)
-            indexes[name] = try index(name).0.tables
+            indexes[name] = try follower.index(name).0.tables
         }
         guard !indexes.isEmpty else {
             throw InsightRefusal(

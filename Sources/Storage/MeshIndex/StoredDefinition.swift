@@ -14,12 +14,20 @@ package import MeshStore
 package enum StoredDefinition {
     private static let scope = Scope(namespace: NamespacePolicy.indexNamespace, audience: .all)
 
-    package static func read(_ namespace: String, in store: Store) throws -> IndexDefinition? {
+    package static func read(_ namespace: String, in store: any IndexSource) throws
+        -> IndexDefinition?
+    {
         guard Name.isValidNamespace(namespace), let baseline = try document(namespace, store) else {
             return nil
         }
         let whole = try document(fullKey(namespace), store)
         return whole?.baseline == baseline ? whole : baseline
+    }
+
+    /// The namespaces that have a definition.
+    static func namespaces(in store: any IndexSource) throws -> [String] {
+        try store.list(scope, after: nil, limit: .max).map { "\($0.key)" }
+            .filter { Name.isValidNamespace($0) }
     }
 
     /// The documents to write together, by key; nil deletes one.
@@ -34,7 +42,8 @@ package enum StoredDefinition {
 
     private static func fullKey(_ namespace: String) -> String { namespace + "/2" }
 
-    private static func document(_ key: String, _ store: Store) throws -> IndexDefinition? {
+    private static func document(_ key: String, _ store: any IndexSource) throws -> IndexDefinition?
+    {
         let value = try store.get(try RecordKey(key), in: scope)?.value
         return value.flatMap { try? IndexDefinition(decoding: $0.record.body) }
     }

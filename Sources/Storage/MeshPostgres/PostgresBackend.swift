@@ -12,13 +12,20 @@ internal import Synchronization
 package struct PostgresBackend: StorageBackend {
     private let settings: PostgresSettings
     private let expected: LeaseSighting
+    private let warn: @Sendable (String) -> Void
 
     /// A backend for checks. It can open only a store that was never used.
-    package init(_ settings: PostgresSettings) { self.init(settings, replacing: .unused) }
+    package init(_ settings: PostgresSettings) {
+        self.init(settings, replacing: .unused, warn: { _ in })
+    }
 
-    init(_ settings: PostgresSettings, replacing expected: LeaseSighting) {
+    init(
+        _ settings: PostgresSettings, replacing expected: LeaseSighting,
+        warn: @escaping @Sendable (String) -> Void
+    ) {
         self.settings = settings
         self.expected = expected
+        self.warn = warn
     }
 
     /// Connects and verifies, without writing, that the directory's node can use the store.
@@ -62,7 +69,7 @@ package struct PostgresBackend: StorageBackend {
     package func open(
         _ request: StorageRequest, notify: (StorageEvent) -> Void
     ) throws -> any NodeStorage {
-        let cipher = NoteCipher(nodeKey: request.identity.nodeKey)
+        let cipher = NoteCipher(nodeKey: request.identity.nodeKey, warn: warn)
         let shared = try PostgresFailure.translating {
             try Transaction.run(.read, on: ConnectionPool(settings, size: 1)) {
                 try cipher.read(.identity, limit: StoreLimits.notesOfOne, in: $0)
@@ -79,9 +86,6 @@ package struct PostgresBackend: StorageBackend {
                 identity: identity, lock: request.lock, seal: request.seal,
                 wallMilliseconds: request.wallMilliseconds)
             try request.directory.remoteStore.noteStoreExists(number: settings.store)
-            // Bounded: it counts this store's takeovers. If the write fails, as on a full disk, the
-            // next start only discards the query indexes needlessly.
-            try? request.directory.remoteStore.write(lastTerm: expected.term + 1)
             let storage = PostgresStorage(
                 store: store, records: records, directory: request.directory)
             storage.identityChanged()

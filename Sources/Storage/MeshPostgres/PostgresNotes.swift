@@ -80,10 +80,14 @@ final class PostgresNotes: NoteStore {
 
 /// Encrypts notes. The plaintext starts with a hash of the kind and the name, which binds a value
 /// to its row.
-struct NoteCipher: Sendable {
+final class NoteCipher: Sendable {
     private let seal: StorageSeal
+    private let warn: @Sendable (String) -> Void
+    private let warnedKinds: Mutex<Set<NoteKind>> = Mutex([])
 
-    init(nodeKey: SigningKey) {
+    /// - Parameter warn: Called once for each kind that has unreadable notes.
+    init(nodeKey: SigningKey, warn: @escaping @Sendable (String) -> Void) {
+        self.warn = warn
         seal = StorageSeal(Blake2b.hash(Array("MESH1 notes".utf8) + nodeKey.seed.array).bytes)
     }
 
@@ -99,15 +103,21 @@ struct NoteCipher: Sendable {
     func read(
         _ kind: NoteKind, from first: [UInt8] = [], limit: Int, in transaction: Transaction
     ) throws -> [PostgresNotes.Note] {
-        try transaction.rows(
+        let rows: [Row] = try transaction.rows(
             """
             SELECT name, value FROM holdfast.note WHERE store = \(transaction.store)
             AND kind = \(kind.rawValue) AND name >= \(first) ORDER BY name LIMIT \(limit)
-            """
-        ).compactMap { row in
+            """)
+        let notes: [PostgresNotes.Note] = rows.compactMap { row in
             let label = Self.label(kind, row.bytes(0))
             guard let plain = seal.open(row.bytes(1)), plain.starts(with: label) else { return nil }
             return (row.bytes(0), Array(plain.dropFirst(label.count)))
         }
+        if notes.count < rows.count, warnedKinds.withLock({ $0.insert(kind).inserted }) {
+            warn(
+                "Ignoring \(rows.count - notes.count) of \(rows.count) rows of kind '\(kind.rawValue)' in holdfast.note, which do not decrypt with this server's key; check the database for corruption"
+            )
+        }
+        return notes
     }
 }

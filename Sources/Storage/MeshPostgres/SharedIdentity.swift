@@ -35,18 +35,26 @@ enum SharedIdentity {
         ).isEmpty
     }
 
+    /// The root document in `notes`, if it is a valid one of this mesh.
+    static func root(in notes: [PostgresNotes.Note], of mesh: MeshID) -> RootDocument? {
+        notes.first { $0.name == rootName }.flatMap {
+            try? RootDocument(carried: $0.value, of: mesh)
+        }
+    }
+
     /// Updates the files with whatever is newer in `notes`, and returns the resulting identity.
     static func adopt(
         _ notes: [PostgresNotes.Note], into directory: DataDirectory
     ) throws -> DataDirectory.Identity {
         func value(_ name: [UInt8]) -> [UInt8] { notes.first { $0.name == name }?.value ?? [] }
         guard value(leftName).isEmpty else {
+            try directory.remoteStore.discardQueryIndex()
             try directory.markLeft()
             throw StoreError.unusable("this server has left the mesh, so its standby stops")
         }
         let old = try directory.identity()
         var root = old.root
-        if let next = try? RootDocument(carried: value(rootName), of: root.meshID),
+        if let next = Self.root(in: notes, of: root.meshID),
             try directory.adopt(next)
         {
             root = next

@@ -30,6 +30,7 @@ package enum StoreRemoval {
                 return count
             }
         }
+        try directory.remoteStore.discardQueryIndex()
         try directory.remoteStore.set(.removeStore, to: false)
         return count
     }

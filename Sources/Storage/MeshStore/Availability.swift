@@ -10,6 +10,12 @@ package protocol LeasedStore: Sendable {
 
     /// Counts the processes that wait to take over. Blocks on the database.
     func standbys() throws -> StandbyCount
+
+    /// The erasures that any holder has completed. Blocks on the database.
+    func erasureMarks() throws -> ErasureMarks
+
+    /// Whether every running standby has removed those from its files. Blocks on the database.
+    func haveStandbysErased() throws -> Bool
 }
 
 /// How many standbys a leased store has, and how many it should have.

@@ -60,6 +60,48 @@ extension RecordSnapshot {
         return states
     }
 
+    /// A page of the feed. See `Store.changes`.
+    func changes(
+        after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool,
+        removal: (KeyName) throws -> Removal?
+    ) throws -> (changes: [StoredChange], position: FeedPosition) {
+        var reached = position
+        var states: [KeyName: KeyState?] = [:]
+        func state(of name: KeyName) throws -> KeyState? {
+            guard showsState(name.scope) else { return nil }
+            if let known = states[name] { return known }
+            let state = try self.state(of: name)
+            states[name] = .some(state)
+            return state
+        }
+        var (changes, bytes): ([StoredChange], Int) = ([], 0)
+        for entry in try feed(after: position, limit: limit) {
+            // Keys may hold many versions.
+            if bytes > StoreLimits.pageBytes { break }
+            reached = entry.position
+            let change: StoredChange
+            switch entry {
+            case .came(let scope, let held, let position):
+                let key = held.record.key
+                change = StoredChange(
+                    scope: scope, key: key,
+                    version: StoredVersion(held, at: position),
+                    position: position,
+                    state: try state(of: KeyName(scope: scope, key: key)))
+            case .went(let name, let position):
+                change = StoredChange(
+                    scope: name.scope, key: name.key, version: nil, position: position,
+                    state: try state(of: name),
+                    removal: showsState(name.scope)
+                        ? try removal(name) : nil
+                )
+            }
+            bytes += change.state?.versions.reduce(0) { $0 + $1.record.body.count } ?? 0
+            changes.append(change)
+        }
+        return (changes, reached)
+    }
+
     /// Looks each key up for itself, as a store may that has no better way.
     package func states(
         in scope: Scope, from start: [UInt8], including: Bool, limit: Int
@@ -208,41 +250,9 @@ extension Store: SnapshotSource {
         after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool = { _ in false }
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
         try read { snapshot in
-            var reached = position
-            var states: [KeyName: KeyState?] = [:]
-            func state(of name: KeyName) throws -> KeyState? {
-                guard showsState(name.scope) else { return nil }
-                if let known = states[name] { return known }
-                let state = try snapshot.state(of: name)
-                states[name] = .some(state)
-                return state
+            try snapshot.changes(after: position, limit: limit, showsState: showsState) {
+                try purging.removal(of: $0, in: snapshot, root: identity.root)
             }
-            var (changes, bytes): ([StoredChange], Int) = ([], 0)
-            for entry in try snapshot.feed(after: position, limit: limit) {
-                // Keys may hold many versions.
-                if bytes > StoreLimits.pageBytes { break }
-                reached = entry.position
-                let change: StoredChange
-                switch entry {
-                case .came(let scope, let held, let position):
-                    let key = held.record.key
-                    change = StoredChange(
-                        scope: scope, key: key,
-                        version: StoredVersion(held, at: position),
-                        position: position,
-                        state: try state(of: KeyName(scope: scope, key: key)))
-                case .went(let name, let position):
-                    change = StoredChange(
-                        scope: name.scope, key: name.key, version: nil, position: position,
-                        state: try state(of: name),
-                        removal: showsState(name.scope)
-                            ? try purging.removal(of: name, in: snapshot, root: identity.root) : nil
-                    )
-                }
-                bytes += change.state?.versions.reduce(0) { $0 + $1.record.body.count } ?? 0
-                changes.append(change)
-            }
-            return (changes, reached)
         }
     }
 

@@ -23,12 +23,34 @@ struct FileScrub {
         return storage.residueRemoval == nil ? .rowsDeleted : .scrubbed
     }
 
+    /// Removes what earlier holders of a shared store have erased from this host's index.
+    /// It returns once that is done, or the task is cancelled.
+    func finishInherited() async {
+        while storage.store.leased != nil, !Task.isCancelled {
+            do {
+                try await IndexScrub(of: index.follower).run()
+                return
+            } catch {
+                if Task.isCancelled { return }
+                storage.store.report(operation: "scrub the query index", error: error)
+                try? await Task.sleep(for: Self.blockedPause)
+            }
+        }
+    }
+
+    /// Spares `finishInherited` the erasures that this host has completed.
+    func noteConfirmed(_ scopes: [Scope]) {
+        storage.store.attempt("record an erasure in the query index") {
+            try IndexScrub(of: index.follower).noteErased(Set(scopes.map(\.namespace)))
+        }
+    }
+
     func run(for erased: [(scope: Scope, erasures: ErasureSet)]) async throws {
         for (scope, erasures) in erased {
             activityLog.redactKeys(in: scope.namespace) { erasures.firstStamp(of: $0) != nil }
         }
         for namespace in Set(erased.map(\.scope.namespace)).sorted() {
-            try await IndexRebuild(of: namespace, in: index).run()
+            try await IndexRebuild(of: namespace, in: index.follower).run()
         }
         guard let removal = storage.residueRemoval else { return }
         var step = ResidueStep.start

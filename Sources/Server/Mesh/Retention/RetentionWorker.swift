@@ -22,6 +22,7 @@ struct RetentionWorker: Sendable {
     func run() async {
         var (erasures, purger) = (ErasureJob(store: store), Purger(store))
         var lastFailure: String?
+        await files.finishInherited()
         while !Task.isCancelled {
             try? await Task.sleep(for: Self.interval, tolerance: Self.interval)
             if erasures.begin(outcome: files.outcome, now: clock.now) { await erase(&erasures) }
@@ -60,6 +61,7 @@ struct RetentionWorker: Sendable {
             store.attempt("update the query index") { try index.catchUp() }
         case .scrubFiles(let batch): try await files.run(for: batch)
         case .announce(let scopes):
+            files.noteConfirmed(scopes)
             for scope in scopes {
                 logger.log(.erasureDone, "Erased records", metadata: ["scope": "\(scope)"])
             }

@@ -20,6 +20,12 @@ struct CommitMark: Sendable {
         """
     }
 
+    /// The end of the feed, given the result of `query` and two columns of the lease row.
+    static func feedEnd(_ rows: [Row], term: Int, arrival: UInt64) -> UInt64 {
+        // A holder of release 0.2.0 leaves the mark of an earlier term, and keeps the row exact.
+        rows.first?.int(2) == term ? CommitMark(rows).feedEnd : arrival
+    }
+
     /// Replaces the mark with one that repeats the lease row.
     static func restart(in transaction: Transaction) {
         let store: SQL = transaction.store

@@ -30,22 +30,40 @@ package struct Standby: Sendable {
     ///
     /// If another process is faster, opening that backend throws `StoreError.leaseLost`.
     ///
-    /// - Parameter waiting: Called whenever the obstacle changes.
+    /// - Parameters:
+    ///   - following: Reads the store while another process holds it. It may block three threads,
+    ///     and is cancelled and awaited before this returns.
+    ///   - waiting: Called whenever the obstacle changes.
     package func wait(
-        in directory: DataDirectory, waiting: @escaping @Sendable (Obstacle) async -> Void
+        in directory: DataDirectory,
+        following: @escaping @Sendable (any StandbyStore) async -> Void,
+        waiting: @escaping @Sendable (Obstacle) async -> Void
     ) async throws -> PostgresBackend {
+        let identity: DataDirectory.Identity = try directory.identity()
         let locator = StoreLocator(
-            directory: directory, node: try directory.identity().certificate.node,
+            directory: directory, node: identity.certificate.node,
             pool: ConnectionPool(settings, size: 1))
+        let reader = StandbyReader(
+            settings, identity: identity, cipher: NoteCipher(nodeKey: identity.nodeKey, warn: warn))
         let lock = try directory.lock()
         defer { withExtendedLifetime(lock) {} }
-        // libpq blocks, so this needs a thread outside the cooperative pool.
-        let task = Task(executorPreference: Readers(count: 1)) { try await watch(locator, waiting) }
-        return PostgresBackend(settings, replacing: try await task.value)
+        // libpq blocks, so this needs threads outside the cooperative pool.
+        let task = Task(executorPreference: Readers(count: 4)) {
+            try await withThrowingTaskGroup(of: Void.self, returning: LeaseSighting.self) { tasks in
+                defer { tasks.cancelAll() }
+                return try await watch(locator, reader) { obstacle in
+                    if obstacle == .leaseHeld, tasks.isEmpty {
+                        tasks.addTask { await following(reader) }
+                    }
+                    await waiting(obstacle)
+                }
+            }
+        }
+        return PostgresBackend(settings, replacing: try await task.value, warn: warn)
     }
 
     private func watch(
-        _ locator: StoreLocator, _ waiting: (Obstacle) async -> Void
+        _ locator: StoreLocator, _ reader: StandbyReader, _ waiting: (Obstacle) async -> Void
     ) async throws -> LeaseSighting {
         var (watch, heartbeat) = (LeaseWatch(), StandbyHeartbeat())
         var reported: Obstacle?
@@ -64,7 +82,8 @@ package struct Standby: Sendable {
                     try evictHolder(of: sighting, locator.pool)
                     return sighting
                 }
-                try heartbeat.sendIfDue(after: sighting, on: locator.pool)
+                try heartbeat.sendIfDue(
+                    after: sighting, erased: reader.confirmedErasures, on: locator.pool)
             } catch let failure as PostgresFailure {
                 if failure.kind == .permanent { throw failure.storeError }
                 watch.reset()

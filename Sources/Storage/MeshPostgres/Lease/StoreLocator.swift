@@ -36,8 +36,6 @@ struct StoreLocator: Sendable {
     func sight() throws -> LeaseSighting {
         let found: LeaseSighting? = try Transaction.run(.read, on: pool, body: lease)
         if found != nil { try files.noteStoreExists(number: store) }
-        // Another holder may have erased records whose values are in this host's index.
-        if try found?.term != files.lastTerm() { try files.discardQueryIndex() }
         return found ?? .unused
     }
 

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshStore
+
 /// Local values that change in the same transaction as records. See `Change.mark`.
 struct MarkTable {
     let session: Session
@@ -8,6 +10,17 @@ struct MarkTable {
         try session.rows(
             "SELECT value FROM holdfast.mark WHERE store = \(session.store) AND name = \(Array(name.utf8))"
         ).first?.bytes(0)
+    }
+
+    /// Hashes, for each namespace, the marks `erased/SCOPE` that `Eraser.confirm` writes.
+    static func erasures(in transaction: Transaction) throws -> ErasureMarks {
+        let rows: [Row] = try transaction.rows(
+            """
+            SELECT split_part(encode(substring(name FROM 8), 'escape'), '@', 1),
+            sha256(string_agg(name || value, '' ORDER BY name)) FROM holdfast.mark
+            WHERE store = \(transaction.store) AND name > 'erased/' AND name < 'erased0' GROUP BY 1
+            """)
+        return rows.reduce(into: [:]) { $0[$1.text(0)] = $1.bytes(1) }
     }
 
     func set(_ name: String, to value: [UInt8]) {

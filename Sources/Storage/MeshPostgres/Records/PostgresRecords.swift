@@ -72,6 +72,12 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         try lease.read { try StandbyHeartbeat.count(expected: lease.settings.standbys, in: $0) }
     }
 
+    package func erasureMarks() throws -> ErasureMarks { try lease.read(MarkTable.erasures) }
+
+    package func haveStandbysErased() throws -> Bool {
+        try lease.read(StandbyHeartbeat.haveAllErased)
+    }
+
     private func session(_ transaction: Transaction) -> Session {
         Session(transaction, trust: trust, seal: seal)
     }

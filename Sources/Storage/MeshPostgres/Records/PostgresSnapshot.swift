@@ -224,7 +224,8 @@ final class PostgresSnapshot: RecordSnapshot {
 
     func liveCount(in scope: Scope) throws -> Int {
         let tallies: SQL = session.transaction.overlay.tallies
-        return try session.rows("SELECT live FROM \(tallies) t WHERE \(within(scope))").first?.int(0) ?? 0
+        return try session.rows("SELECT live FROM \(tallies) t WHERE \(within(scope))").first?.int(
+            0) ?? 0
     }
 
     func holeCount(in scope: Scope?) throws -> Int {

@@ -59,7 +59,8 @@ struct RecordQueries {
         let others: [KeyName] = names.filter { cache[$0] == nil }
         return lookUp(
             others,
-            as: "unnest(\(each: others.map(\.scope)), \(each: others.map(\.key.utf8))) u(scope, key)",
+            as:
+                "unnest(\(each: others.map(\.scope)), \(each: others.map(\.key.utf8))) u(scope, key)",
             where: "store = \(session.store) AND scope = u.scope AND key = u.key AND gone IS NULL"
         ).map { found in
             let rows: [Row] = try found + cached.get()

@@ -41,10 +41,9 @@ struct Takeover {
             throw StoreError.unusable(
                 "the records of store \(settings.store) are encrypted with a different key")
         }
-        // A holder of release 0.2.0 leaves the mark of an earlier term, and keeps the row exact.
         let mark = CommitMark(try marks.get())
-        let isMarkCurrent: Bool = try marks.get().first?.int(2) == row.int(1)
-        let position = FeedPosition(column: isMarkCurrent ? mark.feedEnd : row.unsigned(5))
+        let position = FeedPosition(
+            column: CommitMark.feedEnd(try marks.get(), term: row.int(1), arrival: row.unsigned(5)))
         let life = Life(row.bits(2))
         let stored = StoredStart(
             node: node, life: life, incarnation: Incarnation(row.bits(3)), epoch: row.bytes(4),

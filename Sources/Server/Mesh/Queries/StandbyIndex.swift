@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Logging
+internal import MeshCore
+internal import MeshIndex
+package import MeshStore
+
+/// The query indexes of a process that waits for the lease of its store.
+package enum StandbyIndex {
+    /// Keeps them current until the task is cancelled.
+    package static func follow(
+        _ store: any StandbyStore, in directory: DataDirectory, logger: Logger
+    ) async {
+        await StandbyIndexer(of: store, in: directory) { logger.log(.housekeepingFailed, "\($0)") }
+            .run()
+    }
+}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import GRDB
+package import MeshStore
+
+/// Removes from an index file what other hosts of a shared store have erased.
+///
+/// The table `erased` holds the store's `ErasureMarks` as of each namespace's last rebuild.
+package struct IndexScrub: Sendable {
+    private static let schema: String =
+        "CREATE TABLE IF NOT EXISTS erased(namespace TEXT PRIMARY KEY, mark BLOB NOT NULL)"
+
+    private let index: IndexFollower
+
+    package init(of index: IndexFollower) { self.index = index }
+
+    /// Rebuilds the namespaces with erasures that the file has not been through.
+    ///
+    /// - Returns: The erasures of which the file now holds nothing.
+    @discardableResult
+    package func run() async throws -> ErasureMarks {
+        let marks: ErasureMarks = try index.store.erasureMarks()
+        do {
+            let done: ErasureMarks = try index.pausingUpdates { try $0.write(Self.load) } ?? marks
+            for (namespace, mark) in marks where done[namespace] != mark {
+                try await IndexRebuild(of: namespace, in: index).run()
+                try save([namespace: mark])
+            }
+        } catch let error as DatabaseError {
+            // Removing the files needs neither free space nor intact pages.
+            index.discard()
+            throw error
+        }
+        return marks
+    }
+
+    /// Records that this host has completed the erasures in these namespaces itself.
+    package func noteErased(_ namespaces: Set<String>) throws {
+        let marks: ErasureMarks = try index.store.erasureMarks().filter {
+            namespaces.contains($0.key)
+        }
+        if !marks.isEmpty { try save(marks) }
+    }
+
+    private func save(_ marks: ErasureMarks) throws {
+        try index.pausingUpdates { database in try database.write { try Self.save(marks, in: $0) } }
+    }
+
+    static func save(_ marks: ErasureMarks, in db: Database) throws {
+        try db.execute(sql: schema)
+        for (namespace, mark) in marks {
+            try db.execute(
+                sql: "INSERT OR REPLACE INTO erased VALUES(?, ?)",
+                arguments: [namespace, Data(mark)])
+        }
+    }
+
+    private static func load(_ db: Database) throws -> ErasureMarks {
+        try db.execute(sql: schema)
+        var marks: ErasureMarks = [:]
+        for row in try Row.fetchAll(db, sql: "SELECT namespace, mark FROM erased") {
+            let namespace: String = try row.decode(atIndex: 0)
+            marks[namespace] = Array(try row.decode(Data.self, atIndex: 1))
+        }
+        return marks
+    }
+}

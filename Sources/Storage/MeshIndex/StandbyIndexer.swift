@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshRules
+package import MeshStore
+
+/// Keeps every defined index current on a standby, so that a takeover finds them ready.
+package struct StandbyIndexer: Sendable {
+    /// It is well below the two seconds for which the feed announces an erased key.
+    private static let followInterval: Duration = .milliseconds(250)
+    private static let upkeepInterval: Duration = .seconds(1)
+    private static let failurePause: Duration = .seconds(60)
+
+    private let store: any StandbyStore
+    private let directory: DataDirectory
+    private let warn: @Sendable (String) -> Void
+
+    package init(
+        of store: any StandbyStore, in directory: DataDirectory,
+        warn: @escaping @Sendable (String) -> Void
+    ) {
+        (self.store, self.directory, self.warn) = (store, directory, warn)
+    }
+
+    /// Runs until the task is cancelled, and closes the files. It blocks up to three threads.
+    package func run() async {
+        var pausedUntil: ContinuousClock.Instant = .now
+        repeat {
+            do {
+                if try pausedUntil > .now || store.isSealed() {
+                    try directory.remoteStore.discardQueryIndex()
+                    store.confirm(try store.erasureMarks())
+                } else {
+                    try await followEpoch()
+                }
+            } catch {
+                // The standby itself reports a database that is unavailable.
+                guard !Task.isCancelled, !isOutage(error), pausedUntil <= .now else { continue }
+                warn("The standby's query index failed, and will be rebuilt in a minute: \(error)")
+                pausedUntil = .now + Self.failurePause
+            }
+        } while (try? await Task.sleep(for: Self.upkeepInterval)) != nil
+    }
+
+    private func followEpoch() async throws {
+        let view = try StandbyView(of: store)
+        let index = IndexFollower(of: view, path: directory.queryIndex)
+        defer { index.close() }
+        try await withThrowingTaskGroup(of: Void.self) { tasks in
+            tasks.addTask { try await follow(view, into: index) }
+            tasks.addTask { try await applyDefinitions(of: view, to: index) }
+            tasks.addTask { try await applyErasures(to: index) }
+            // Closing the view interrupts a long catch-up, which would delay a takeover.
+            defer { view.close() }
+            try await withTaskCancellationHandler {
+                _ = try await tasks.next()
+            } onCancel: {
+                view.close()
+            }
+        }
+    }
+
+    private func follow(_ view: StandbyView, into index: IndexFollower) async throws {
+        while true {
+            try view.refresh()
+            try index.catchUp()
+            try await Task.sleep(for: Self.followInterval)
+        }
+    }
+
+    private func applyDefinitions(of view: StandbyView, to index: IndexFollower) async throws {
+        var applied: FeedPosition?
+        var namespaces: [String] = []
+        while true {
+            let position: FeedPosition = view.lastPosition
+            if position != applied
+                || namespaces.contains(where: { index.tables(serving: $0) == nil })
+            {
+                namespaces = try StoredDefinition.namespaces(in: view)
+                for namespace in namespaces { try index.require(namespace) }
+                applied = position
+            }
+            index.maintain()
+            try await Task.sleep(for: Self.upkeepInterval)
+        }
+    }
+
+    private func applyErasures(to index: IndexFollower) async throws {
+        while true {
+            store.confirm(try await IndexScrub(of: index).run())
+            try await Task.sleep(for: Self.upkeepInterval)
+        }
+    }
+}

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Reads a store without its lease, on a connection of its own.
+final class StandbyReader: StandbyStore {
+    let site: String
+    private let pool: ConnectionPool
+    private let node: NodeID
+    private let trust: TrustDirectory
+    private let cipher: NoteCipher
+    private let confirmed: Mutex<ErasureMarks> = Mutex([:])
+
+    init(_ settings: PostgresSettings, identity: DataDirectory.Identity, cipher: NoteCipher) {
+        site = identity.certificate.ticket.site
+        pool = ConnectionPool(settings, size: 1)
+        node = identity.certificate.node
+        trust = TrustDirectory(root: identity.root, own: identity.certificate)
+        self.cipher = cipher
+    }
+
+    var confirmedErasures: ErasureMarks { confirmed.withLock { $0 } }
+
+    func confirm(_ marks: ErasureMarks) { confirmed.withLock { $0 = marks } }
+
+    func read<T>(_ body: (any RecordSnapshot, FeedEnd) throws -> T) throws -> T {
+        try run { transaction in
+            let pending = transaction.queue(CommitMark.query(store: pool.settings.store))
+            let row: Row = try storeRow("epoch, term, arrival", in: transaction)
+            let end: UInt64 = CommitMark.feedEnd(
+                try pending.get(), term: row.int(1), arrival: row.unsigned(2))
+            // Only the rules and anti-entropy use a snapshot's revocations and digests.
+            let snapshot = PostgresSnapshot(
+                Session(transaction, trust: trust, seal: nil), revoked: RevokedLogs(),
+                digests: DigestCache())
+            return try body(
+                snapshot, FeedEnd(epoch: row.bytes(0), position: FeedPosition(column: end)))
+        }
+    }
+
+    func isSealed() throws -> Bool { try run { try !storeRow("seal", in: $0).isNull(0) } }
+
+    func scopes() throws -> [Scope] {
+        let rows: [Row] = try run {
+            try $0.rows("SELECT scope FROM holdfast.tally WHERE store = \($0.store)")
+        }
+        return rows.compactMap { Scope($0.text(0)) }
+    }
+
+    func root() throws -> RootDocument {
+        let notes = try run { try cipher.read(.identity, limit: StoreLimits.notesOfOne, in: $0) }
+        return SharedIdentity.root(in: notes, of: trust.root.meshID) ?? trust.root
+    }
+
+    func erasureMarks() throws -> ErasureMarks { try run(MarkTable.erasures) }
+
+    private func storeRow(_ columns: SQL, in transaction: Transaction) throws -> Row {
+        let rows: [Row] = try transaction.rows(
+            """
+            SELECT \(columns) FROM holdfast.store
+            WHERE store = \(transaction.store) AND node = \(node.array)
+            """)
+        guard let row: Row = rows.first else {
+            throw PostgresFailure.missing("the database has no store \(pool.settings.store)")
+        }
+        return row
+    }
+
+    /// Refuses a database that is being restored, whose tables may still lack rows.
+    private func run<T>(_ body: (Transaction) throws -> T) throws -> T {
+        try PostgresFailure.translating {
+            try Transaction.run(.read, on: pool) { transaction in
+                try Schema.requireComplete(in: transaction)
+                return try body(transaction)
+            }
+        }
+    }
+}

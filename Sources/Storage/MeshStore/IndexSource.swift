@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshReplication
+package import MeshRules
+
+/// For each namespace with a completed erasure, a value that changes with the next one.
+package typealias ErasureMarks = [String: [UInt8]]
+
+/// The records from which a query index is built. `Store` documents the members.
+package protocol IndexSource: Sendable {
+    var epoch: [UInt8] { get }
+    var lastPosition: FeedPosition { get }
+
+    func scopes() throws -> [Scope]
+
+    func get(_ key: RecordKey, in scope: Scope) throws -> KeyState?
+
+    func list(_ scope: Scope, after: RecordKey?, limit: Int) throws -> [KeyState]
+
+    func changes(
+        after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool
+    ) throws -> (changes: [StoredChange], position: FeedPosition)
+
+    func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition?
+
+    /// The scope of this site under the namespace's current policy; nil without a policy.
+    func currentScope(of namespace: String) throws -> Scope?
+
+    /// The erasures that any host has completed; empty if no other host shares the store.
+    func erasureMarks() throws -> ErasureMarks
+
+    func report(operation: String, error: any Error)
+}
+
+extension Store: IndexSource {
+    package func list(_ scope: Scope, after: RecordKey?, limit: Int) throws -> [KeyState] {
+        try list(scope, prefix: [], after: after, limit: limit)
+    }
+
+    package func currentScope(of namespace: String) throws -> Scope? {
+        try policies.current(of: namespace)?.scope(of: namespace, site: site)
+    }
+
+    package func erasureMarks() throws -> ErasureMarks { try leased?.erasureMarks() ?? [:] }
+}

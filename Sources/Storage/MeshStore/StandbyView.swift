@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshReplication
+package import MeshRules
+package import MeshTrust
+internal import Synchronization
+
+/// A store whose lease another process holds. Its methods block on the database.
+package protocol StandbyStore: Sendable {
+    /// Runs `body` on one snapshot. Snapshots are taken one after the other.
+    func read<T>(_ body: (any RecordSnapshot, FeedEnd) throws -> T) throws -> T
+
+    func scopes() throws -> [Scope]
+
+    /// The newest root document, which the standby's directory may not have yet.
+    func root() throws -> RootDocument
+
+    func erasureMarks() throws -> ErasureMarks
+
+    /// Tells the holder that this host's files hold nothing of these erasures.
+    func confirm(_ marks: ErasureMarks)
+
+    /// The server's site.
+    var site: String { get }
+
+    /// Whether the records are encrypted, so that no index may be written to disk.
+    func isSealed() throws -> Bool
+}
+
+/// The end of a store's feed in one snapshot.
+package struct FeedEnd: Equatable, Sendable {
+    package let epoch: [UInt8]
+    package let position: FeedPosition
+
+    package init(epoch: [UInt8], position: FeedPosition) {
+        (self.epoch, self.position) = (epoch, position)
+    }
+}
+
+/// One epoch of a `StandbyStore`, within which the feed only grows.
+///
+/// After a takeover or a restore, reads throw `StoreError.unavailable`. The reader then opens a
+/// new view, and asks it whether its position is still part of the history.
+package final class StandbyView: IndexSource {
+    package let epoch: [UInt8]
+    private let store: any StandbyStore
+    private let end: Mutex<FeedPosition>
+    private let failure: Mutex<StoreError?> = Mutex(nil)
+
+    package init(of store: any StandbyStore) throws {
+        let first: FeedEnd = try store.read { _, end in end }
+        self.store = store
+        epoch = first.epoch
+        end = Mutex(first.position)
+    }
+
+    /// The end of the feed in the last snapshot.
+    package var lastPosition: FeedPosition { end.withLock { $0 } }
+
+    /// Updates `lastPosition`.
+    package func refresh() throws { try read { _ in } }
+
+    /// Makes every later read throw the error.
+    package func report(operation: String, error: any Error) {
+        failure.withLock { $0 = $0 ?? StoreError(error) }
+    }
+
+    /// Makes every later read throw, which ends the work of the view's readers.
+    package func close() { failure.withLock { $0 = $0 ?? .unavailable("the standby has stopped") } }
+
+    private func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
+        if let error: StoreError = failure.withLock({ $0 }) { throw error }
+        return try store.read { snapshot, found in
+            guard found.epoch == epoch, found.position >= lastPosition else {
+                throw StoreError.unavailable("the store was taken over or restored")
+            }
+            end.withLock { $0 = found.position }
+            return try body(snapshot)
+        }
+    }
+
+    package func scopes() throws -> [Scope] { try store.scopes() }
+
+    package func erasureMarks() throws -> ErasureMarks { try store.erasureMarks() }
+
+    package func get(_ key: RecordKey, in scope: Scope) throws -> KeyState? {
+        try read { try $0.state(of: KeyName(scope: scope, key: key)) }
+    }
+
+    package func list(_ scope: Scope, after: RecordKey?, limit: Int) throws -> [KeyState] {
+        try read { try $0.list(scope, prefix: [], after: after, limit: limit) { _ in false } }
+    }
+
+    package func changes(
+        after position: FeedPosition, limit: Int, showsState: (Scope) -> Bool
+    ) throws -> (changes: [StoredChange], position: FeedPosition) {
+        try read { snapshot in
+            guard try position >= Self.horizon(in: snapshot) else {
+                throw StoreError.unavailable("the feed has forgotten removals that were not read")
+            }
+            return try snapshot.changes(after: position, limit: limit, showsState: showsState) {
+                _ in nil
+            }
+        }
+    }
+
+    package func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
+        try read { (snapshot: any RecordSnapshot) -> FeedPosition? in
+            guard try position >= Self.horizon(in: snapshot) else { return nil }
+            if epoch == self.epoch { return position <= lastPosition ? position : nil }
+            return try snapshot.resume(position, of: epoch)
+        }
+    }
+
+    package func currentScope(of namespace: String) throws -> Scope? {
+        guard let name: KeyName = BuiltIn.policyKey(of: namespace),
+            let state: KeyState = try get(name.key, in: name.scope)
+        else { return nil }
+        return PolicyDocument.ordered(state.versions.map(\.record.body), root: try store.root())
+            .first?.policy.scope(of: namespace, site: store.site)
+    }
+
+    private static func horizon(in snapshot: any RecordSnapshot) throws -> FeedPosition {
+        let mark: [UInt8]? = try snapshot.mark(PurgeState.horizonMark)
+        return mark.flatMap { FeedPosition(String(decoding: $0, as: UTF8.self)) } ?? .beginning
+    }
+}
