@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a store leaves in the database and on its hosts: row versions, samples, indexes and departed stores."""
+"""What a store leaves in the database: row versions, samples, notes and departed stores."""
 
 import re
-import signal
 import time
 
 from harness import TOP, eventually
@@ -65,28 +64,13 @@ class Residue(StoreTest):
             self.assertEqual(self.database.sql(SAMPLES), "0")
         self.expect(hq, "menu", [("soup", 1)])
 
-    def test_a_host_keeps_its_index_only_until_another_has_held_the_lease(self):
-        centre, first = self.serve(standbys=1)
-        second = centre.hosts[1]
-        second.stop()
-        self.assertEqual(first.admin("PUT", "/v1/indexes/menu", {"fields": ["name"]}).status, 200)
-        put(first, "menu/1", {"name": "alice"})
-        eventually(lambda: first.http("GET", "/v1/records/menu?name=eq.alice").json().get("records"), "the index")
-
-        def has_value():
-            return any(b"alice" in file.read_bytes() for file in first.data.glob("index.sqlite*"))
-
-        first.stop(signal.SIGKILL)
-        centre.launch(first)
-        first.wait_for_log("waiting as a standby")
-        self.assertTrue(has_value())
-        centre.holder().stop()
-        self.assertTrue(has_value())
-        centre.launch(second)
-        second.wait_for_log("meshd: ready")
-        centre.launch(first)
-        first.wait_for_log("waiting as a standby")
-        self.assertFalse(has_value())
+    def test_a_note_that_does_not_decrypt_is_logged(self):
+        centre, hq = self.serve()
+        hq.stop()
+        self.assertNotIn("do not decrypt", hq.log.read_text())
+        self.database.sql(f"UPDATE holdfast.note SET value = 'x' WHERE store = {centre.number} AND name = 'secrets'")
+        centre.start()
+        self.assertIn("1 of 3 rows of kind 'identity' in holdfast.note, which do not decrypt", hq.log.read_text())
 
     def test_a_departed_store_is_removed_unless_it_was_forced_to_leave(self):
         centre, hq = self.serve()
@@ -108,6 +92,15 @@ class Residue(StoreTest):
         self.assertEqual(last.admin("POST", "/v1/leave?force=true").status, 200)
         self.assertEqual(last.process.wait(60), 0)
         self.assertEqual(self.rows(heir, "scope = 'menu@all'"), 1)
+
+        # With a wrong URL, a departed server's number may be that of another departed server.
+        (hq.data / "store.number").write_text(f"{heir.number}\n")
+        (hq.data / "remove-store.signal").touch()
+        heir.launch(hq)
+        self.assertNotEqual(hq.process.wait(60), 0)
+        self.assertIn("belongs to another server", hq.log.read_text())
+        self.assertEqual(self.rows(heir, "scope = 'menu@all'"), 1)
+
         (last.data / "remove-store.signal").touch()
         heir.launch(last)
         self.assertEqual(last.process.wait(60), 78)

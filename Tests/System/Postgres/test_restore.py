@@ -64,8 +64,6 @@ class Restore(StoreTest):
     def test_an_empty_database_is_used_only_on_request(self):
         centre, hq = self.serve()
         hq.stop()
-        # Release 0.2.0 wrote only store.number.
-        (hq.data / "store.term").unlink(missing_ok=True)
         self.database.sql("CREATE DATABASE other OWNER holdfast")
         url = centre.url.removesuffix("holdfast") + "other"
         flags = [f"--store-url={url}", f"--store-number={centre.number}"]

@@ -1,17 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """A standby takes over the lease, and the replaced holder cannot write."""
 
-import os
 import signal
-import unittest
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 from harness import eventually
 from harness.pgcluster import Fault, url_of
-from suite import StoreTest, issues, put
-
-OLD = os.environ.get("HOLDFAST_OLD_POSTGRES_BIN")
+from suite import OLD, StoreTest, issues, needs_old, put
 
 
 class Takeover(StoreTest):
@@ -51,10 +46,10 @@ class Takeover(StoreTest):
         centre.launch(hq, "--store-standbys=0")
         self.assertNotIn("standby_missing", issues(centre.holder()))
 
-    @unittest.skipUnless(OLD, "set HOLDFAST_OLD_POSTGRES_BIN to the programs of release 0.2.0 with PostgreSQL")
+    @needs_old
     def test_the_lease_passes_to_release_0_2_0_and_back(self):
         centre = self.centre(standbys=1)
-        centre.hosts[1].programs = Path(OLD)
+        centre.hosts[1].programs = OLD
         centre.start()
         holder = centre.hosts[0]
         self.define(holder)

@@ -75,6 +75,17 @@ class Database(Postgres):
         self.process.send_signal(signal.SIGHUP)
         eventually(lambda: self.sql(f"SHOW {setting}") == value, f"{setting} = {value}")
 
+    def count_statements(self) -> None:
+        """Restart with pg_stat_statements."""
+        self.sql("ALTER SYSTEM SET shared_preload_libraries = pg_stat_statements")
+        self.stop()
+        self.start()
+        self.sql("CREATE EXTENSION pg_stat_statements")
+
+    def buffer_accesses(self) -> int:
+        """The pages that all statements have accessed since `count_statements`."""
+        return int(self.sql("SELECT sum(shared_blks_hit + shared_blks_read) FROM pg_stat_statements"))
+
     def cpu_seconds(self) -> float:
         """The user and system time of the server's processes, including those that have ended."""
         pid = self.process.pid

@@ -8,8 +8,7 @@ struct OverlayPolicy {
     /// Every role may read these columns. Autovacuum has no role, and holds nothing back.
     static let horizonQuery: SQL = """
         SELECT id::text::bigint FROM (
-            SELECT unnest(ARRAY[backend_xmin, backend_xid]) FROM pg_stat_activity
-            WHERE usesysid IS NOT NULL AND pid <> pg_backend_pid()
+            SELECT backend_xmin FROM pg_stat_activity WHERE usesysid IS NOT NULL
             AND (datname = current_database() OR datname IS NULL)
             UNION ALL SELECT xmin FROM pg_replication_slots) held(id)
         WHERE id IS NOT NULL ORDER BY age(id) DESC LIMIT 1

@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The query indexes of standbys, across takeovers, erasures and restores."""
+
+import signal
+import sqlite3
+from contextlib import closing
+
+from harness import eventually
+from suite import OLD, StoreTest, needs_old, put
+
+
+def has_bytes(host, text):
+    return any(text.encode() in file.read_bytes() for file in host.data.glob("index.sqlite*"))
+
+
+def on_disk(host, statement):
+    """Run SQL on the host's complete table of the menu; None if there is none."""
+    try:
+        with closing(sqlite3.connect(f"file:{host.data}/index.sqlite?mode=rw", uri=True)) as index, index:
+            table = index.execute("SELECT number FROM namespace WHERE name = 'menu' AND whole").fetchone()
+            return table and sorted(row[0] for row in index.execute(statement.format(f"t{table[0]}")))
+    except sqlite3.OperationalError:
+        return None
+
+
+def names(host):
+    """SQL reads only the index, so it shows any stale row."""
+
+    def attempt():
+        response = host.admin("POST", "/v1/sql", {"sql": "SELECT name FROM menu ORDER BY 1"})
+        assert response.status in (200, 503), response.body
+        return response.status == 200 and response.json()
+
+    return [row[0] for row in eventually(attempt, "the index")["rows"]]
+
+
+class Indexes(StoreTest):
+    def fill(self, holder, *values):
+        self.assertEqual(holder.admin("PUT", "/v1/indexes/menu", {"fields": ["name"], "text": ["name"]}).status, 200)
+        for value in values:
+            put(holder, f"menu/{value}", {"name": value})
+
+    def await_index(self, host, *values):
+        eventually(lambda: on_disk(host, "SELECT f1 FROM {}") == list(values), f"{values} at {host.name}")
+
+    def erase(self, holder, key):
+        holder.ctl("erase", "menu", key, "--yes", "--wait=50", f"--keys={self.mesh.keys}")
+
+    def assert_takes_over_warm(self, centre, holder, standby, others):
+        # A rebuild would undo this change.
+        eventually(lambda: on_disk(standby, "UPDATE {} SET f1 = 'warm' WHERE key = 'tom'") == [], "the change")
+        holder.stop(signal.SIGKILL)
+        self.assertIs(centre.holder(), standby)
+        self.assertEqual(names(standby), [*others, "warm"])
+
+    def test_a_standby_follows_writes_and_erasures_and_takes_over_with_its_index(self):
+        centre, first = self.serve(standbys=1)
+        second = centre.hosts[1]
+        self.fill(first, "alice", "bob", "tom")
+        self.await_index(second, "alice", "bob", "tom")
+        self.assertEqual(first.http("DELETE", "/v1/records/menu/bob").status, 200)
+        put(first, "menu/carol", {"name": "carol"})
+        self.assertTrue(has_bytes(second, "alice"))
+        self.erase(first, "alice")
+        self.assertFalse(has_bytes(second, "alice"))
+        self.await_index(second, "carol", "tom")
+        self.assert_takes_over_warm(centre, first, second, ["carol"])
+
+    def test_a_host_that_missed_an_erasure_catches_up_as_standby_or_holder(self):
+        centre, first = self.serve(standbys=2)
+        _, second, third = centre.hosts
+        self.fill(first, "alice", "tom")
+        for host in (second, third):
+            self.await_index(host, "alice", "tom")
+            host.stop(signal.SIGKILL)
+        self.erase(first, "alice")
+        first.stop()
+        for host, role in [(second, "meshd: ready"), (third, "waiting as a standby")]:
+            self.assertTrue(has_bytes(host, "alice"))
+            centre.launch(host)
+            host.wait_for_log(role)
+            eventually(lambda host=host: not has_bytes(host, "alice"), f"the erasure at {host.name}")
+        self.assertEqual(names(second), ["tom"])
+        self.await_index(third, "tom")
+
+    def test_a_restored_database_meets_no_row_of_the_lost_history(self):
+        centre, first = self.serve(standbys=2)
+        _, running, stopped = centre.hosts
+        self.fill(first, "tom")
+        self.database.tool("pg_dump", "--format=custom", "--schema=holdfast", "--file=dump", "holdfast")
+        put(first, "menu/lost", {"name": "lost"})
+        self.assertEqual(names(first), ["lost", "tom"])
+        for host in (running, stopped):
+            self.await_index(host, "lost", "tom")
+        stopped.stop()
+        self.database.tool("dropdb", "--force", "holdfast")
+        self.database.tool("createdb", "--owner=holdfast", "holdfast")
+        first.wait_for_log("store is missing")
+        self.database.tool("pg_restore", "--exit-on-error", "--dbname=holdfast", "dump")
+        holder = centre.holder()
+        put(holder, "menu/new", {"name": "new"})
+        self.assertEqual(names(holder), ["new", "tom"])
+        centre.launch(stopped)
+        for host in centre.hosts:
+            self.await_index(host, "new", "tom")
+
+    @needs_old
+    def test_the_index_follows_a_holder_of_release_0_2_0(self):
+        centre = self.centre(standbys=1)
+        old, new = centre.hosts
+        old.programs = OLD
+        centre.start()
+        self.define(old)
+        self.fill(old, "alice", "tom")
+        self.await_index(new, "alice", "tom")
+        self.erase(old, "alice")
+        eventually(lambda: not has_bytes(new, "alice"), "the erasure")
+        self.assert_takes_over_warm(centre, old, new, [])
