@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Costs of the PostgreSQL store that must not grow, at one and ten times a size; 'tools/bench postgres' calls it.
 
-snapshot  Buffer accesses per write while a snapshot is open, after BENCH_WRITES writes and ten times as many:
-          for orders written at the centre, orders that a shop sends, and increments of one counter.
+snapshot  PostgreSQL's buffer accesses and CPU per write under an open snapshot, after BENCH_WRITES writes and
+          ten times as many: for orders written at the centre, orders from a shop, and increments of one counter.
 takeover  The first SQL statement after a takeover, with BENCH_RECORDS indexed orders and ten times as many.
 
 Each result is one line of JSON.
@@ -60,17 +60,18 @@ def snapshot(workload: str) -> None:
             server.start("--mesh-seeds", centre.seeds, "--http-rate=0")
             eventually(lambda: server.http("GET", "/v1/records/orders").status == 200, "the namespace")
 
-        def cost(start: int, end: int) -> int:
+        def cost(start: int, end: int) -> dict[str, float]:
             write(server, workload, range(start, end - SAMPLE))
-            before = database.buffer_accesses()
+            before, cpu = database.buffer_accesses(), database.cpu_seconds()
             write(server, workload, range(end - SAMPLE, end))
-            return round((database.buffer_accesses() - before) / SAMPLE)
+            cpu_ms = round((database.cpu_seconds() - cpu) * 1000 / SAMPLE, 1)
+            return {"buffers": round((database.buffer_accesses() - before) / SAMPLE), "cpu_ms": cpu_ms}
 
         figures = {"no snapshot": cost(-WRITES, 0)}
         with database.transaction("LOCK holdfast.version IN ACCESS SHARE MODE"):
             for start, end in [(0, WRITES), (WRITES, 10 * WRITES)]:
                 figures[f"after {end}"] = cost(start, end)
-        print(json.dumps({"workload": workload, "buffer_accesses": figures}), flush=True)
+        print(json.dumps({"workload": workload, **figures}), flush=True)
 
 
 def count_orders(server: Server, expected: int) -> int:

@@ -16,7 +16,7 @@ def has_bytes(host, text):
 def on_disk(host, statement):
     """Run SQL on the host's complete table of the menu; None if there is none."""
     try:
-        with closing(sqlite3.connect(f"file:{host.data}/index.sqlite?mode=rw", uri=True)) as index, index:
+        with closing(sqlite3.connect(f"file:{host.data}/index.sqlite?mode=ro", uri=True)) as index:
             table = index.execute("SELECT number FROM namespace WHERE name = 'menu' AND whole").fetchone()
             return table and sorted(row[0] for row in index.execute(statement.format(f"t{table[0]}")))
     except sqlite3.OperationalError:
@@ -46,12 +46,16 @@ class Indexes(StoreTest):
     def erase(self, holder, key):
         holder.ctl("erase", "menu", key, "--yes", "--wait=50", f"--keys={self.mesh.keys}")
 
-    def assert_takes_over_warm(self, centre, holder, standby, others):
-        # A rebuild would undo this change.
-        eventually(lambda: on_disk(standby, "UPDATE {} SET f1 = 'warm' WHERE key = 'tom'") == [], "the change")
+    def assert_takes_over_warm(self, centre, holder, standby, values):
+        # A rebuild would replace the file or the table.
+        file, link = standby.data / "index.sqlite", self.sandbox.path / "link"
+        link.hardlink_to(file)
+        table = eventually(lambda: on_disk(standby, "SELECT '{}'"), "the table")
         holder.stop(signal.SIGKILL)
         self.assertIs(centre.holder(), standby)
-        self.assertEqual(names(standby), [*others, "warm"])
+        self.assertEqual(names(standby), values)
+        self.assertTrue(file.samefile(link))
+        self.assertEqual(on_disk(standby, "SELECT '{}'"), table)
 
     def test_a_standby_follows_writes_and_erasures_and_takes_over_with_its_index(self):
         centre, first = self.serve(standbys=1)
@@ -64,7 +68,7 @@ class Indexes(StoreTest):
         self.erase(first, "alice")
         self.assertFalse(has_bytes(second, "alice"))
         self.await_index(second, "carol", "tom")
-        self.assert_takes_over_warm(centre, first, second, ["carol"])
+        self.assert_takes_over_warm(centre, first, second, ["carol", "tom"])
 
     def test_a_host_that_missed_an_erasure_catches_up_as_standby_or_holder(self):
         centre, first = self.serve(standbys=2)
@@ -115,4 +119,5 @@ class Indexes(StoreTest):
         self.await_index(new, "alice", "tom")
         self.erase(old, "alice")
         eventually(lambda: not has_bytes(new, "alice"), "the erasure")
-        self.assert_takes_over_warm(centre, old, new, [])
+        self.await_index(new, "tom")
+        self.assert_takes_over_warm(centre, old, new, ["tom"])

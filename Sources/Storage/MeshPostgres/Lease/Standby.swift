@@ -63,7 +63,7 @@ package struct Standby: Sendable {
     }
 
     private func watch(
-        _ locator: StoreLocator, _ reader: StandbyReader, _ waiting: (Obstacle) async -> Void
+        _ locator: StoreLocator, _ reader: StandbyReader, waiting: (Obstacle) async -> Void
     ) async throws -> LeaseSighting {
         var (watch, heartbeat) = (LeaseWatch(), StandbyHeartbeat())
         var reported: Obstacle?

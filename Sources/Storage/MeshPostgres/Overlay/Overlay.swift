@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshCrypto
 
 /// Holds the newest values of `log` and `tally` rows while a long snapshot is open.
 ///
@@ -15,6 +16,8 @@ struct Overlay {
     static let leaseFlag: Int = 1 << 32
 
     let transaction: Transaction
+    /// The prefix, if it is known. Otherwise each statement looks it up.
+    var prefix: [UInt8]?
 
     private var store: SQL { transaction.store }
     private var prefixRow: SQL { "holdfast.mark WHERE store = \(store) AND name = 'overlay'" }
@@ -24,7 +27,9 @@ struct Overlay {
     private var tallyKey: SQL { key(endingIn: "'\\x01'::bytea") }
 
     private func key(endingIn suffix: SQL) -> SQL {
-        "(SELECT value FROM \(prefixRow)) || textsend(r.scope) || \(suffix)"
+        var start: SQL = "(SELECT value FROM \(prefixRow))"
+        if let prefix { start = "\(prefix)" }
+        return "\(start) || textsend(r.scope) || \(suffix)"
     }
 
     /// Joins the entry `o` of a key, if it has one.
@@ -68,23 +73,23 @@ struct Overlay {
         }
     }
 
-    func exists() -> Deferred<Bool> {
-        transaction.queue("SELECT 1 FROM \(prefixRow)").map { !$0.isEmpty }
+    /// The result is nil if there is no overlay.
+    func storedPrefix() -> Deferred<[UInt8]?> {
+        transaction.queue("SELECT value FROM \(prefixRow)").map { $0.first?.bytes(0) }
     }
 
-    /// Starts an empty overlay. Its new prefix keeps lookups away from earlier ones' dead rows.
-    func begin() {
-        transaction.queue(
-            """
-            INSERT INTO holdfast.mark
-            VALUES(\(store), 'overlay', 'overlay/'::bytea || int8send(txid_current()))
-            """)
+    /// Starts an empty overlay, and returns its prefix. A new prefix keeps lookups away from the
+    /// dead rows of earlier overlays.
+    func begin() -> [UInt8] {
+        let prefix: [UInt8] = Array("overlay/".utf8) + Sodium.random(8)
+        transaction.queue("INSERT INTO holdfast.mark VALUES(\(store), 'overlay', \(prefix))")
         setLeaseFlag(to: Self.leaseFlag)
+        return prefix
     }
 
     /// Moves the entries into their rows, and ends the overlay if there is one.
     func merge() throws {
-        guard try exists().get() else { return }
+        guard try storedPrefix().get() != nil else { return }
         merge(
             logs,
             by: """

@@ -28,6 +28,9 @@ final class ChangeWriter {
     ///   record. That costs a round trip, so it is done only when a transaction is retried.
     init(_ session: Session, state: consuming WriterState, wall: UInt64, expectsLeftovers: Bool) {
         self.session = session
+        session.overlay = state.overlayPrefix.map {
+            Overlay(transaction: session.transaction, prefix: $0)
+        }
         self.state = state
         self.wall = wall
         self.expectsLeftovers = expectsLeftovers
@@ -250,7 +253,7 @@ final class ChangeWriter {
 
     private func removeLog(_ log: LogName) {
         buffer.heads[log] = nil
-        if state.usesOverlay { session.transaction.overlay.removeEntry(of: log) }
+        session.overlay?.removeEntry(of: log)
         session.queue("DELETE FROM holdfast.log WHERE \(session.within(log))")
         ForkTables(session: session).removeEvidence(of: log)
         markDirty(log, 1...1)

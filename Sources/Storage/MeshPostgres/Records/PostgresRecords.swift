@@ -41,6 +41,7 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     private let expected: LeaseSighting?
     private let queue = DispatchQueue(label: "mesh.store.writer")
     private let writer = Mutex(Writer())
+    private let overlayGate: OverlayGate = OverlayGate()
     /// As of the last commit, for readers.
     private let revoked = Mutex(RevokedLogs())
 
@@ -133,7 +134,6 @@ package final class PostgresRecords: RecordStore, LeasedStore {
                     let changes = ChangeWriter(
                         session, state: try state.take() ?? WriterState(loading: session),
                         wall: rules.input.wall, expectsLeftovers: attempts > 1)
-                    session.mayHaveOverlay = changes.state.usesOverlay
                     return try run(rules, changes, in: session)
                 }
                 writer.state = outcome.state
@@ -186,7 +186,9 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         session.damage = []
         var facts = try FactLoader(session, liveRecords: state.liveRecords)
             .load(needs, families: &state.families)
-        if state.usesOverlay, session.damage.isEmpty { state.liveRecords.remember(facts.keys) }
+        if state.overlayPrefix != nil, session.damage.isEmpty {
+            state.liveRecords.remember(facts.keys)
+        }
         facts.revoked = try trust.revokedLogs(rows)
         for node in needs.certificates {
             facts.certificates[node] = try trust.certificates(of: node, rows)
@@ -201,8 +203,12 @@ package final class PostgresRecords: RecordStore, LeasedStore {
 
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         let revoked = revoked.withLock { $0 }
-        return try lease.read {
-            try body(PostgresSnapshot(session($0), revoked: revoked, digests: digests))
+        return try overlayGate.read { mustJoin in
+            try lease.read { transaction in
+                let session: Session = session(transaction)
+                if !mustJoin { session.overlay = nil }
+                return try body(PostgresSnapshot(session, revoked: revoked, digests: digests))
+            }
         }
     }
 
@@ -233,17 +239,19 @@ package final class PostgresRecords: RecordStore, LeasedStore {
         }
     }
 
-    /// Merges the `Overlay`, and begins a new one if `isActive`.
+    /// Merges the `Overlay`, and begins a new one if `isActive`. Calls must not overlap.
     package func resetOverlay(isActive: Bool) throws {
+        if isActive { overlayGate.requireJoin() }
         try writer.withLock { writer in
-            try lease.write { transaction in
+            let prefix: [UInt8]? = try lease.write { (transaction: Transaction) -> [UInt8]? in
                 try transaction.overlay.merge()
-                if isActive { transaction.overlay.begin() }
+                return isActive ? transaction.overlay.begin() : nil
             }
             writer.overlay.noteReset(isActive: isActive)
-            writer.state?.usesOverlay = isActive
+            writer.state?.overlayPrefix = prefix
             if !isActive { writer.state?.liveRecords = LiveRecordCache() }
         }
+        if !isActive { overlayGate.waiveJoin() }
     }
 
     package func keep(_ certificate: Certificate) throws {

@@ -223,7 +223,7 @@ final class PostgresSnapshot: RecordSnapshot {
     // MARK: Counts
 
     func liveCount(in scope: Scope) throws -> Int {
-        let tallies: SQL = session.transaction.overlay.tallies
+        let tallies: SQL = session.overlay?.tallies ?? "holdfast.tally"
         return try session.rows("SELECT live FROM \(tallies) t WHERE \(within(scope))").first?.int(
             0) ?? 0
     }

@@ -15,11 +15,12 @@ final class Session {
     private let seal: StorageSeal?
     /// Corrupt rows that were read.
     var damage: Set<Damage> = []
-    /// The writer knows when there is no `Overlay`, and saves the join.
-    var mayHaveOverlay: Bool = true
+    /// It is nil if the store is known to have no overlay.
+    var overlay: Overlay?
 
     init(_ transaction: Transaction, trust: TrustDirectory, seal: StorageSeal?) {
         self.transaction = transaction
+        overlay = transaction.overlay
         self.trust = trust
         self.seal = seal
         mesh = trust.root.meshID
@@ -28,7 +29,7 @@ final class Session {
     var store: SQL { transaction.store }
 
     /// The table `log` with its current heads.
-    var logs: SQL { mayHaveOverlay ? transaction.overlay.logs : "holdfast.log" }
+    var logs: SQL { overlay?.logs ?? "holdfast.log" }
 
     @discardableResult
     func queue(_ statement: SQL) -> Deferred<[Row]> { transaction.queue(statement) }

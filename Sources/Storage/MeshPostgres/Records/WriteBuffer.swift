@@ -23,8 +23,7 @@ struct WriteBuffer {
     mutating func flush(to session: Session, state: inout WriterState) {
         defer { self = WriteBuffer() }
         writeCommits(session)
-        let overlay: Overlay? = state.usesOverlay ? session.transaction.overlay : nil
-        writeHeads(session, to: overlay, lastNumber: &state.logNumber)
+        writeHeads(session, lastNumber: &state.logNumber)
         AnswerTable(session: session).add(answers, counters: &state.answers)
         session.queue(
             for: notices,
@@ -34,10 +33,10 @@ struct WriteBuffer {
             \(each: notices.keys.map(\.key)))
             ON CONFLICT (store, scope, key) DO UPDATE SET arrival = excluded.arrival
             """)
-        writeTallies(session, to: overlay)
+        writeTallies(session)
     }
 
-    private func writeTallies(_ session: Session, to overlay: Overlay?) {
+    private func writeTallies(_ session: Session) {
         let changed = tallies.filter { $0.value != 0 }
         if changed.isEmpty { return }
         let batch: SQL = "unnest(\(each: Array(changed.values)), \(each: Array(changed.keys)))"
@@ -45,7 +44,7 @@ struct WriteBuffer {
             INSERT INTO holdfast.tally AS t SELECT \(session.store), * FROM \(batch)
             ON CONFLICT (store, scope) DO UPDATE SET live = t.live + excluded.live
             """
-        session.queue(overlay?.addToTallies(batch) ?? inPlace)
+        session.queue(session.overlay?.addToTallies(batch) ?? inPlace)
     }
 
     private func writeCommits(_ session: Session) {
@@ -71,7 +70,7 @@ struct WriteBuffer {
     }
 
     /// Every row is offered a new number, which only a new log takes.
-    private func writeHeads(_ session: Session, to overlay: Overlay?, lastNumber: inout Int) {
+    private func writeHeads(_ session: Session, lastNumber: inout Int) {
         if heads.isEmpty { return }
         let numbers = (0..<heads.count).map { [lastNumber] in lastNumber + 1 + $0 }
         lastNumber += heads.count
@@ -86,6 +85,6 @@ struct WriteBuffer {
             ON CONFLICT (store, scope, author) DO UPDATE SET frontier = excluded.frontier,
             header = excluded.header, signature = excluded.signature, head = excluded.head
             """
-        session.queue(overlay?.setHeads(batch) ?? inPlace)
+        session.queue(session.overlay?.setHeads(batch) ?? inPlace)
     }
 }

@@ -15,20 +15,20 @@ struct WriterState: Sendable {
     var answers: AnswerTable.Counters
     var undo: UndoLedger
     var families: [FamilyName: Family] = [:]
-    /// Whether heads and tallies are written to the `Overlay`.
-    var usesOverlay: Bool
+    /// It is nil while there is no `Overlay`.
+    var overlayPrefix: [UInt8]?
     /// It is filled only while the overlay is in use.
     var liveRecords: LiveRecordCache = LiveRecordCache()
 
     init(loading session: Session) throws {
         let (answers, undo) = (AnswerTable(session: session).counters(), UndoLedger.load(session))
         let mark: Deferred<CommitMark> = session.transaction.commitMark()
-        let hasOverlay: Deferred<Bool> = session.transaction.overlay.exists()
+        let prefix: Deferred<[UInt8]?> = session.transaction.overlay.storedPrefix()
         logNumber = try session.rows(
             "SELECT max(number) FROM holdfast.log WHERE store = \(session.store) AND number > 0"
         )[0].int(0)
         position = FeedPosition(column: try mark.get().feedEnd)
-        usesOverlay = try hasOverlay.get()
+        overlayPrefix = try prefix.get()
         self.answers = try answers.get()
         self.undo = try undo.get()
     }
