@@ -107,6 +107,7 @@ var targets: [Target] = [
     system.shim("CDispatchGuard"),
     system.library("MeshProcess"),
     system.library("MeshTLS", list(nio("Core"), ssl)),
+    system.library("MeshX509", ssl),
     system.library("MeshHTTPServer", list(["CZstd", "CZlib"], nio("Core", "Posix", "HTTP1"))),
 ]
 
@@ -172,7 +173,8 @@ targets += [
         "MeshHTTP",
         list(
             records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshConsole"],
-            ["MeshHTTPServer", "MeshTLS"], logging, nio("Core", "HTTP1")), embed: ["client.js"]),
+            ["MeshHTTPServer", "MeshTLS", "MeshX509"], logging, nio("Core", "HTTP1")),
+        embed: ["client.js"]),
     server.program(
         "meshd",
         list(
@@ -190,7 +192,7 @@ targets += [
         list(
             store, ["MeshBackup", "MeshContent", "MeshDiscovery", "MeshQuery"],
             ["MeshSQLite", "MeshIdentity", "MeshSetup", "MeshSchema4", "MeshAPI", "MeshClient"],
-            ["MeshTable", "MeshTableIO", "MeshProcess"], arguments)),
+            ["MeshTable", "MeshTableIO", "MeshProcess", "MeshX509"], arguments)),
 ]
 
 let bridge = Layer(folder: "Sources/Bridge")
@@ -250,7 +252,7 @@ targets += [
         "MeshTransportTests",
         list(fixtures, ["MeshLink", "MeshTransport", "Mesh"], logging, nio("Core", "Posix"))),
     unit.tests(
-        "VectorTests", list(fixtures, protocols, ["MeshContent", "MeshAPI", "Mesh"]),
+        "VectorTests", list(fixtures, protocols, ["MeshContent", "MeshAPI", "Mesh", "MeshX509"]),
         exclude: ["Vectors"]),
 ]
 

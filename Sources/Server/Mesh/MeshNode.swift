@@ -89,6 +89,7 @@ public final class MeshNode: Sendable {
     // MARK: For the HTTP API
 
     package var configuration: MeshConfiguration { parts.configuration }
+    package var tlsDirectory: TLSDirectory { TLSDirectory(surveyor: parts.surveyor) }
     package var meshName: String { parts.store.identity.root.name }
 
     /// This node's certificate, with its current groups.

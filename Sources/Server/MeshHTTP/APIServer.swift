@@ -37,6 +37,8 @@ public struct APIConfiguration: Sendable {
     public var allowsPartialSQL: Bool = false
     /// The server's certificate and its key, as paths of files in PEM; nil serves without TLS.
     public var tls: (certificate: String, key: String)?
+    /// Where a renewal of that certificate is saved; nil keeps it only in the store.
+    package var renewalFile: String?
 
     /// Serves content to everybody who reaches the port, without a token.
     public var contentOpen = false
@@ -129,20 +131,23 @@ public struct APIServer: Sendable {
     /// - Parameter ready: called for each endpoint once it is open.
     public func run(ready: @escaping @Sendable () async -> Void) async throws {
         if let refusal = configuration.refusal { throw APIError(reason: refusal) }
-        let tls = try configuration.tls.map { files in
-            try ServerTLS(certificate: files.certificate, key: files.key) { [logger] in
-                logger.log(.certificateUnread, "http.tls: \($0)")
-            }
-        }
+        let renewable: RenewableTLS? = try RenewableTLS(configuration, logger: logger)
+        let tls: ServerTLS? = renewable?.tls
+        let watcher = CertificateWatcher(
+            directory: node.tlsDirectory, monitor: node.fleet.monitor, logger: logger)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { try await serveSocket(ready: ready) }
             let endpoints = AppEndpoints(
                 siteDirectory: node.siteDirectory, offer: node.makeServiceOffer(),
                 mesh: node.configuration, configuration: configuration)
             tasks.addTask(executorPreference: node.disk.readers) { await endpoints.tell() }
-            if let tls {
-                tasks.addTask { await remind(of: tls) }
-                tasks.addTask(executorPreference: node.disk.readers) { await watchExpiry(of: tls) }
+            if let renewable {
+                tasks.addTask { await remind(of: renewable.tls) }
+                tasks.addTask(executorPreference: node.disk.readers) {
+                    await watcher.run(renewable)
+                }
+            } else {
+                tasks.addTask(executorPreference: node.disk.readers) { await watcher.withdraw() }
             }
             for (listen, face) in [
                 (configuration.listen, APIHandler.Audience.apps),
@@ -178,15 +183,6 @@ public struct APIServer: Sendable {
     }
 
     private static let daysOfWarning = 30
-
-    /// Keeps the health report current, also when the files are replaced and no client connects.
-    private func watchExpiry(of tls: ServerTLS) async {
-        while !Task.isCancelled {
-            tls.reloadIfChanged()
-            node.fleet.monitor.note(certificateExpiry: UInt64(clamping: tls.end))
-            try? await Task.sleep(for: .seconds(5), tolerance: .seconds(1))
-        }
-    }
 
     private func serveSocket(ready: @escaping @Sendable () async -> Void) async throws {
         let path = configuration.adminSocket

@@ -16,7 +16,7 @@ struct Resources: Sendable {
         TokenResource.routes, EnrolmentResource.routes, ErasureResource.routes,
         FleetChangeResource.routes, RootResource.routes, RevocationResource.routes,
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
-        ActivityResource.routes,
+        ActivityResource.routes, TLSResource.routes,
     ]
 
     private let node: MeshNode
@@ -52,6 +52,7 @@ struct Resources: Sendable {
         NamespaceResource(service: node.namespaces, freshness: freshness)
     }
     var backups: BackupResource { BackupResource(backups: node.backups) }
+    var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }
     var metrics: MetricsResource { MetricsResource(fleet: node.fleet, meter: meter) }
     var records: RecordResource { RecordResource(records: node.records, changes: node.changes) }
     var writes: WriteResource {

@@ -33,10 +33,8 @@ struct StartupListeners: Sendable {
     }
 
     private func encryption(for audience: APIHandler.Audience) throws -> HTTPServer.Encryption? {
-        guard audience != .monitors, let files = configuration.tls else { return nil }
-        let tls = try ServerTLS(certificate: files.certificate, key: files.key) { [logger] in
-            logger.log(.certificateUnread, "http.tls: \($0)")
-        }
+        guard audience != .monitors, let tls = try RenewableTLS(configuration, logger: logger)?.tls
+        else { return nil }
         return { @Sendable in try tls.handler() }
     }
 

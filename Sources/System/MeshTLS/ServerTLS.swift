@@ -45,6 +45,9 @@ package final class ServerTLS: Sendable {
             var seen: [Int]
             /// The last second of the certificate, since 1970.
             var end: Int
+            /// What the files contain.
+            let configuration: TLSConfiguration
+            var certificates: (installed: [UInt8], renewed: [UInt8]?)
         }
 
         private let certificate: String
@@ -78,9 +81,39 @@ package final class ServerTLS: Sendable {
                 let now = Self.stamp(certificate, key)
                 guard now != state.seen else { return }
                 state.seen = now
-                do throws(TLSError) { state = try Self.read(certificate, key) } catch {
+                do throws(TLSError) {
+                    var new: State = try Self.read(certificate, key)
+                    // Rewriting the same certificate must not undo its renewal.
+                    if new.certificates.installed == state.certificates.installed,
+                        let renewed = state.certificates.renewed
+                    {
+                        try Self.present(renewed, in: &new)
+                    }
+                    state = new
+                } catch {
                     complain("\(error); keeping the previous certificate")
                 }
+            }
+        #endif
+    }
+
+    /// The certificate in the file, and the one that is presented in its place, both in DER.
+    package var certificates: (installed: [UInt8], renewed: [UInt8]?) {
+        #if TLS
+            state.withLock(\.certificates)
+        #else
+            ([], nil)
+        #endif
+    }
+
+    /// Presents another certificate for the same key, as long as the file contains `installed`.
+    package func present(_ renewed: [UInt8], inPlaceOf installed: [UInt8]) throws {
+        #if TLS
+            try state.withLock { state in
+                guard state.certificates.installed == installed else {
+                    throw TLSError("\(certificate) has just been replaced")
+                }
+                try Self.present(renewed, in: &state)
             }
         #endif
     }
@@ -131,9 +164,22 @@ package final class ServerTLS: Sendable {
             do {
                 return State(
                     context: try NIOSSLContext(configuration: configuration), seen: seen,
-                    end: Int(first.notValidAfter))
+                    end: Int(first.notValidAfter), configuration: configuration,
+                    certificates: (try first.toDERBytes(), nil))
             } catch {
                 throw TLSError("the key in \(key) does not match the certificate in \(certificate)")
+            }
+        }
+
+        private static func present(_ der: [UInt8], in state: inout State) throws(TLSError) {
+            do {
+                let leaf = try NIOSSLCertificate(bytes: der, format: .der)
+                var configuration: TLSConfiguration = state.configuration
+                configuration.certificateChain[0] = .certificate(leaf)
+                state.context = try NIOSSLContext(configuration: configuration)
+                (state.end, state.certificates.renewed) = (Int(leaf.notValidAfter), der)
+            } catch {
+                throw TLSError("cannot use the renewed certificate: \(error)")
             }
         }
 

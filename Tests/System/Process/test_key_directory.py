@@ -118,13 +118,14 @@ class OutdatedCopy(Keys):
         self.assertEqual(keys(self.centre, "menu", site=None), ["soup"])
         self.assertFalse((self.sandbox.path / "ticket").exists())
 
-        # 'site certificate' signs only with the TLS authority, which the mesh does not know.
+        # The 'site' commands sign only with the TLS authority, which the mesh does not know.
         dump = json.loads(self.sandbox.run("meshctl", "--experimental-dump-help").stdout)
         options = "\n".join(describe(dump["command"]))
         keyed, connected = (
             set(re.findall(f"option meshctl (.*) --{flag}$", options, re.M)) for flag in ("keys", "url")
         )
-        self.assertEqual(keyed & connected, {*refused, *warned, "keys refresh", "site certificate", "context add"})
+        unchecked = {"keys refresh", "site certificate", "site renew-certificates", "context add"}
+        self.assertEqual(keyed & connected, {*refused, *warned, *unchecked})
 
     def test_refresh_takes_the_root_document_but_cannot_take_a_key(self):
         old = self.copy()

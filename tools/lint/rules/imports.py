@@ -53,6 +53,7 @@ _IMPORTERS: Mapping[str, tuple[str, ...]] = {
     "MeshSQLite": ("Mesh/DefaultStorage", "meshd/", "meshctl/Backup/", "MeshSchema4/", "MeshSimulator/"),
     "MeshPostgres": ("meshd/StoreChoice",),
     "CLibPQ": ("MeshPostgres/", "meshbridge/"),
+    "CNIOBoringSSL": ("MeshX509/",),
     "CNATS": ("meshbridge/",),
     "CRabbitMQ": ("meshbridge/",),
     "CRdKafka": ("meshbridge/",),
@@ -78,8 +79,8 @@ def _objection(target: Target, path: str, module: str, layers: Mapping[str, str]
         return "it is excluded in tools/lint/rules/imports.py"
     if not f"{target.name}/{path}".startswith(_IMPORTERS.get(module, "")):
         return f"only {', '.join(_IMPORTERS[module])} may"
-    # NIOPosix brings this shim along, and no product names it.
-    declared = "NIOPosix" if module == "CNIOLinux" else module
+    # These products bring their C modules along, and no product names those.
+    declared = {"CNIOLinux": "NIOPosix", "CNIOBoringSSL": "NIOSSL"}.get(module, module)
     if declared not in target.dependencies | _TOOLCHAIN:
         return "Package.swift does not declare it"
     return None

@@ -11,8 +11,8 @@ import MeshTrust
 
 struct SiteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "site", abstract: "Issue a site's TLS certificate, or close a site.",
-        subcommands: [CertificateCommand.self, Close.self, Rename.self])
+        commandName: "site", abstract: "Issue and renew TLS certificates, or close a site.",
+        subcommands: [CertificateCommand.self, RenewCertificates.self, Close.self, Rename.self])
 
     struct CertificateCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -28,7 +28,8 @@ struct SiteCommand: AsyncParsableCommand {
                 any server, so it is encrypted if the directory has a passphrase.
 
                 On each server, set http.tls.certificate to SITE.crt and http.tls.key to SITE.key. \
-                Servers load replaced files automatically.
+                Servers load replaced files automatically. 'meshctl site renew-certificates' renews the \
+                certificate over the mesh.
 
                 Example:
                   meshctl site certificate shop1 --host 10.1.2.50 --host shop1.example
@@ -166,6 +167,9 @@ struct TLSAuthority {
         Console.complain("encrypted \(path) with the directory's passphrase")
     }
 
+    /// The subject of a site's certificates, within the 64 characters that X.509 allows.
+    static func commonName(of site: String) -> String { String("Servers of \(site)".prefix(64)) }
+
     /// Writes a certificate and its key.
     func issue(to file: String, for site: String, _ names: [AppHost], days: Int) throws {
         let key = try Self.newKey()
@@ -173,7 +177,7 @@ struct TLSAuthority {
         try DataDirectory.write(key, to: path + ".new", mode: 0o600)
         defer { unlink(path + ".new") }
         let certificate = try Self.request(
-            for: "Servers of \(site)", days: days, key: try folder.readSecret("tls.key"),
+            for: Self.commonName(of: site), days: days, key: try folder.readSecret("tls.key"),
             [
                 "basicConstraints": "critical,CA:FALSE", "keyUsage": "critical,digitalSignature",
                 "extendedKeyUsage": "serverAuth", "authorityKeyIdentifier": "keyid",

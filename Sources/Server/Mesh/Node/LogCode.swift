@@ -85,6 +85,9 @@ package enum LogCode: String, CaseIterable, Sendable {
     // Apps.
     case certificateEnds = "certificate_ends"
     case certificateUnread = "certificate_unread"
+    case certificateRenewed = "certificate_renewed"
+    case renewalIgnored = "renewal_ignored"
+    case renewalFailed = "renewal_failed"
     case clientTimedOut = "client_timed_out"
     case operatorAction = "operator_action"
 
@@ -124,6 +127,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .content
         case .releaseEarly, .releaseRemoved: .content
         case .certificateEnds, .certificateUnread: .http
+        case .certificateRenewed, .renewalIgnored, .renewalFailed: .http
         case .clientTimedOut, .operatorAction: .http
         case .settingsRead, .settingsWrong: .program
         }
@@ -155,6 +159,8 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .releaseRemoved: .notice
         case .backupSent: .notice
         case .backupFailed: .error
+        case .certificateRenewed, .renewalIgnored: .notice
+        case .renewalFailed: .warning
         case .fleetChanged: .notice
         case .fleetNotSaved: .error
         case .clientTimedOut, .operatorAction: .notice

@@ -23,6 +23,7 @@ enum DataGroup: SettingGroup {
             }
             settings.mesh = MeshConfiguration(dataDirectory: path)
             settings.api = APIConfiguration(adminSocket: path + socketName)
+            settings.api.renewalFile = path + "/tls-renewal.der"
         },
     ]
 }

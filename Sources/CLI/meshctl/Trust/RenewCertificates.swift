@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshClient
+import MeshCrypto
+import MeshX509
+
+struct RenewCertificates: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "renew-certificates",
+        abstract: "Renew the TLS certificates that are due, over the mesh.",
+        discussion: """
+            A renewal has the key and the names of the certificate that it extends. It replicates \
+            to its site, whose servers present it without a restart. WAITING lists those that \
+            have not confirmed it yet.
+
+            Run this daily from a timer. It needs the admin socket of a central server, and \
+            tls.crt and tls.key in the key directory. It exits 2 if a certificate is due and \
+            cannot be renewed, or if a partition does not respond.
+
+            Examples:
+              meshctl site renew-certificates
+              meshctl site renew-certificates shop1 --within 1000
+            """)
+
+    private static let clockToleranceMs: UInt64 = 3_600_000
+
+    @OptionGroup var connection: Connection
+    @OptionGroup var keys: KeysOption
+    @Argument(help: "The sites. Default: all.") var sites: [String] = []
+    @Option(
+        help:
+            "Renew what expires within this many days. Default: a third of its validity period, and at least 45."
+    )
+    var within: Int?
+    @Option(help: "The new validity period in days. Default: that of the installed certificate.")
+    var days: Int?
+    @Flag(help: "Renew the named sites although a revoked server may have their key.")
+    var ignoreRevocations = false
+    @Flag(help: "List the certificates, and renew none.") var dryRun = false
+
+    func validate() throws {
+        for (flag, value) in [("--within", within), ("--days", days)] {
+            if let value, !(1...7300).contains(value) {
+                throw ValidationError("\(flag) must be 1 to 7300")
+            }
+        }
+        if ignoreRevocations, sites.isEmpty {
+            throw ValidationError("--ignore-revocations needs the names of the sites")
+        }
+    }
+
+    func run() async throws {
+        try Sodium.start()
+        var renewer: SiteRenewer = try makeRenewer()
+        var unseen: Set<String> = Set(sites)
+        var after: String?
+        repeat {
+            let page: TLSCertificatesView = try await page(after: after, from: renewer.client)
+            for site in page.sites where sites.isEmpty || unseen.remove(site.site) != nil {
+                try await renewer.renew(site)
+            }
+            after = page.next
+        } while after != nil
+        Console.table(SiteRenewer.header, renewer.rows, noHeaders: false)
+        let failures: [String] =
+            renewer.failures + unseen.sorted().map { "found no server of site '\($0)'" }
+        for failure in failures { Console.complain(failure) }
+        if !failures.isEmpty { throw ExitCode(2) }
+    }
+
+    private func makeRenewer() throws -> SiteRenewer {
+        let folder: KeyFolder = try keys.folder(for: connection)
+        let pem: [UInt8] = try folder.read("tls.crt")
+        let authority: X509Certificate
+        do { authority = try X509Certificate(pem: pem) } catch {
+            throw Failure("\(folder.path)/tls.crt: \(error)")
+        }
+        // The key is opened even if nothing is due, so that a broken timer fails on its first day.
+        let key: [UInt8]? = dryRun ? nil : try folder.readSecret("tls.key")
+        return SiteRenewer(
+            policy: RenewalPolicy(
+                authority: authority, now: Int64(SigningClock.now / 1000), withinDays: within,
+                days: days, ignoresRevocations: ignoreRevocations),
+            client: MaintenanceClient(try connection.client()),
+            key: key.map { ($0, "\(folder.path)/tls.key") })
+    }
+
+    private func page(after: String?, from client: MaintenanceClient) async throws
+        -> TLSCertificatesView
+    {
+        let page: TLSCertificatesView
+        do {
+            page = try await client.tlsCertificates(after: after)
+        } catch let problem as Problem where problem.code == "not_found" {
+            throw Failure("the server's version cannot renew certificates; upgrade it")
+        }
+        let now: UInt64 = SigningClock.now
+        guard max(now, page.nowMs) - min(now, page.nowMs) <= Self.clockToleranceMs else {
+            throw Failure(
+                "this host's clock shows \(Console.date(now)) and the server's \(Console.date(page.nowMs)); correct the wrong one"
+            )
+        }
+        return page
+    }
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshAPI
+import MeshX509
+
+/// A certificate that some servers of one site have in their files.
+struct InstalledCertificate {
+    let original: X509Certificate
+    /// The servers, each with the certificate that it says it presents.
+    var servers: [(name: String, presented: X509Certificate)] = []
+}
+
+/// Decides which certificates to renew. Its times are in seconds since 1970.
+struct RenewalPolicy {
+    enum Decision {
+        case keep
+        case renew(ClosedRange<Int64>)
+        /// The certificate is due, but the operator has to act.
+        case refuse(reason: String)
+    }
+
+    private static let day: Int64 = 86_400
+    /// A renewal has to arrive before the health warning, which starts 30 days ahead.
+    private static let leadMin: Int64 = 45 * day
+
+    let authority: X509Certificate
+    let now: Int64
+    let withinDays: Int?
+    let days: Int?
+    let ignoresRevocations: Bool
+
+    /// The certificate that the servers will present once the stored renewals have reached them.
+    func latest(of original: X509Certificate, at site: TLSCertificatesView.Site) -> X509Certificate
+    {
+        // Any server of the site can write these, and a wrong clock can date one in the future.
+        site.renewals.compactMap { try? Renewal(decoding: Array($0), of: original).certificate }
+            .filter { $0.notBefore <= now }.max { $0.notAfter < $1.notAfter } ?? original
+    }
+
+    func decide(
+        _ installed: InstalledCertificate, latest: X509Certificate,
+        at site: TLSCertificatesView.Site
+    ) -> Decision {
+        let original: X509Certificate = installed.original
+        let lead: Int64 =
+            withinDays.map { Int64($0) * Self.day }
+            ?? max((latest.notAfter - latest.notBefore) / 3, Self.leadMin)
+        // A server leaves a renewal that is dated in the future only for another renewal.
+        let isPostdated: Bool =
+            latest == original && installed.servers.contains { $0.presented.notBefore > now }
+        guard latest.notAfter - now < lead || isPostdated else { return .keep }
+        if let reason = objection(to: original, at: site) { return .refuse(reason: reason) }
+
+        let lifetime: Int64 =
+            days.map { Int64($0) * Self.day }
+            ?? max(original.notAfter - original.notBefore, Self.day)
+        // The early start allows for slow clocks. It counts towards the lifetime, which some
+        // clients limit.
+        let start: Int64 = now - min(Self.day, lifetime / 10)
+        let end: Int64 = min(start + lifetime, authority.notAfter)
+        if end > max(latest.notAfter, now) { return .renew(start...end) }
+        return end < authority.notAfter
+            ? .keep : .refuse(reason: "the authority expires too; create a new one")
+    }
+
+    private func objection(to original: X509Certificate, at site: TLSCertificatesView.Site)
+        -> String?
+    {
+        guard original.isSigned(by: authority) else {
+            return "the certificate is from another authority; renew it there"
+        }
+        let replace: String = "issue a new one with 'meshctl site certificate \(site.site)'"
+        let owners: [String] = [site.site, site.centre].compactMap(\.self)
+        guard owners.contains(where: { TLSAuthority.commonName(of: $0) == original.commonName })
+        else { return "the certificate was issued for another site; \(replace)" }
+        // A certificate is public, so a renewal would also serve a thief who has the site's key.
+        guard !ignoresRevocations, let revocation = site.lastRevocation,
+            Int64(revocation.createdMs / 1000) > original.notBefore
+        else { return nil }
+        return
+            "the revoked server \(revocation.server) may have the certificate's key; \(replace), or give --ignore-revocations if the key is safe"
+    }
+}

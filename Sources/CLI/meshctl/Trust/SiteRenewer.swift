@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshClient
+import MeshX509
+
+/// Carries out a `RenewalPolicy` site by site, and collects the results.
+struct SiteRenewer {
+    static let header: [String] = ["SITE", "STATE", "EXPIRES", "SERVERS", "WAITING"]
+
+    let policy: RenewalPolicy
+    let client: MaintenanceClient
+    /// The authority's private key and its file; nil in a dry run.
+    let key: (pem: [UInt8], path: String)?
+
+    private(set) var rows: [[String]] = []
+    private(set) var failures: [String] = []
+
+    mutating func renew(_ site: TLSCertificatesView.Site) async throws {
+        for installed in certificates(of: site) {
+            let (state, latest) = try await renew(installed, at: site)
+            let waiting: [String] = installed.servers
+                .filter { latest.isPreferred(over: $0.presented, at: policy.now) }.map(\.name)
+            rows.append([
+                site.site, state, Console.date(UInt64(clamping: latest.notAfter) * 1000),
+                Self.list(installed.servers.map(\.name)), Self.list(waiting),
+            ])
+        }
+        let silent: [String] = site.servers.filter { $0.certificates == nil }.map(\.node)
+        if !silent.isEmpty { rows.append([site.site, "unknown", "-", Self.list(silent), "-"]) }
+    }
+
+    private mutating func renew(
+        _ installed: InstalledCertificate, at site: TLSCertificatesView.Site
+    ) async throws -> (state: String, latest: X509Certificate) {
+        let original: X509Certificate = installed.original
+        let latest: X509Certificate = policy.latest(of: original, at: site)
+        switch policy.decide(installed, latest: latest, at: site) {
+        case .keep: return ("valid", latest)
+        case .refuse(let reason):
+            failures.append("\(site.site): \(reason)")
+            return ("refused", latest)
+        case .renew(let validity):
+            guard let key else { return ("due", latest) }
+            do {
+                let renewal = try Renewal(
+                    of: original, validity: validity, authority: policy.authority, key: key.pem)
+                try await client.submit(
+                    TLSRenewalView(certificate: Data(original.der), renewal: Data(renewal.encoded)),
+                    site: site.site)
+                return ("renewed", renewal.certificate)
+            } catch let error as X509Error {
+                failures.append("\(site.site): cannot sign with \(key.path): \(error)")
+            } catch let problem as Problem {
+                failures.append("\(site.site): \(problem.detail)")
+            }
+            return ("failed", latest)
+        }
+    }
+
+    private mutating func certificates(of site: TLSCertificatesView.Site) -> [InstalledCertificate]
+    {
+        var groups: [X509Certificate: InstalledCertificate] = [:]
+        for server in site.servers {
+            do {
+                let sequence = try X509Certificate.sequence(Array(server.certificates ?? Data()))
+                guard let original = sequence.first, let presented = sequence.last else { continue }
+                groups[original, default: InstalledCertificate(original: original)].servers
+                    .append((server.node, presented))
+            } catch { failures.append("\(site.site)/\(server.node): \(error)") }
+        }
+        return groups.values.sorted { $0.original.notAfter < $1.original.notAfter }
+    }
+
+    private static func list(_ names: [String]) -> String {
+        names.isEmpty ? "-" : names.sorted().joined(separator: ",")
+    }
+}

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import Foundation
+
+/// One page of the TLS certificates that servers have published, ordered by site.
+package struct TLSCertificatesView: Codable, Sendable {
+    /// A current member of the mesh.
+    package struct Server: Codable, Sendable {
+        package let node: String
+        /// The certificate in its files, then the renewal that it presents, if any; both in DER.
+        /// Nil if it has published nothing.
+        package let certificates: Data?
+
+        package init(node: String, certificates: Data?) {
+            (self.node, self.certificates) = (node, certificates)
+        }
+    }
+
+    /// The revocation of a server that may have had a copy of a site's TLS key.
+    package struct Revocation: Codable, Sendable {
+        /// `SITE/NAME`.
+        package let server: String
+        package let createdMs: UInt64
+
+        package init(server: String, createdMs: UInt64) {
+            (self.server, self.createdMs) = (server, createdMs)
+        }
+    }
+
+    package struct Site: Codable, Sendable {
+        package let site: String
+        /// For a partition, the site that was split, whose certificate it may still use.
+        package var centre: String?
+        package var servers: [Server] = []
+        /// The stored renewals of those servers' certificates. They are not verified.
+        package var renewals: [Data] = []
+        package var lastRevocation: Revocation?
+
+        package init(site: String) { self.site = site }
+    }
+
+    package var v: Int = meshAPIVersion
+    /// The server's corrected clock, in milliseconds since 1970.
+    package let nowMs: UInt64
+    package var sites: [Site]
+    /// The parameter `after` for the next page; nil on the last.
+    package var next: String?
+
+    package init(nowMs: UInt64, sites: [Site], next: String?) {
+        (self.nowMs, self.sites, self.next) = (nowMs, sites, next)
+    }
+}
+
+/// A renewal for the servers of one site.
+package struct TLSRenewalView: Codable, Sendable {
+    /// The certificate in the servers' files, in DER.
+    package let certificate: Data
+    /// The new certificate, then the authority's, in DER.
+    package let renewal: Data
+
+    package init(certificate: Data, renewal: Data) {
+        (self.certificate, self.renewal) = (certificate, renewal)
+    }
+}

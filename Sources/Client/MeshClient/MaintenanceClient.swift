@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+package import MeshAPI
+
+/// The requests of an operator's scheduled jobs. They need the admin socket.
+package struct MaintenanceClient: Sendable {
+    private let node: NodeClient
+
+    package init(_ node: NodeClient) { self.node = node }
+
+    /// Tells the server that a backup has been stored, which resets the age that it reports.
+    package func confirmBackup() async throws {
+        _ = try await node.connection.answer(Call(method: "POST", path: "/v1/backup/completed"))
+    }
+
+    /// One page of the servers' TLS certificates.
+    package func tlsCertificates(after site: String?) async throws -> TLSCertificatesView {
+        try await node.get(
+            "/v1/tls-certificates" + (site.map { "?after=\(NodeClient.escape($0))" } ?? ""))
+    }
+
+    /// Stores a renewal, which then replicates to the site.
+    package func submit(_ renewal: TLSRenewalView, site: String) async throws {
+        _ = try await node.connection.answer(
+            Call(
+                method: "POST", path: "/v1/tls-renewals?site=\(NodeClient.escape(site))",
+                headers: [("Content-Type", "application/json")],
+                body: Array(try MeshJSON.encode(renewal))))
+    }
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+package import MeshAPI
+internal import MeshCore
+internal import MeshHealth
+internal import MeshStore
+internal import MeshTrust
+
+/// The TLS certificates of the sites that this server holds.
+package struct TLSDirectory: Sendable {
+    private static let sitesPerPage: Int = 200
+
+    let surveyor: FleetSurveyor
+    private var store: Store { surveyor.store }
+
+    /// Seconds since 1970, by the clock that this server's peers agree on.
+    package var now: Int64 { Int64(store.milliseconds / 1000) }
+
+    /// The records of this server's site.
+    package var own: TLSRecords { TLSRecords(store: store, site: store.site) }
+
+    package func records(of site: String?) throws -> TLSRecords {
+        try ScopeResolver.validate(site: site)
+        return TLSRecords(store: store, site: site ?? store.site)
+    }
+
+    /// The certificates of current members, without renewals. Reads the database.
+    package func page(after: String?) async throws -> TLSCertificatesView {
+        let servers: [FleetSurvey.Server] = try await FleetSurvey(surveyor).servers
+        let members: [String: [Certificate]] = Dictionary(
+            grouping: servers.filter(\.facts.isMember).map(\.certificate), by: \.ticket.site)
+        let revoked: [(ticket: Ticket, time: UInt64)] = try revocations(among: servers)
+        let reader: Certificate = store.fleet.certificate
+        let remaining: [TLSRecords] = members.keys.filter { $0 > after ?? "" }.sorted()
+            .map { TLSRecords(store: store, site: $0) }.filter { reader.allows(.read, $0.scope) }
+        let sites: [TLSCertificatesView.Site] = try remaining.prefix(Self.sitesPerPage).map {
+            try Self.site($0, members: members[$0.site] ?? [], revoked: revoked)
+        }
+        return TLSCertificatesView(
+            nowMs: store.milliseconds, sites: sites,
+            next: remaining.count > sites.count ? sites.last?.site : nil)
+    }
+
+    /// The revoked servers, the most recent last.
+    private func revocations(among servers: [FleetSurvey.Server]) throws
+        -> [(ticket: Ticket, time: UInt64)]
+    {
+        let all: [Revocation] = try store.revocations.all()
+        let byNode: [NodeID: [Revocation]] = Dictionary(grouping: all, by: \.node)
+        var revoked: [(ticket: Ticket, time: UInt64)] = []
+        for server in servers where store.revocations.isRevoked(server.certificate) {
+            let ticket: Ticket = server.certificate.ticket
+            let own: [Revocation] =
+                byNode[server.certificate.node] ?? all.filter { $0.serials.contains(ticket.serial) }
+            if let time = own.map(\.created).min() { revoked.append((ticket, time)) }
+        }
+        return revoked.sorted { $0.time < $1.time }
+    }
+
+    private static func site(
+        _ records: TLSRecords, members: [Certificate], revoked: [(ticket: Ticket, time: UInt64)]
+    ) throws -> TLSCertificatesView.Site {
+        var view = TLSCertificatesView.Site(site: records.site)
+        view.centre = members.compactMap(\.ticket.partition?.centre).first
+        view.servers = try members.map { member in
+            TLSCertificatesView.Server(
+                node: member.ticket.node,
+                certificates: try records.certificates(of: member.node).map { Data($0) })
+        }
+        // The partitions of a centre may share its certificate.
+        let appSite: String = view.centre ?? records.site
+        if let (ticket, time) = revoked.last(where: { $0.ticket.appSite == appSite }) {
+            view.lastRevocation = .init(server: "\(ticket.site)/\(ticket.node)", createdMs: time)
+        }
+        return view
+    }
+}

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+internal import Logging
+internal import Mesh
+internal import MeshTLS
+internal import MeshX509
+
+/// The configured certificate, and the renewal that the server presents in its place.
+///
+/// The configured files may be read-only, so the renewal is saved in the data directory. There it
+/// also outlasts its record, and is available while the store is not.
+struct RenewableTLS: Sendable {
+    let tls: ServerTLS
+    private let file: String?
+    private let logger: Logger
+    /// A renewal in use that has not reached the disk yet.
+    private var unsaved: Renewal?
+
+    /// Returns nil if TLS is off.
+    init?(_ configuration: APIConfiguration, logger: Logger) throws {
+        guard let files = configuration.tls else { return nil }
+        (file, self.logger) = (configuration.renewalFile, logger)
+        tls = try ServerTLS(certificate: files.certificate, key: files.key) {
+            logger.log(.certificateUnread, "http.tls: \($0)")
+        }
+        guard let file, FileManager.default.fileExists(atPath: file) else { return }
+        do {
+            // The clock is not consulted, because it is often wrong just after a boot.
+            let installed = try X509Certificate(der: tls.certificates.installed)
+            let saved: Data = try Data(contentsOf: URL(filePath: file))
+            let renewal = try Renewal(decoding: Array(saved), of: installed)
+            try tls.present(renewal.certificate.der, inPlaceOf: installed.der)
+        } catch {
+            logger.log(.renewalIgnored, "Ignoring \(file): \(error)")
+        }
+    }
+
+    /// Presents the renewal if it is better than the current certificate. Throws if it is invalid.
+    mutating func consider(_ bytes: [UInt8], of installed: X509Certificate, now: Int64) throws {
+        let presented: [UInt8]? = tls.certificates.renewed
+        if let presented, bytes.starts(with: presented) { return }
+        let renewal = try Renewal(decoding: bytes, of: installed)
+        let current: X509Certificate = try presented.map(X509Certificate.init(der:)) ?? installed
+        guard renewal.certificate.isPreferred(over: current, at: now) else { return }
+        try tls.present(renewal.certificate.der, inPlaceOf: installed.der)
+        unsaved = renewal
+        let expiry = Date(timeIntervalSince1970: Double(renewal.certificate.notAfter))
+        logger.log(
+            .certificateRenewed, "Renewed the TLS certificate",
+            metadata: ["expires": "\(expiry.formatted(.iso8601))"])
+    }
+
+    /// Writes a new renewal to the disk.
+    mutating func save() throws {
+        guard let unsaved, let file else { return }
+        try Data(unsaved.encoded).write(to: URL(filePath: file), options: .atomic)
+        self.unsaved = nil
+    }
+}
