@@ -33,6 +33,11 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "A TLS certificate of {{ $labels.site }} expires within 30 days (meshctl sites {{ $labels.site }})"}
+      - alert: HoldfastBackupOverdue
+        expr: mesh_check_ok{check="backup"} == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The last backup of {{ $labels.instance }} is older than backup.max.age (meshctl status)"}
       - alert: HoldfastVersionsDiffer
         expr: max by (site) (mesh_site_versions) > 1
         for: 1d

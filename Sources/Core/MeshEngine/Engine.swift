@@ -159,7 +159,7 @@ package struct Engine {
             if !hasTwin(now) { beacons.hurry(now: now) }
             selfCheck.receiveDuplicateBeacon(now: now)
         case .host(let state): selfCheck.host = state
-        case .certificateExpiry(let time): selfCheck.certificateExpiry = time
+        case .maintenance(let fact): selfCheck.note(fact)
         case .holdingsCounted(let holdings): counted(holdings, now)
         case .downloading(let releases): gateway.downloading(releases, now: now)
         }

@@ -93,8 +93,8 @@ package enum Input: Sendable {
     // MARK: From the host's services
 
     case host(HostState)
-    /// The TLS certificate of the API expires at this time, in seconds since 1970.
-    case certificateExpiry(UInt64)
+    /// A fact for this server's own report has changed.
+    case maintenance(MaintenanceFact)
     /// The bytes that have arrived of each release that may be downloaded now, by manifest.
     case downloading([Digest: UInt64])
 

@@ -114,6 +114,8 @@ package struct HealthFacts: Sendable {
     package var notesFailure: String?
     /// The standbys of a store in a database server.
     package var standbys: (running: Int, expected: Int)?
+    /// The last backup of this server.
+    package var backup: BackupStatus?
     /// How far this host's clock is ahead of its peers', if beyond the tolerance.
     package var clockError: Duration?
 

@@ -30,6 +30,7 @@ package struct HealthIssue: Hashable, Sendable {
         case databaseRebuilt = "database_rebuilt"
         case notesCorrupt = "notes_corrupt"
         case standbyMissing = "standby_missing"
+        case backupOverdue = "backup_overdue"
         case clockWrong = "clock_wrong"
         case certificateExpiring = "certificate_expiring"
         case certificateExpired = "certificate_expired"

@@ -31,7 +31,7 @@ struct LocalRules: Sendable {
             rebuilds, faults, notes, identity, reported(.certificateExpired), stalls(),
             connectivity,
             channels.compactMap { $0.issue(of: name) }, reported(.certificateExpiring, .diskLow),
-            standbys,
+            standbys, backup,
         ]
         // Without the centre, the newest release is not known.
         return ServerHealth(
@@ -103,6 +103,11 @@ struct LocalRules: Sendable {
             HealthIssue(
                 .standbyMissing, name, with: [.count: .count(running), .total: .count(expected)])
         ]
+    }
+
+    private var backup: [HealthIssue] {
+        guard let status = facts.backup, status.isOverdue == true else { return [] }
+        return [HealthIssue(.backupOverdue, name, with: [.seconds: status.age.map { .count($0) }])]
     }
 
     private var connectivity: [HealthIssue] {

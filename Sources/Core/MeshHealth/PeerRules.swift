@@ -52,6 +52,9 @@ struct PeerRules: Sendable {
         issues += reported.filter { $0.code.kind != .fault }
         issues += channels.compactMap { $0.issue(of: server.name) }
         if standing.state == .alive, let issue = progress(of: server) { issues.append(issue) }
+        if standing.state == .alive, standing.report?.isBackupOverdue == true {
+            issues.append(HealthIssue(.backupOverdue, server.name))
+        }
         let isProven = standing.state == .alive && standing.isReportFresh
         return ServerHealth(
             standing: standing, issues: issues, channels: channels,
@@ -64,6 +67,8 @@ struct PeerRules: Sendable {
         if isLocked, standing.state == .away, let age = standing.reportAge {
             standing.inStateFor = age
         }
+        // The centre's backups are no concern of a site.
+        if server.isCentral, !facts.own.isCentral { standing.report?.isBackupOverdue = nil }
         // Gossip may call the centre alive although no path leads there.
         if server.isCentral, !facts.own.isCentral, !server.isLinked, standing.state == .alive {
             switch facts.centre {

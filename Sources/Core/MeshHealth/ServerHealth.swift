@@ -5,7 +5,7 @@ internal import MeshMembership
 
 /// One part of a server that is compared with what it should be. Raw values are part of the API.
 package enum HealthCheck: String, CaseIterable, Sendable {
-    case link, records, content, clock, certificate, identity, disk, version
+    case link, records, content, clock, certificate, identity, disk, version, backup
 }
 
 /// The result of a check or of a server. Raw values are part of the API.
@@ -47,6 +47,7 @@ package struct ServerHealth: Sendable {
         guard found == .ok else { return found }
         if check == .content, channels.isEmpty { return nil }
         if check == .certificate, standing.report?.certificateExpiry == nil { return nil }
+        if check == .backup, standing.report?.isBackupOverdue == nil { return nil }
         return unproven.contains(check) ? .unknown : .ok
     }
 }
@@ -84,6 +85,7 @@ extension HealthIssue.Code {
         case .unsent, .behind, .silent, .syncPending: .records
         case .contentBehind, .contentFailed: .content
         case .clockWrong: .clock
+        case .backupOverdue: .backup
         case .certificateExpiring, .certificateExpired: .certificate
         case .revoked, .locked, .replaced, .copied, .forked, .approvalPending, .keyNotEscrowed,
             .ticketReused:

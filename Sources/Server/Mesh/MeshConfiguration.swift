@@ -50,6 +50,8 @@ public struct MeshConfiguration: Sendable {
     public var content: ContentSettings
     /// Whether a data directory on a file system that forgets is accepted.
     public var allowVolatile = false
+    /// The seconds after which a backup is overdue; 0 for never, and nil for the default.
+    package var backupMaxAge: UInt64?
 
     /// The defaults for a data directory.
     public init(dataDirectory: String) {

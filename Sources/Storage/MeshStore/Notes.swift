@@ -10,6 +10,8 @@ package enum NoteKind: String, CaseIterable, Sendable {
     case ticket
     /// How far the scrub has come.
     case scrub
+    /// When the last backup was completed, and since when one is expected.
+    case backup
     /// What a node said last of itself.
     case report
     /// A certificate, by its hash: once more beside the records.

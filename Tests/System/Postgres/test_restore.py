@@ -47,6 +47,14 @@ class Restore(StoreTest):
         self.database.tool(*RESTORE, "--index=record_share")
         self.expect(centre.holder(), "menu", [("soup", 1)])
 
+    def test_a_standby_takes_over_the_time_of_the_last_backup(self):
+        centre, first = self.serve(standbys=1)
+        sample = b"\nmesh_backup_age_seconds "
+        self.assertNotIn(sample, first.http("GET", "/metrics").body)
+        first.ctl("backup", "centre.tar")
+        first.stop()
+        self.assertIn(sample, centre.holder().http("GET", "/metrics").body)
+
     def test_a_standby_survives_a_restore_with_clean(self):
         centre, first = self.serve(standbys=1)
         standby = centre.hosts[1]

@@ -137,6 +137,10 @@ private let localCases: [Case] = [
         ($0.isCopied, $0.forked) = (true, ["s1/a"])
     },
     Case("corrupt notes", issues: [.notesCorrupt], why: .inSync) { $0.notesFailure = "disk full" },
+    Case("overdue backup", issues: [.backupOverdue], why: .inSync) {
+        $0.backup = BackupStatus(
+            completed: 0, expectedSince: nil, limit: 10, isCentral: false, now: 11)
+    },
     Case("dead standby", issues: [.standbyMissing], why: .inSync) { $0.standbys = (1, 2) },
     Case("running standby", issues: [], why: .inSync) { $0.standbys = (1, 1) },
     Case("stalled disk", issues: [.diskStalled], why: .diskStalled) {

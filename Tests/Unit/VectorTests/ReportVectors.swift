@@ -42,6 +42,7 @@ enum ReportVectors {
         try write(
             "disk", "refused \(WireError.invalid("disk"))",
             report { $0.disk = .init(free: 2, total: 1) }, "A disk with more room than it has.")
+        try write("backup", "ok", report { $0.isBackupOverdue = true }, "Its backup is overdue.")
         var changed = good
         changed[57] ^= 1
         try write("changed", "refused \(Refusal.badSignature)", changed, "The first, changed.")

@@ -51,6 +51,13 @@ struct BackupCommand: AsyncParsableCommand {
             try draft.commit()
             Console.line("backed up \(summary)\(suffix)")
         }
+        do {
+            try await MaintenanceClient(client).confirmBackup()
+        } catch let problem as Problem where problem.code == "not_found" {
+            // Release 0.2.0 does not track its backups.
+        } catch {
+            Console.complain("! the backup is complete, but the server did not record it: \(error)")
+        }
     }
 
     /// - Parameter receive: gets each piece of the archive, and the bytes to store for it.

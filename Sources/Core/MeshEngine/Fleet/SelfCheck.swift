@@ -17,7 +17,9 @@ struct SelfCheck {
         didSet { if host.diskCondition != oldValue.diskCondition { isDiskUnreported = true } }
     }
     /// When the TLS certificate expires, in seconds since 1970.
-    var certificateExpiry: UInt64?
+    private var certificateExpiry: UInt64?
+    /// Nil if no backup is expected.
+    private var isBackupOverdue: Bool?
     /// Whether the disk's condition has changed since the last report.
     private(set) var isDiskUnreported: Bool = false
     /// Whether a central server reported more records than this one held at the last count.
@@ -40,6 +42,13 @@ struct SelfCheck {
     }
 
     mutating func receiveDuplicateBeacon(now: Instant) { lastDuplicateBeacon = now }
+
+    mutating func note(_ fact: MaintenanceFact) {
+        switch fact {
+        case .certificateExpiry(let time): certificateExpiry = time
+        case .backupOverdue(let isOverdue): isBackupOverdue = isOverdue
+        }
+    }
 
     mutating func diskReported() { isDiskUnreported = false }
 
@@ -81,6 +90,7 @@ struct SelfCheck {
         let unlinked: [NodeID] = Self.undiallableNeighbours(targets, membership)
         content.blockedNeighbour = blocked.observe(unlinked, now: now)?.short
         content.certificateExpiry = certificateExpiry
+        content.isBackupOverdue = isBackupOverdue
         content.unsent = unsent.map { PendingRecords(sum: $0.values) }
         content.program = host.program
         content.wireVersion = LinkSpecification.versions.upperBound

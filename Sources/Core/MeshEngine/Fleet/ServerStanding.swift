@@ -34,7 +34,7 @@ package struct ServerStanding: Sendable {
     /// What it says is wrong; empty where its report is too old.
     package let troubles: [ServerReport.Trouble]
     /// What it said last of itself, whatever its age.
-    package let report: ServerReport.Content?
+    package var report: ServerReport.Content?
     /// How old that is.
     package let reportAge: Duration?
     /// Whether the report is recent enough to describe the server now.

@@ -126,7 +126,7 @@ package struct ReportBook: Sendable {
             let said = own.report.content
             let age = now.since(own.at) / (isLargeSite ? ReportTuning.wideFactor : 1)
             let isDue =
-                said.troubles != content.troubles || age >= ReportTuning.quietInterval
+                !said.hasSameHealth(as: content) || age >= ReportTuning.quietInterval
                 || (age >= ReportTuning.busyInterval && !said.hasSameCounts(as: content))
             // Peers drop a report that follows within `pause`, and transit shortens the gap.
             guard isDue, now.since(own.at) >= ReportTuning.pause * 2 else { return nil }
@@ -178,7 +178,7 @@ package struct ReportBook: Sendable {
         now: Instant
     ) {
         if let before = entries[report.node]?.report.content,
-            !before.hasSameCounts(as: report.content) || before.troubles != report.content.troubles
+            !before.hasSameCounts(as: report.content) || !before.hasSameHealth(as: report.content)
         {
             nextKeeping = min(nextKeeping, now.advanced(by: ReportTuning.keepChangedInterval))
         }

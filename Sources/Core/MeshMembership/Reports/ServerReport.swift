@@ -87,11 +87,19 @@ package struct ServerReport: Hashable, Sendable {
         package var wireVersion: UInt8?
         /// When its TLS certificate expires, in seconds since 1970; nil without TLS.
         package var certificateExpiry: UInt64?
+        /// Nil if it expects no backups. This is no `Trouble`, because every site that runs an
+        /// older release would report an unknown trouble of the centre.
+        package var isBackupOverdue: Bool?
         /// A server of its site that answers datagrams but accepts no connection.
         package var blockedNeighbour: ShortID?
 
         /// Nothing is known, and nothing is wrong.
         package init() {}
+
+        /// Whether both show the same health issues.
+        package func hasSameHealth(as other: Content) -> Bool {
+            troubles == other.troubles && isBackupOverdue == other.isBackupOverdue
+        }
 
         /// Whether both show the same replication progress.
         package func hasSameCounts(as other: Content) -> Bool {
@@ -103,7 +111,8 @@ package struct ServerReport: Hashable, Sendable {
     package static let scopesMax = 64
     /// Entries of the scope list that carry the optional fields. Released servers reject any
     /// added field, but relay these and ignore them like every reserved scope.
-    package static let reservedScopes = 5
+    package static let reservedScopes = 6
+    private static let backup = Scope(namespace: "_backup", audience: .all)
     private static let tls = Scope(namespace: "_tls", audience: .all)
     private static let blocked = Scope(namespace: "_blocked", audience: .all)
     private static let wire = Scope(namespace: "_wire", audience: .all)
@@ -150,6 +159,7 @@ package struct ServerReport: Hashable, Sendable {
         }
         counts[wire] = content.wireVersion.map(UInt64.init)
         if let expiry = content.certificateExpiry { counts[tls] = expiry }
+        if let isOverdue = content.isBackupOverdue { counts[backup] = isOverdue ? 1 : 0 }
         if let neighbour = content.blockedNeighbour { counts[blocked] = neighbour }
         writer.count(counts.count)
         for (scope, count) in counts.sorted(by: { $0.key < $1.key }) {
@@ -198,6 +208,10 @@ package struct ServerReport: Hashable, Sendable {
         if let version = content.known[Self.wire].flatMap({ UInt8(exactly: $0) }) {
             content.wireVersion = version
             content.known[Self.wire] = nil
+        }
+        if let flag = content.known[Self.backup], flag <= 1 {
+            content.isBackupOverdue = flag == 1
+            content.known[Self.backup] = nil
         }
         content.certificateExpiry = content.known.removeValue(forKey: Self.tls)
         content.blockedNeighbour = content.known.removeValue(forKey: Self.blocked)

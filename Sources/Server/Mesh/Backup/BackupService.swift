@@ -50,6 +50,11 @@ package struct BackupService: Sendable {
             contentDirectory: includingContent ? configuration.content.directory : nil)
     }
 
+    /// Records that a backup is safely stored, which only its receiver knows. Blocks on the disk.
+    package func confirm() throws {
+        try BackupLog(store: store, limit: configuration.backupMaxAge).recordCompletion()
+    }
+
     private func snapshot(of source: any BackupSource) async throws -> StorageSnapshot {
         let deadline = ContinuousClock.now + Self.timeout
         while .now < deadline {

@@ -34,9 +34,14 @@ package struct HealthMonitor: Sendable {
     private let contentService: ContentService
     private let engine: EngineHandle
     private let clock: NodeClock
+    private let backups: BackupLog
     private let state = HealthMonitorState()
 
-    init(store: Store, content: ContentService, engine: EngineHandle, clock: NodeClock) {
+    init(
+        store: Store, content: ContentService, engine: EngineHandle, clock: NodeClock,
+        backups: BackupLog
+    ) {
+        self.backups = backups
         (self.store, contentService, self.engine, self.clock) = (store, content, engine, clock)
     }
 
@@ -78,7 +83,7 @@ package struct HealthMonitor: Sendable {
     package func note(certificateExpiry time: UInt64) {
         guard time != certificateExpiry else { return }
         state.certificateExpiry.withLock { $0 = time }
-        engine.post(.certificateExpiry(time))
+        engine.post(.maintenance(.certificateExpiry(time)))
     }
 
     /// Whether clients reject the API's certificate.
@@ -93,7 +98,19 @@ package struct HealthMonitor: Sendable {
     // MARK: Reading
 
     private var readStored: LastKnown<StoredFacts>.Read {
-        { last in try await read { try StoredFacts($0, after: last) } }
+        { last in
+            try await read { store in
+                var facts: StoredFacts = try StoredFacts(store, after: last)
+                // Corrupt notes must not hide the other facts.
+                facts.backup =
+                    store.attempt("read the time of the last backup") { try backups.status() }
+                    ?? last.backup
+                if facts.backup?.isOverdue != last.backup?.isOverdue {
+                    engine.post(.maintenance(.backupOverdue(facts.backup?.isOverdue)))
+                }
+                return facts
+            }
+        }
     }
 
     private var readContent: LastKnown<Content>.Read {

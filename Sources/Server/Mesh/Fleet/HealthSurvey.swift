@@ -73,6 +73,7 @@ struct HealthSurvey: Sendable {
         facts.rebuilds = surveyor.journal.warnings
         facts.notesFailure = surveyor.notesFailure.map { "\($0)" }
         facts.standbys = stored.standbys.map { ($0.running, $0.expected) }
+        facts.backup = stored.backup
         facts.clockError = snapshot.clockError.map { .zero - $0 }
         if !certificate.isApproved { facts.unapprovedFingerprint = "\(certificate.fingerprint)" }
         facts.unapproved = snapshot.waiting.map { (name($0.certificate), $0.remote) }

@@ -65,6 +65,7 @@ struct HealthText {
         case .standbyMissing:
             "\(subject) has \(counted("running standby") ?? "too few standbys")"
                 + (issue.number(.total).map { " and should have \($0)" } ?? "")
+        case .backupOverdue: "a backup of \(subject) is overdue\(age("; the last was ", " ago"))"
         case .clockWrong: "the clock of \(subject) is \(clockError)"
         case .unknownTrouble:
             "\(subject) reports\(text(.cause, " ")), which only a newer release knows"
@@ -127,7 +128,7 @@ struct HealthText {
             "run: meshctl content status\(text(.channel, " "))"
         case .diskStalled, .diskReadOnly: "run 'dmesg' on it; the disk may need replacing"
         case .certificateExpiring, .certificateExpired:
-            "issue a new one with 'meshctl site certificate', and replace its files there"
+            "at the centre, run: meshctl site renew-certificates"
         case .noDescriptors: "restart it, and check LimitNOFILE and fs.file-max on its host"
         case .versionIncompatible: "upgrade the older server"
         case .notObserved: "at the centre, run: meshctl why \(subject)"
@@ -135,6 +136,7 @@ struct HealthText {
         case .damaged: "check the disk with smartctl, and keep a peer linked"
         case .notesCorrupt: "check the disk and its free space, then restart the server"
         case .standbyMissing: "start meshd on the standby's host, or lower store.standbys"
+        case .backupOverdue: "run 'meshctl backup' on it, or change backup.max.age"
         case .clockWrong: "run 'timedatectl' on it"
         case .unknownTrouble: "upgrade this server"
         case .revoked: "to reuse the host, empty its data directory and join with a new ticket"

@@ -151,6 +151,9 @@ private struct NodeMetrics {
             .gauge(
                 "store_standbys", "Running standbys of a store in PostgreSQL.",
                 value: health.stored.standbys?.running),
+            .gauge(
+                "backup_age_seconds", "Seconds since the last completed backup of this server.",
+                value: health.stored.backup?.age),
             .gauge("disk_free_bytes", "Free space on the data disk.", value: disk?.free),
             .gauge("disk_bytes", "Size of the data disk.", value: disk?.total),
             .counter(

@@ -2,6 +2,7 @@
 
 internal import MeshAPI
 internal import MeshCore
+internal import MeshHealth
 internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
@@ -12,6 +13,7 @@ struct StoredFacts: Sendable {
     private(set) var forked: [Author] = []
     private(set) var corruptRecords = 0
     private(set) var databaseBytes = 0
+    var backup: BackupStatus?
     /// Nil unless the store is in a database server.
     private(set) var standbys: StandbyCount?
     private var revocations: [Revocation] = []

@@ -67,7 +67,8 @@ final class NodeParts: Sendable {
             store: store, engine: engine, isDiscovering: configuration.discovery,
             listenPort: configuration.listenPort)
         let health = HealthMonitor(
-            store: store, content: ContentService(lane: content), engine: engine, clock: clock)
+            store: store, content: ContentService(lane: content), engine: engine, clock: clock,
+            backups: BackupLog(store: store, limit: configuration.backupMaxAge))
         readiness = ReadinessCheck(
             storage: storage, disk: disk, health: health, engine: engine, clock: clock)
         fleet = FleetService(

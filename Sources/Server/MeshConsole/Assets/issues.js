@@ -40,6 +40,7 @@ const WORDS = {
   damaged: ["warn", "% is repairing damaged records", "Keep the other servers on. The disk may need replacing."],
   database_rebuilt: ["warn", "% had to rebuild its database", SUPPORT],
   notes_corrupt: ["warn", "% has a damaged file", "Restart it. If this stays, call support."],
+  backup_overdue: ["warn", "A backup of % is overdue", SUPPORT],
   standby_missing: ["warn", "A standby of % is not running", SUPPORT],
   clock_wrong: ["warn", "The clock of % is wrong", "Ask support to set its date and time."],
   revoked: ["bad", "% was removed from the mesh", "Use another server, and call support."],

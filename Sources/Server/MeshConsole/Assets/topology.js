@@ -22,6 +22,7 @@ const FAULTS = {
   link: "Link fault",
   content: "Content fault",
   records: "Behind",
+  backup: "Backup due",
 };
 
 /** @param {Peer} peer */

@@ -22,6 +22,11 @@ struct BackupResource: Sendable {
                 try await backup.send { try await writer.write(ByteBuffer(bytes: $0)) }
             })
     }
+
+    func confirm() throws -> Response {
+        try backups.confirm()
+        return Response(status: .noContent)
+    }
 }
 
 extension BackupResource {
@@ -34,6 +39,12 @@ extension BackupResource {
                 .query("content", "Whether to include published content.", schema: .trueOrFalse)
             ],
             responses: [.status(200, "A tar archive.", content: ["application/x-tar": .bytes])],
-            handler: .task { try await $0.backups.get($1) })
+            handler: .task { try await $0.backups.get($1) }),
+        Route(
+            .POST, "/v1/backup/completed",
+            summary: "Record that a backup of this server has been stored.",
+            permission: .adminSocket, placement: .local,
+            responses: [.done],
+            handler: .task { api, _ in try api.backups.confirm() }),
     ]
 }

@@ -31,6 +31,11 @@ enum StoreGroup: SettingGroup {
             help:
                 "Report a health issue if fewer standbys are running. Default: 1, once a standby has run."
         ) { $0.database.standbys = $1 },
+        .number(
+            "backup.max.age", in: 0...8784, unit: "hours",
+            help:
+                "Report a health issue after this many hours without a backup; 0 for never. Default: 50 on a central server that has had a backup, otherwise 0."
+        ) { $0.mesh.backupMaxAge = UInt64($1) * 3600 },
     ]
 
     static func finish(_ settings: inout Settings) throws {

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshHealth
+internal import MeshStore
+internal import MeshTrust
+
+/// The time of the last backup. It is kept in the store's notes, which a standby takes over.
+///
+/// Every method blocks on the disk.
+struct BackupLog: Sendable {
+    private enum Event: String {
+        case completed, expected
+
+        var name: [UInt8] { Array(rawValue.utf8) }
+    }
+
+    let store: Store
+    /// `MeshConfiguration.backupMaxAge`.
+    let limit: UInt64?
+
+    private var now: UInt64 { store.milliseconds / 1000 }
+
+    func recordCompletion() throws { try record(.completed) }
+
+    /// The first call with a limit starts the period in which the first backup is due.
+    func status() throws -> BackupStatus {
+        let notes: [(name: [UInt8], value: [UInt8])] = try store.notes.all(.backup)
+        func time(of event: Event) -> UInt64? {
+            notes.first { $0.name == event.name }
+                .flatMap { UInt64(String(decoding: $0.value, as: UTF8.self)) }
+        }
+        if limit ?? 0 > 0, time(of: .expected) == nil {
+            store.attempt("note that backups are expected") { try record(.expected) }
+        }
+        return BackupStatus(
+            completed: time(of: .completed), expectedSince: time(of: .expected), limit: limit,
+            isCentral: store.identity.certificate.ticket.isCentral, now: now)
+    }
+
+    private func record(_ event: Event) throws {
+        try store.notes.keep(.backup, event.name, value: Array(String(now).utf8))
+    }
+}
