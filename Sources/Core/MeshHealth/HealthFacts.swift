@@ -23,6 +23,8 @@ package struct ServerFacts: Sendable {
     package var standing: ServerStanding
     /// Whether it belongs to the centre.
     package var isCentral = false
+    /// Whether it is a central server whose range lacks this server's site.
+    package var isOfOtherPartition = false
     /// How this server reaches it.
     package var path = Path.absent
     /// Time since an anti-entropy round last found both equal.
@@ -145,8 +147,8 @@ package struct HealthFacts: Sendable {
 
     func isNeighbour(_ peer: ServerFacts) -> Bool { peer.standing.site == own.standing.site }
 
-    /// Whether gossip tells this server about `peer`. A site hears nothing of other sites.
+    /// Whether this server gets the reports of `peer`. A site gets only its own and its partition's.
     package func observes(_ peer: ServerFacts) -> Bool {
-        own.isCentral || peer.isCentral || isNeighbour(peer)
+        own.isCentral || (peer.isCentral && !peer.isOfOtherPartition) || isNeighbour(peer)
     }
 }

@@ -17,8 +17,8 @@ package struct Membership: Sendable {
     package struct Identity: Sendable {
         package let key: SigningKey
         package let mesh: MeshID
-        let site: String
-        let isCentral: Bool
+        package let site: String
+        package let isCentral: Bool
 
         package init(key: SigningKey, mesh: MeshID, site: String, isCentral: Bool) {
             (self.key, self.mesh, self.site, self.isCentral) = (key, mesh, site, isCentral)

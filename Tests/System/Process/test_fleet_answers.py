@@ -89,6 +89,14 @@ class Partitioned(unittest.TestCase):
         self.assertEqual(self.keys("tabs"), ["a"])
         self.assertEqual(self.change("vacant").returncode, 0)
 
+    def test_a_site_assesses_only_its_own_partition(self):
+        for command in (["sites"], ["check"], ["why", "prices"], ["why", "p1/server1"]):
+            eventually(lambda words=command: self.low.ctl(*words, check=False).returncode == 0, " ".join(command))
+        sites = self.low.admin("GET", "/v1/sites").json()["sites"]
+        self.assertEqual({site["site"] for site in sites}, {LOW, "p1"})
+        self.assertNotIn("p2", [peer["site"] for peer in self.low.admin("GET", "/v1/peers").json()["peers"]])
+        self.assertIn("health is not known here", self.low.ctl("why", "p2/server1", check=False).stdout)
+
     def test_retiring_deletes_in_every_partition(self):
         self.assertIn("deleted from 'old': 2\n", self.retire("old", "--delete").stderr)
         self.assertEqual(self.keys("old"), [])

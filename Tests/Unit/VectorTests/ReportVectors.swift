@@ -43,6 +43,9 @@ enum ReportVectors {
             "disk", "refused \(WireError.invalid("disk"))",
             report { $0.disk = .init(free: 2, total: 1) }, "A disk with more room than it has.")
         try write("backup", "ok", report { $0.isBackupOverdue = true }, "Its backup is overdue.")
+        try write(
+            "relay-ok", "ok", report { $0.declinesRelay = true },
+            "The same as report-ok, from a server that declines relayed reports.")
         var changed = good
         changed[57] ^= 1
         try write("changed", "refused \(Refusal.badSignature)", changed, "The first, changed.")

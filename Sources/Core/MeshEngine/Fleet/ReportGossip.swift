@@ -5,12 +5,13 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-/// Signs this server's reports, and floods every server's reports to the peers that may see them.
+/// Signs this server's reports, and floods every server's reports to the peers that need them.
 ///
 /// The article `ServerReports` has the rules.
 struct ReportGossip {
     private(set) var book: ReportBook
     private let ownNode: NodeID
+    private var routing: ReportRouting = ReportRouting()
     private var throttles: [LinkID: ReportThrottle] = [:]
 
     init(own: NodeID, now: Instant) {
@@ -33,7 +34,9 @@ struct ReportGossip {
 
     mutating func memberChanged(_ node: NodeID, to state: Member.State) {
         if state == .away { book.lost(node) }
-        if state == .left || state == .revoked { book.forget(node) }
+        guard state == .left || state == .revoked, book.all[node] != nil else { return }
+        book.forget(node)
+        routing.forget(node)
     }
 
     /// A stored report is verified like one from a peer, and ignored if that fails.
@@ -42,6 +45,7 @@ struct ReportGossip {
             report.node == known.certificate.node, report.isAuthentic(in: mesh)
         else { return }
         book.recall(report, age: age, now: now)
+        routing.note(report, ofSite: known.certificate.ticket.site)
     }
 
     /// The reports that are due to be stored for the next start.
@@ -77,6 +81,8 @@ struct ReportGossip {
         _ content: ServerReport.Content, links: LinkTable, membership: Membership, now: Instant,
         _ out: inout Output
     ) -> Bool {
+        var content: ServerReport.Content = content
+        content.declinesRelay = ReportRouting.canDeclineRelay(membership)
         if let report = book.speak(
             content, as: membership.identity, incarnation: membership.presence.version.incarnation,
             isLargeSite: membership.isLargeSite, now: now)
@@ -86,16 +92,13 @@ struct ReportGossip {
         return book.own?.report.content.troubles == content.troubles
     }
 
-    /// Sends a new peer this server's report, and the fresh ones of others that it may see.
+    /// Sends a new peer this server's report, and the fresh ones of others that it needs.
     func sendAll(to link: Link, membership: Membership, now: Instant, _ out: inout Output) {
         if let own = book.own, membership.mayKnow(link.node, about: ownNode) {
             resend(own.report, to: link, now: now, &out)
         }
-        for (node, entry) in book.all.sorted(by: { $0.key < $1.key })
-        where node != link.node && entry.isFresh(now: now)
-            && membership.mayKnow(link.node, about: node)
-        {
-            resend(entry.report, to: link, now: now, &out)
+        resendFresh(to: link, now: now, &out) {
+            needs(link, reportOf: $0, membership: membership, now: now)
         }
     }
 
@@ -120,6 +123,7 @@ struct ReportGossip {
         let age: Duration = .milliseconds(Int64(age))
         // The other end sends its first reports before it learns that the link is metered.
         let isMetered: Bool = isMetered || link.isMetered
+        let wantedRelay: Bool = routing.wantsRelay(member.site, book: book, now: now)
         switch book.news(report, age: age, now: now) {
         case .known: if isMetered { book.markMetered(report.node) }
         case .hasty: out.count(.reportOverLimit)
@@ -133,8 +137,36 @@ struct ReportGossip {
                 throw .forgery(.reports)
             }
             book.hear(report, ofSite: member.site, age: age, isMetered: isMetered, now: now)
+            routing.note(report, ofSite: member.site)
             flood(report, from: link.id, links: links, membership: membership, now: now, &out)
         }
+        if membership.isPartitioned, !wantedRelay,
+            routing.wantsRelay(member.site, book: book, now: now)
+        {
+            beginRelay(to: member.site, links: links, membership: membership, now: now, &out)
+        }
+    }
+
+    /// Sends a site the reports that were withheld, so that it need not wait for the next ones.
+    private func beginRelay(
+        to site: String, links: LinkTable, membership: Membership, now: Instant, _ out: inout Output
+    ) {
+        for id in links.ids(concerning: site) {
+            guard let link = links[id], link.site == site else { continue }
+            resendFresh(to: link, now: now, &out) {
+                ReportRouting.isRelay(of: $0, to: link, membership: membership)
+            }
+        }
+    }
+
+    private func needs(
+        _ link: Link, reportOf author: NodeID, membership: Membership, now: Instant
+    ) -> Bool {
+        guard link.node != author, membership.mayKnow(link.node, about: author) else {
+            return false
+        }
+        return !ReportRouting.isRelay(of: author, to: link, membership: membership)
+            || routing.wantsRelay(link.site, book: book, now: now)
     }
 
     private mutating func flood(
@@ -151,11 +183,20 @@ struct ReportGossip {
                 links.ids
             }
         for id in candidates where id != source {
-            guard let link = links[id], link.node != report.node,
-                membership.mayKnow(link.node, about: report.node),
+            guard let link = links[id],
+                needs(link, reportOf: report.node, membership: membership, now: now),
                 !link.isMetered || throttles[id, default: ReportThrottle()].admits(report, now: now)
             else { continue }
             send(bytes, of: report.node, age: 0, to: link, &out)
+        }
+    }
+
+    private func resendFresh(
+        to link: Link, now: Instant, _ out: inout Output, of isIncluded: (NodeID) -> Bool
+    ) {
+        let fresh = book.all.filter { $0.value.isFresh(now: now) && isIncluded($0.key) }
+        for (_, entry) in fresh.sorted(by: { $0.key < $1.key }) {
+            resend(entry.report, to: link, now: now, &out)
         }
     }
 

@@ -10,7 +10,7 @@ struct ReportThrottle {
     private var sent: [NodeID: (content: ServerReport.Content, at: Instant)] = [:]
 
     mutating func admits(_ report: ServerReport, now: Instant) -> Bool {
-        if let last = sent[report.node], last.content.hasSameHealth(as: report.content) {
+        if let last = sent[report.node], !last.content.differsUrgently(from: report.content) {
             let isQuiet = last.content.hasSameCounts(as: report.content)
             let interval =
                 isQuiet ? ReportTuning.meteredQuietInterval : ReportTuning.meteredBusyInterval

@@ -126,7 +126,7 @@ package struct ReportBook: Sendable {
             let said = own.report.content
             let age = now.since(own.at) / (isLargeSite ? ReportTuning.wideFactor : 1)
             let isDue =
-                !said.hasSameHealth(as: content) || age >= ReportTuning.quietInterval
+                said.differsUrgently(from: content) || age >= ReportTuning.quietInterval
                 || (age >= ReportTuning.busyInterval && !said.hasSameCounts(as: content))
             // Peers drop a report that follows within `pause`, and transit shortens the gap.
             guard isDue, now.since(own.at) >= ReportTuning.pause * 2 else { return nil }

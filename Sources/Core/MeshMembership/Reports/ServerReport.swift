@@ -85,6 +85,8 @@ package struct ServerReport: Hashable, Sendable {
         package var unsent: PendingRecords?
         /// The highest wire version that the server supports; nil before wire version 3.
         package var wireVersion: UInt8?
+        /// Whether it needs no third server to relay the reports of other partitions.
+        package var declinesRelay: Bool = false
         /// When its TLS certificate expires, in seconds since 1970; nil without TLS.
         package var certificateExpiry: UInt64?
         /// Nil if it expects no backups. This is no `Trouble`, because every site that runs an
@@ -101,6 +103,11 @@ package struct ServerReport: Hashable, Sendable {
             troubles == other.troubles && isBackupOverdue == other.isBackupOverdue
         }
 
+        /// Whether peers must learn at once of a difference between the two.
+        package func differsUrgently(from other: Content) -> Bool {
+            !hasSameHealth(as: other) || declinesRelay != other.declinesRelay
+        }
+
         /// Whether both show the same replication progress.
         package func hasSameCounts(as other: Content) -> Bool {
             known == other.known && unsent?.count == other.unsent?.count
@@ -111,11 +118,12 @@ package struct ServerReport: Hashable, Sendable {
     package static let scopesMax = 64
     /// Entries of the scope list that carry the optional fields. Released servers reject any
     /// added field, but relay these and ignore them like every reserved scope.
-    package static let reservedScopes = 6
+    package static let reservedScopes = 7
     private static let backup = Scope(namespace: "_backup", audience: .all)
     private static let tls = Scope(namespace: "_tls", audience: .all)
     private static let blocked = Scope(namespace: "_blocked", audience: .all)
     private static let wire = Scope(namespace: "_wire", audience: .all)
+    private static let relay = Scope(namespace: "_relay", audience: .all)
     private static let unsentCount = Scope(namespace: "_unsent", audience: .all)
     private static let unsentSeconds = Scope(namespace: "_unsent-age", audience: .all)
     private static let troublesMax = 32
@@ -153,6 +161,7 @@ package struct ServerReport: Hashable, Sendable {
         for trouble in content.troubles { writer.u8(trouble.rawValue) }
         writer.u8(content.isWhole ? 1 : 0)
         var counts = content.known
+        if content.declinesRelay { counts[relay] = 0 }
         if let unsent = content.unsent {
             counts[unsentCount] = unsent.count
             counts[unsentSeconds] = UInt64(UInt32(clamping: unsent.age.components.seconds))
@@ -205,6 +214,8 @@ package struct ServerReport: Hashable, Sendable {
             content.known[Self.unsentCount] = nil
             content.known[Self.unsentSeconds] = nil
         }
+        content.declinesRelay = content.known[Self.relay] == 0
+        if content.declinesRelay { content.known[Self.relay] = nil }
         if let version = content.known[Self.wire].flatMap({ UInt8(exactly: $0) }) {
             content.wireVersion = version
             content.known[Self.wire] = nil

@@ -118,6 +118,7 @@ struct FleetSurvey {
             overdue: snapshot.overdue, now: now)
         var facts = ServerFacts(id: id, standing: standing)
         facts.isCentral = ticket.isCentral
+        facts.isOfOtherPartition = ticket.isCentral && !ticket.serves(site: store.site)
         facts.syncAge = exchange?.inStep.map { now.since($0) }
         (facts.clockOffset, facts.port) = (link?.clockOffset, member?.presence?.port)
         facts.keyRequests = snapshot.locked.filter { $0.certificate.node == id }

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshMembership
+
+/// Decides which peers are sent the reports of other servers.
+///
+/// A site needs only the reports of its own partition, and partitions send theirs to each other
+/// directly. Any other path for a central server's report is a *relay*. A site gets relayed reports
+/// while one of its servers does not decline them, which is always true of an older release.
+struct ReportRouting {
+    /// The members whose latest report does not decline the relay, by site.
+    private var requesters: [String: Set<NodeID>] = [:]
+
+    /// Whether this server gets every report that it assesses without a relay.
+    static func canDeclineRelay(_ membership: Membership) -> Bool {
+        guard membership.isPartitioned else { return false }
+        let own: Membership.Identity = membership.identity
+        guard own.isCentral else { return true }
+        return membership.byNode.values.allSatisfy { member in
+            guard member.isCentral, member.state == .alive, !member.isLinked else { return true }
+            let sources: [String] = member.vouchers.compactMap(membership.site(of:))
+            // A server that relies on its gateway leaves the request to that one.
+            return sources.contains(member.site) || sources.allSatisfy { $0 == own.site }
+        }
+    }
+
+    mutating func note(_ report: ServerReport, ofSite site: String) {
+        if report.content.declinesRelay {
+            requesters[site]?.remove(report.node)
+        } else {
+            requesters[site, default: []].insert(report.node)
+        }
+    }
+
+    mutating func forget(_ node: NodeID) {
+        guard let site: String = requesters.first(where: { $0.value.contains(node) })?.key else {
+            return
+        }
+        requesters[site]?.remove(node)
+    }
+
+    /// A request expires with its report, so a server that is switched off costs its site nothing.
+    func wantsRelay(_ site: String, book: ReportBook, now: Instant) -> Bool {
+        requesters[site]?.contains { book.all[$0]?.isFresh(now: now) == true } ?? false
+    }
+
+    /// Whether a peer gets the reports of `author` from this server only on request.
+    static func isRelay(of author: NodeID, to link: Link, membership: Membership) -> Bool {
+        guard membership.isPartitioned, !link.isSameSite, let member = membership.member(author),
+            member.isCentral, member.site != membership.identity.site, member.site != link.site
+        else { return false }
+        // A site's server is visible to exactly those central servers that serve it.
+        return link.isCentral || !membership.mayKnow(author, about: link.node)
+    }
+}

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+@testable import MeshEngine
+import MeshLink
+import MeshMembership
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+/// Engines that exchange their gossip and reports in virtual time. Names are `SITE/SERVER`.
+private final class ReportNetwork {
+    private var benches: [String: Bench] = [:]
+    private var certificates: [String: Certificate] = [:]
+    private var keys: [String: SigningKey] = [:]
+    private var ends: [String: [LinkID: (name: String, id: LinkID)]] = [:]
+    /// The authors of the reports that each server has received, with repetitions.
+    private(set) var received: [String: [String]] = [:]
+    /// The servers whose reports lack `_relay`, like those of release 0.2.0.
+    var old: Set<String> = []
+
+    /// A site `pN` is a partition, and `p0` serves the site `s1`.
+    init(_ names: [String]) throws {
+        let mesh = try TestMesh()
+        for name in names {
+            let site = String(name.prefix { $0 != "/" })
+            let slot: UInt16 = SiteRange.slot(of: "s1") + (try #require(UInt16(site.dropFirst())))
+            let identity: DataDirectory.Identity =
+                site == "s1"
+                ? mesh.identity(String(name.suffix(1)))
+                : mesh.identity(
+                    String(name.suffix(1)), site: site, central: true,
+                    grants: Grant.partition(SiteRange(slot...slot), site: site, centre: "hq"),
+                    partition: PartitionRole(centre: "hq", addresses: ["centre:7374"]))
+            (certificates[name], keys[name]) = (identity.certificate, identity.nodeKey)
+            benches[name] = Bench(identity.certificate, key: identity.nodeKey)
+        }
+        let known: [KnownNode] = certificates.values.map { KnownNode($0) }
+        for name in names { _ = benches[name]?.give(.known(known)) }
+    }
+
+    func link(_ one: String, _ other: String) throws {
+        let cards = (try #require(certificates[one]), try #require(certificates[other]))
+        let first = benches[one]?.link(cards.1, dialled: true)
+        let second = benches[other]?.link(cards.0, dialled: false)
+        let (near, far) = (try #require(first), try #require(second))
+        ends[one, default: [:]][near.0] = (other, far.0)
+        ends[other, default: [:]][far.0] = (one, near.0)
+        try deliver([(one, near.1), (other, far.1)])
+    }
+
+    /// Lets every server issue its next periodic report, and counts from zero.
+    func round(except silent: String? = nil) throws {
+        received = [:]
+        for (name, bench) in benches { benches[name]?.now = bench.now.advanced(by: .seconds(31)) }
+        for name in benches.keys.sorted() where name != silent {
+            let effects: [Effect] = benches[name]?.give(.holdingsCounted(Holdings())) ?? []
+            try deliver([(name, effects)])
+        }
+    }
+
+    private func deliver(_ first: [(sender: String, effects: [Effect])]) throws {
+        var queue = first[...]
+        while let (sender, effects) = queue.popFirst() {
+            for (id, sent) in effects.sent {
+                let end = try #require(ends[sender]?[id])
+                guard let message = try carried(sent, to: end.name) else { continue }
+                queue.append(
+                    (end.name, benches[end.name]?.give(.message(end.id, message.encoded)) ?? []))
+            }
+        }
+    }
+
+    private func carried(_ message: LinkMessage, to name: String) throws -> LinkMessage? {
+        if case .rumours = message { return message }
+        guard case .report(let age, let bytes) = message else { return nil }
+        let report = try ServerReport(decoding: bytes)
+        let author: String = try #require(certificates.first { $0.value.node == report.node }).key
+        received[name, default: []].append(author)
+        guard old.contains(author), let key = keys[author] else { return message }
+        var content: ServerReport.Content = report.content
+        content.declinesRelay = false
+        let signed = ServerReport(key: key, mesh: Bench.mesh, version: report.version, content)
+        return .report(age: age, signed.encoded)
+    }
+}
+
+@Suite struct `Reports of partitions` {
+    @Test(arguments: [2, 6])
+    func `reach each other partition once, and only their own sites`(count: Int) throws {
+        let centres: [String] = (0..<count).map { "p\($0)/a" }
+        let network = try ReportNetwork(centres + ["s1/a"])
+        for one in centres {
+            for other in centres where one < other { try network.link(one, other) }
+        }
+        try network.link("s1/a", "p0/a")
+        try network.round()
+        #expect(network.received["s1/a"] == ["p0/a"])
+        #expect(network.received["p1/a"] == centres.filter { $0 != "p1/a" })
+    }
+
+    @Test func `cross the gateways of partitions with two servers once`() throws {
+        let names: [String] = ["p0/a", "p0/b", "p1/a", "p1/b", "p2/a"]
+        let network = try ReportNetwork(names)
+        for (one, other) in [(0, 1), (2, 3), (0, 2), (0, 4), (2, 4)] {
+            try network.link(names[one], names[other])
+        }
+        for _ in 0..<2 { try network.round() }
+        for name in names { #expect(network.received[name] == names.filter { $0 != name }) }
+    }
+
+    @Test func `are relayed while two partitions have no link`() throws {
+        let network = try ReportNetwork(["p0/a", "p1/a", "p2/a"])
+        for name in ["p0/a", "p2/a"] { try network.link(name, "p1/a") }
+        try network.round()
+        #expect(network.received["p0/a"]?.sorted() == ["p1/a", "p2/a"])
+        #expect(network.received["p2/a"]?.sorted() == ["p0/a", "p1/a"])
+        try network.link("p0/a", "p2/a")
+        for _ in 0..<2 { try network.round() }
+        #expect(network.received["p0/a"] == ["p1/a", "p2/a"])
+    }
+
+    @Test(arguments: [true, false])
+    func `reach an older server behind a gateway until it is upgraded or off`(isOff: Bool) throws {
+        let network = try ReportNetwork(["p0/a", "p1/a", "s1/a", "s1/b"])
+        network.old = ["s1/b"]
+        for (one, other) in [("p0/a", "p1/a"), ("s1/a", "p0/a"), ("s1/b", "s1/a")] {
+            try network.link(one, other)
+        }
+        for _ in 0..<2 {
+            try network.round()
+            #expect(network.received["s1/b"]?.sorted() == ["p0/a", "p1/a", "s1/a"])
+        }
+        network.old = []
+        for _ in 0..<3 { try network.round(except: isOff ? "s1/b" : nil) }
+        #expect(network.received["s1/a"]?.filter { $0 != "s1/b" } == ["p0/a"])
+    }
+}
