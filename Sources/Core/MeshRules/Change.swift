@@ -80,6 +80,8 @@ package struct TouchedKeys: Sendable {
     package private(set) var scopes: Set<Scope> = []
     /// The scopes in which keys that are not named may be touched too.
     package private(set) var wholeScopes: Set<Scope> = []
+    /// Those of `wholeScopes` in which records were removed or restored, and not just added.
+    package private(set) var rewrittenScopes: Set<Scope> = []
     /// Whether any key may be touched.
     package private(set) var areUnknown = false
     /// Whether any is of the mesh's own namespaces, or may be.
@@ -119,6 +121,7 @@ package struct TouchedKeys: Sendable {
         case .revive(let log, _), .remove(let log, _), .removePast(let log, _),
             .removeLog(let log), .mend(let log, _, _):
             addAll(of: log.scope)
+            rewrittenScopes.insert(log.scope)
         case .notice(let name): add(name.scope, name.key)
         default: (areUnknown, touchesMesh) = (true, true)
         }

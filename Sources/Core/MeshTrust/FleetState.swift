@@ -14,9 +14,9 @@ package struct FleetState: Equatable, Sendable {
     }
 
     /// Every change, superseded ones included, by its hash.
-    package private(set) var changes: [Digest: FleetChange] = [:]
+    package private(set) var changes = ShardedDictionary<Digest, FleetChange>()
     /// By site, then by group.
-    private var memberships: [String: [String: Membership]] = [:]
+    private var memberships = ShardedDictionary<String, [String: Membership]>()
     /// The change that set the current seeds.
     package private(set) var seedChange: FleetChange?
 
@@ -30,13 +30,17 @@ package struct FleetState: Equatable, Sendable {
     /// - Returns: whether it is new.
     @discardableResult
     package mutating func insert(_ change: FleetChange) -> Bool {
-        guard changes.updateValue(change, forKey: change.id) == nil else { return false }
+        let id: Digest = change.id
+        guard changes[id] == nil else { return false }
+        changes.set(change, for: id)
         switch change.setting {
         case .membership(let group, let site, let isMember):
-            var entry = memberships[site]?[group] ?? Membership(latest: change, wasAdded: false)
+            var groups: [String: Membership] = memberships[site] ?? [:]
+            var entry = groups[group] ?? Membership(latest: change, wasAdded: false)
             if change.supersedes(entry.latest) { entry.latest = change }
             entry.wasAdded = entry.wasAdded || isMember
-            memberships[site, default: [:]][group] = entry
+            groups[group] = entry
+            memberships.set(groups, for: site)
         case .seeds:
             if seedChange.map(change.supersedes) ?? true { seedChange = change }
         }

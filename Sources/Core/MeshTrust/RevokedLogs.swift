@@ -4,9 +4,12 @@ package import MeshCore
 
 /// What stands of the logs of revoked nodes, from all revocations that are known.
 package struct RevokedLogs: Sendable {
-    private var words: [NodeID: [Words]] = [:]
-    private var serials: Set<[UInt8]> = []
-    private var logsOfLists: [[UInt8]: (scope: Scope, author: Author)] = [:]
+    private var words = ShardedDictionary<NodeID, [Words]>()
+    private var nodesByPrefix = ShardedDictionary<UInt64, [NodeID]>()
+    private var serials = ShardedDictionary<[UInt8], Void>()
+    private var logsOfLists = ShardedDictionary<[UInt8], (scope: Scope, author: Author)>()
+    /// The number of valid revocations, of which those with the same node and cutoffs count once.
+    package private(set) var revocationCount: Int = 0
 
     /// What one revocation says.
     private struct Words: Hashable {
@@ -27,28 +30,40 @@ package struct RevokedLogs: Sendable {
     package mutating func add(_ revocation: Revocation) {
         for cut in revocation.cuts {
             let author = Author(node: revocation.node, life: cut.life)
-            for name in cut.lists { logsOfLists[name] = (cut.scope, author) }
+            for name in cut.lists { logsOfLists.set((cut.scope, author), for: name) }
         }
         guard revocation.stands else { return }
-        serials.formUnion(revocation.serials)
+        for serial in revocation.serials { serials.set((), for: serial) }
         var ends: [Revocation.Log: End] = [:]
         for cut in revocation.cuts { ends[cut.log] = End(through: cut.through, lists: cut.lists) }
         let said = Words(span: revocation.span, ends: ends)
         if words[revocation.node]?.contains(said) == true { return }
-        words[revocation.node, default: []].append(said)
+        set((words[revocation.node] ?? []) + [said], for: revocation.node)
+        revocationCount += 1
     }
 
     /// Takes out a node whose enrol key the mesh has retired: nothing that it wrote stands.
-    package mutating func retire(_ node: NodeID) { words[node] = [Words(span: .all, ends: [:])] }
+    package mutating func retire(_ node: NodeID) { set([Words(span: .all, ends: [:])], for: node) }
 
-    /// The revoked nodes.
-    package var nodes: some Collection<NodeID> { words.keys }
+    private mutating func set(_ all: [Words], for node: NodeID) {
+        if words[node] == nil {
+            let prefix: UInt64 = node.array.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+            nodesByPrefix.set(nodes(withPrefix: prefix) + [node], for: prefix)
+        }
+        words.set(all, for: node)
+    }
+
+    /// Whether no node is revoked or retired.
+    package var isEmpty: Bool { words.count == 0 }
+
+    /// The revoked nodes whose first eight bytes are this big-endian number.
+    package func nodes(withPrefix prefix: UInt64) -> [NodeID] { nodesByPrefix[prefix] ?? [] }
 
     /// Whether a node is no member any more.
     package func contains(_ node: NodeID) -> Bool { words[node] != nil }
 
     /// Whether nobody is a member by a ticket any more.
-    package func contains(_ ticket: Ticket) -> Bool { serials.contains(ticket.serial) }
+    package func contains(_ ticket: Ticket) -> Bool { serials[ticket.serial] != nil }
 
     /// The last sequence of a log that stands, 0 if nothing does; nil where its node is a member,
     /// or no document that is here speaks of the log.

@@ -322,18 +322,19 @@ package final class Store: Sendable {
         // Before anybody is answered: no later process may go on without what is acknowledged.
         if committed.hasChanged { leaveMark() }
         caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
+        // This comes first, because `permanent` schedules a check that uses `fleet.storedCount`.
+        let fleetChanges: FleetState? = fleet.refresh(after: conclusion.touched)
         let noted = Result {
             try permanent.note(conclusion)
             try purging.barriers.note(conclusion, in: records)
         }
         purging.note(conclusion)
-        let hasFleetChanges = fleet.refresh(after: conclusion.touched)
         var answers = conclusion.answers[...]
         // Whoever is answered may ask at once who else holds what was written.
         if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }
         for job in jobs { job.answer(&answers) }
         if !conclusion.revoked.isEmpty { observers.revoked(conclusion.revoked) }
-        if hasFleetChanges { observers.fleetChanged(fleet.state) }
+        if let fleetChanges { observers.fleetChanged(fleetChanges) }
         if conclusion.counts.damaged > 0 { observers.damaged() }
         if conclusion.hasLostRevocations {
             attempt("republish revocations", revocations.republishMissing)

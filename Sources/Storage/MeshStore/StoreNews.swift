@@ -16,7 +16,7 @@ extension Store {
         package var changed: @Sendable (FeedNews) -> Void = { _ in }
         /// Nodes were revoked; of their logs only what stands is left.
         package var revoked: @Sendable ([Revocation]) -> Void = { _ in }
-        /// Groups or seeds were changed.
+        /// Groups or seeds were changed. The argument merges only the new changes.
         package var fleetChanged: @Sendable (FleetState) -> Void = { _ in }
         /// Records have rotted, and are missing: others may have them.
         package var damaged: @Sendable () -> Void = {}
@@ -80,7 +80,7 @@ extension Store {
         present.withLock { $0.epoch = notice.epoch }
         let new: [Revocation] = revoked.insert(all)
         if !new.isEmpty { observers.revoked(new) }
-        if fleet.refresh(after: .unknown) { observers.fleetChanged(fleet.state) }
+        if let changes = fleet.refresh(after: .unknown) { observers.fleetChanged(changes) }
         observers.changed(advance(to: notice.feed, touching: .unknown))
     }
 

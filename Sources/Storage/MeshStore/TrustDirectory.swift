@@ -28,6 +28,10 @@ package final class TrustDirectory: Sendable {
     private struct Known {
         var certificates: [NodeID: [Certificate]] = [:]
         var revokedLogs: RevokedLogs?
+        /// Changes with the stored revocations, so that a slow reader cannot cache outdated ones.
+        var generation: Int = 0
+        /// The stored revocations whose signatures were checked, by the hash of their bytes.
+        var revocations: [Digest: Revocation] = [:]
         /// Certificates whose signatures were checked, by the hash of their bytes.
         var verified: [Digest: Certificate] = [:]
     }
@@ -93,11 +97,12 @@ package final class TrustDirectory: Sendable {
 
     /// What stands of the logs of revoked nodes.
     package func revokedLogs(_ db: some TrustRows) throws -> RevokedLogs {
-        if let logs = known.withLock({ $0.revokedLogs }) { return logs }
+        let (cached, generation) = known.withLock { ($0.revokedLogs, $0.generation) }
+        if let cached { return cached }
         var logs = RevokedLogs()
         for revocation in try held(db) { logs.add(revocation) }
         for node in try retired(db) { logs.retire(node) }
-        known.withLock { $0.revokedLogs = logs }
+        known.withLock { if $0.generation == generation { $0.revokedLogs = logs } }
         return logs
     }
 
@@ -127,16 +132,37 @@ package final class TrustDirectory: Sendable {
             .compactMap { try? Certificate(decoding: $0, root: root, mayLack: .goodKey) }
     }
 
-    /// Call when the stored revocations change, and after a rollback.
-    package func forgetRevocations() { known.withLock { $0.revokedLogs = nil } }
+    /// Adds a verified revocation whose row the current transaction has stored.
+    package func add(_ revocation: Revocation) {
+        let hash: Digest = Blake2b.hash(revocation.encoded)
+        known.withLock {
+            $0.revocations[hash] = revocation
+            $0.revokedLogs?.add(revocation)
+            $0.generation += 1
+        }
+    }
+
+    /// Call this after a rollback, which may have undone an `add`.
+    package func forgetRevocations() {
+        known.withLock {
+            $0.revokedLogs = nil
+            $0.generation += 1
+        }
+    }
 
     /// Every revocation that was ever taken here and counts.
     package func revocations(_ db: some TrustRows) throws -> [Revocation] {
         try held(db).filter(\.stands)
     }
 
-    /// Each is verified again, since rows can rot.
+    /// A corrupt row has another hash, so it is verified and left out.
     private func held(_ db: some TrustRows) throws -> [Revocation] {
-        try db.revocationRows().compactMap { try? Revocation(decoding: $0, root: root) }
+        try db.revocationRows().compactMap { bytes in
+            let hash: Digest = Blake2b.hash(bytes)
+            if let revocation = known.withLock({ $0.revocations[hash] }) { return revocation }
+            guard let revocation = try? Revocation(decoding: bytes, root: root) else { return nil }
+            known.withLock { $0.revocations[hash] = revocation }
+            return revocation
+        }
     }
 }

@@ -17,6 +17,10 @@ package final class DictionaryRecords: RecordStore {
     private let root: RootDocument
     package let notifier: CommitNotifier = CommitNotifier()
     package let readers = Readers(count: 1)
+    private let keyReads = Mutex<Int>(0)
+
+    /// How many keys were read outside transactions.
+    package var keyReadCount: Int { keyReads.withLock { $0 } }
 
     package init(root: RootDocument) {
         self.root = root
@@ -139,7 +143,9 @@ package final class DictionaryRecords: RecordStore {
     }
 
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
-        try body(DictionarySnapshot(state.withLock { $0 }, root))
+        let snapshot = DictionarySnapshot(state.withLock { $0 }, root)
+        defer { keyReads.withLock { $0 += snapshot.keyReads } }
+        return try body(snapshot)
     }
 
     package func consult<T>(_ body: (any RecordIndex) throws -> T) throws -> T {

@@ -14,6 +14,7 @@ final class DictionarySnapshot: RecordSnapshot {
     let damage: Set<Damage> = []
     var mesh: MeshID { root.meshID }
     let inventories = InventoryCache()
+    private(set) var keyReads: Int = 0
 
     init(_ state: DictionaryRecords.State, _ root: RootDocument) {
         self.state = state
@@ -163,7 +164,8 @@ final class DictionarySnapshot: RecordSnapshot {
     }
 
     func versions(of key: KeyName) -> [(held: HeldVersion, position: FeedPosition)] {
-        rows { $0.scope == key.scope && $2.gone == nil && $2.record.key == key.key }
+        keyReads += 1
+        return rows { $0.scope == key.scope && $2.gone == nil && $2.record.key == key.key }
             .map { (held($0.log, $0.sequence, $0.row), FeedPosition(column: $0.row.position)) }
     }
 

@@ -72,7 +72,7 @@ struct Survey {
             }
             // Superseded changes too: they admit what a site wrote while it was in a group.
             let fleet: FleetState = try await FleetOverview.state(at: partitions.home, root: root)
-            for change in fleet.changes.values {
+            for change in fleet.changes.map(\.value) {
                 note(
                     "changes of groups and seeds", change.document.body, context: .fleet,
                     text: "\(Console.date(change.created)): \(change.setting)")

@@ -24,7 +24,7 @@ struct GroupRow: Encodable {
         for server in fleet.servers where !server.isCentral {
             for group in server.ticketGroups { sites[group, default: []].insert(server.site) }
         }
-        for change in fleet.state.changes.values {
+        for change in fleet.state.changes.map(\.value) {
             guard case .membership(let group, let site, _) = change.setting else { continue }
             sites[group, default: []].insert(site)
         }

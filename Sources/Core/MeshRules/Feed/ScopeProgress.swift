@@ -115,11 +115,10 @@ package struct ScopeProgress: Sendable {
     ///
     /// - Returns: The last valid record of each. If there is any, the scope needs a reset.
     package mutating func retract(in scope: Scope, by revoked: RevokedLogs) -> [Dot] {
-        guard !revoked.nodes.isEmpty, !DocumentAdmission.appliesTo(scope) else { return [] }
-        let nodes = Dictionary(grouping: revoked.nodes) { ProgressText.abbreviation(of: $0.array) }
+        guard !revoked.isEmpty, !DocumentAdmission.appliesTo(scope) else { return [] }
         var cuts: [Dot] = []
         for (tag, progress) in logs {
-            for node in nodes[tag.node] ?? [] {
+            for node in revoked.nodes(withPrefix: tag.node) {
                 let author = Author(node: node, life: tag.life)
                 guard let end = revoked.end(of: author, in: scope), end < progress.highest else {
                     continue

@@ -28,7 +28,7 @@ struct StoredFacts: Sendable {
         corruptRecords = try store.damageCount(in: nil)
         databaseBytes = try store.diskBytes()
         standbys = try store.leased?.standbys()
-        // Reading revocations verifies each of them, so it is done only when they have changed.
+        // There may be thousands of revocations, so they are read only when a known server has one more.
         revokedCount = certificates.count { store.revocations.isRevoked($0) }
         revocations =
             revokedCount == last.revokedCount ? last.revocations : try store.revocations.all()

@@ -265,7 +265,7 @@ final class ChangeWriter {
     private func add(_ revocation: Revocation) {
         let bytes = revocation.encoded
         TrustTables(session: session).addRevocationRow(bytes, hash: Blake2b.hash(bytes))
-        session.trust.forgetRevocations()
+        session.trust.add(revocation)
     }
 
     private func setColumn(_ assignment: SQL) {

@@ -142,7 +142,7 @@ final class SQLiteChanges {
             try db.run(
                 "INSERT OR REPLACE INTO revocation VALUES(?, ?)",
                 .fixed(Blake2b.hash(revocation.encoded)), .bytes(revocation.encoded))
-            trust.forgetRevocations()
+            trust.add(revocation)
         case .answer(let name, let answer): try remember(name, answer, db: db)
         case .life(let life):
             var writer = WireWriter()

@@ -42,6 +42,8 @@ struct PermanentSet {
     /// A new entry comes last.
     func all(in scope: Scope) -> [Entry] { order[scope]?.compactMap { entries[scope]?[$0] } ?? [] }
 
+    func count(in scope: Scope) -> Int { entries[scope]?.count ?? 0 }
+
     func hasRoom(for record: PermanentRecord) -> Bool {
         record.kind != .tokenRevocation || self[record] != nil
             || entries[record.name.scope]?.count ?? 0 < Self.tokenRevocationsMax

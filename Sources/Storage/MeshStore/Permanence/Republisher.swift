@@ -96,6 +96,12 @@ package final class Republisher: Sendable {
     }
 
     private func check(_ scope: Scope, _ pass: inout Pass) throws {
+        // Fleet changes need no copies, so there is nothing to do while the logs hold them all.
+        if scope == FleetChange.scope,
+            store.permanentSet.withLock({ $0.count(in: scope) }) == store.fleet.storedCount
+        {
+            return
+        }
         let now: Instant = pass.now
         let isCatchingUp: Bool = store.accessScopes.missing.mayAffect(scope)
         let isPostponed: Bool = isCatchingUp && schedule.withLock { $0.postpone(scope, now: now) }

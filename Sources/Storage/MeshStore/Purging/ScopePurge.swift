@@ -130,7 +130,7 @@ struct ScopePurge {
             rule(at: store.milliseconds), try store.purges.listRecords(of: scope)
         )
         let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
-        let revocations = try store.revocations.all().count
+        let revocations = try store.revocations.count()
         let isHolding: Bool = ledger.value.isHolding(under: rule)
         let input: [UInt8] =
             Blake2b.hash(Array("\(policies.etag) \(etag) \(revocations) \(isHolding)".utf8)).array

@@ -12,8 +12,8 @@ package struct FleetChanges: Sendable {
     /// The merged changes. They only grow while the process runs, whatever happens to the records.
     final class Cache: Sendable {
         fileprivate let state = Mutex(FleetState())
-        /// How many live records the scope had when it was last read.
-        fileprivate let recordCount = Mutex(0)
+        /// The keys under which the logs hold a valid change; nil after a read has failed.
+        fileprivate let storedKeys = Mutex<Set<RecordKey>?>(nil)
     }
 
     private static let pageSize = 256
@@ -49,42 +49,70 @@ package struct FleetChanges: Sendable {
         return WriteRequest(scope: FleetChange.scope, writes: [write])
     }
 
-    /// Merges the stored changes after a transaction that may have touched them.
+    /// How many valid changes the logs hold; nil if that is not known. Does no I/O.
+    var storedCount: Int? { store.fleetCache.storedKeys.withLock { $0?.count } }
+
+    /// Merges the changes that a transaction has stored. It reads the earlier ones only if the
+    /// transaction may have removed or restored some.
     ///
-    /// - Returns: whether there are new changes.
-    func refresh(after touched: TouchedKeys) -> Bool {
-        if !touched.scopes.contains(FleetChange.scope) {
-            guard touched.areUnknown else { return false }
-            let count: Int? = store.attempt("count the fleet changes") {
-                try store.records.read { try $0.liveCount(in: FleetChange.scope) }
-            }
-            if count == store.fleetCache.recordCount.withLock({ $0 }) { return false }
+    /// - Returns: the merge of the new changes; nil if there are none.
+    func refresh(after touched: TouchedKeys) -> FleetState? {
+        guard touched.areUnknown || touched.scopes.contains(FleetChange.scope) else { return nil }
+        let needsAll: Bool =
+            touched.areUnknown || touched.rewrittenScopes.contains(FleetChange.scope)
+            || storedCount == nil
+        let added: [FleetChange]? = store.attempt("read the fleet changes") {
+            try needsAll ? load() : load(touched.permanent.filter { $0.scope == FleetChange.scope })
         }
-        let known: Int = state.changes.count
-        store.attempt("read the fleet changes", load)
-        return state.changes.count > known
+        guard let added else {
+            store.fleetCache.storedKeys.withLock { $0 = nil }
+            return nil
+        }
+        return added.isEmpty ? nil : FleetState(added)
     }
 
-    /// Merges every stored change into the cache.
-    func load() throws {
-        // Forces the next refresh if this read fails.
-        store.fleetCache.recordCount.withLock { $0 = -1 }
-        let (bodies, count) = try store.records.read { snapshot in
-            var (bodies, after): ([[UInt8]], [UInt8]) = ([], [])
+    /// Merges every stored change into the cache, and returns the new ones.
+    @discardableResult
+    func load() throws -> [FleetChange] {
+        let stored: [RecordKey: FleetChange] = try store.records.read { snapshot in
+            var (records, after): ([Record], [UInt8]) = ([], [])
             while true {
                 let page = try snapshot.states(
                     in: FleetChange.scope, from: after, including: false, limit: Self.pageSize)
-                bodies += page.compactMap { $0.versions.first?.held.record.body }
+                records += page.compactMap { $0.versions.first?.held.record }
                 guard page.count == Self.pageSize, let last = page.last else { break }
                 after = last.key
             }
-            return (bodies, try snapshot.liveCount(in: FleetChange.scope))
+            return validChanges(in: records)
         }
-        let stored = FleetState(
-            bodies.compactMap { try? FleetChange(verified: $0) }
-                .filter { $0.isValid(under: store.identity.root) })
-        store.fleetCache.state.withLock { $0.merge(stored) }
-        store.fleetCache.recordCount.withLock { $0 = count }
+        store.fleetCache.storedKeys.withLock { $0 = Set(stored.keys) }
+        return merge(stored.values)
+    }
+
+    private func load(_ names: Set<KeyName>) throws -> [FleetChange] {
+        let stored: [RecordKey: FleetChange] = try store.records.read { snapshot in
+            validChanges(
+                in: try names.compactMap { try snapshot.versions(of: $0).first?.held.record })
+        }
+        store.fleetCache.storedKeys.withLock { keys in
+            keys?.subtract(names.map(\.key))
+            keys?.formUnion(stored.keys)
+        }
+        return merge(stored.values)
+    }
+
+    private func validChanges(in records: [Record]) -> [RecordKey: FleetChange] {
+        var changes: [RecordKey: FleetChange] = [:]
+        for record in records {
+            // Admission has decoded each of these records, and verified its signature.
+            guard let change = try? FleetChange(verified: record.body) else { continue }
+            if change.isValid(under: store.identity.root) { changes[record.key] = change }
+        }
+        return changes
+    }
+
+    private func merge(_ changes: some Sequence<FleetChange>) -> [FleetChange] {
+        store.fleetCache.state.withLock { state in changes.filter { state.insert($0) } }
     }
 
     // MARK: Receipts

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshRules
+import MeshSQLite
+@testable import MeshStore
+import MeshTesting
+import MeshTrust
+import Synchronization
+import Testing
+
+@Suite struct `The cost of a group change or a revocation` {
+    private let mesh: TestMesh
+
+    init() throws { mesh = try TestMesh() }
+
+    /// Adds the sites with these numbers to a group, in one transaction.
+    private func add(_ sites: Range<Int>, at store: Store) async throws {
+        let writes: [Write] = try sites.map { number in
+            let change = FleetChange(
+                .membership(group: "north", site: "shop\(number)", isMember: true), created: 1,
+                key: mesh.enrol, mesh: mesh.root.meshID)
+            return Write(.put, try RecordKey("\(change.id)"), body: change.encoded)
+        }
+        _ = try await store.write(WriteRequest(scope: FleetChange.scope, writes: writes))
+    }
+
+    private func revoke(_ number: UInt8, at store: Store) async throws {
+        let revocation = Revocation(
+            of: TestMesh.bytes(number, 1), created: 1, reason: "", cuts: [], key: mesh.revoke,
+            mesh: mesh.root.meshID)
+        _ = try await withCheckedThrowingContinuation { continuation in
+            store.revocations.add(revocation) { continuation.resume(with: $0) }
+        }
+    }
+
+    private func revoked(at store: Store) throws -> [UInt8] {
+        let logs: RevokedLogs = try store.read { try $0.facts(Needs()).revoked }
+        return (0..<9).filter { logs.contains(TestMesh.bytes($0, 1) as NodeID) }
+    }
+
+    /// The keys that are read for one change, a batch of changes, a revocation and an idle hour.
+    private func keyReads(afterChanges count: Int) async throws -> [Int] {
+        let (identity, records) = (mesh.identity("a\(count)"), DictionaryRecords(root: mesh.root))
+        let store = try Store(
+            records: records, notes: SQLiteNotes(path: mesh.path(identity)), identity: identity,
+            lock: nil, wallMilliseconds: { 1_700_000_000_000 })
+        defer { store.close() }
+        let republisher = Republisher(store: store)
+        var totals: [Int] = []
+        func finishStep(atSecond second: Int64) {
+            store.settle()
+            republisher.nextPass(now: Instant(nanoseconds: second * 1_000_000_000))?()
+            totals.append(records.keyReadCount)
+        }
+        try await add(0..<count, at: store)
+        finishStep(atSecond: 0)
+        try await add(100..<101, at: store)
+        finishStep(atSecond: 1)
+        // This is more than `TouchedKeys` names one by one.
+        try await add(200..<270, at: store)
+        finishStep(atSecond: 2)
+        try await revoke(1, at: store)
+        finishStep(atSecond: 3)
+        finishStep(atSecond: 3600)
+        #expect(store.fleet.state.changes.count == count + 71)
+        return zip(totals.dropFirst(), totals).map { $0 - $1 }
+    }
+
+    @Test func `does not depend on the number of earlier group changes`() async throws {
+        let (few, many) = (
+            try await keyReads(afterChanges: 3), try await keyReads(afterChanges: 30)
+        )
+        #expect(few == many)
+    }
+
+    @Test func `is one merge in the engine`() async throws {
+        let store = try mesh.store(mesh.identity("a"))
+        defer { store.close() }
+        let sizes = Mutex<[Int]>([])
+        var observers = Store.Observers()
+        observers.fleetChanged = { state in sizes.withLock { $0.append(state.changes.count) } }
+        store.observe(observers)
+        try await add(0..<5, at: store)
+        try await add(5..<6, at: store)
+        store.settle()
+        #expect(sizes.withLock { $0 } == [5, 1])
+    }
+
+    @Test func `includes no read of earlier revocations`() async throws {
+        let identity = mesh.identity("a")
+        let store = try mesh.store(identity)
+        defer { store.close() }
+        try await revoke(1, at: store)
+        store.settle()
+        // A store that read the table again would forget the first revocation.
+        try mesh.rot(identity, "DELETE FROM revocation")
+        try await revoke(2, at: store)
+        #expect(try revoked(at: store) == [1, 2])
+    }
+
+    @Test func `is not saved by trusting a row that has become corrupt`() async throws {
+        let identity = mesh.identity("a")
+        let store = try mesh.store(identity)
+        defer { store.close() }
+        try await revoke(1, at: store)
+        store.settle()
+        #expect(try store.revocations.all().count == 1)
+        try mesh.rot(identity, "UPDATE revocation SET bytes = zeroblob(length(bytes))")
+        #expect(try store.revocations.all().isEmpty)
+    }
+}
