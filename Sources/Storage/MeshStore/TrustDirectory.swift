@@ -36,6 +36,9 @@ package final class TrustDirectory: Sendable {
         var verified: [Digest: Certificate] = [:]
     }
 
+    /// Every survey reads all certificates, so a smaller cache than the fleet would never hit.
+    private static let verifiedMax: Int = 262_144
+
     /// The mesh's root document.
     package let root: RootDocument
     /// The inventories of revoked nodes that were read.
@@ -74,7 +77,7 @@ package final class TrustDirectory: Sendable {
         if let certificate = known.withLock({ $0.verified[hash] }) { return certificate }
         guard let certificate = try? Certificate(decoding: bytes, root: root) else { return nil }
         known.withLock {
-            if $0.verified.count >= StoreLimits.cached { $0.verified.removeAll() }
+            if $0.verified.count >= Self.verifiedMax { $0.verified.removeAll() }
             $0.verified[hash] = certificate
         }
         return certificate
