@@ -38,6 +38,8 @@ package final class PurgeState: Sendable {
 
     let news = Mutex(News())
     let obstacles = Mutex<[Scope: Obstacle]>([:])
+    /// A revocation may have restored listed records in these scopes, so they need a sweep.
+    let cutScopes: Mutex<Set<Scope>> = Mutex([])
     let barriers: PurgeBarriers
     /// This grows whenever `erasures` changes.
     let erasuresVersion: Atomic<Int> = Atomic(0)
@@ -90,6 +92,9 @@ package final class PurgeState: Sendable {
     /// Tells the purger which documents a commit has changed.
     func note(_ conclusion: Conclusion) {
         guard conclusion.touched.touchesMesh else { return }
+        if !conclusion.revoked.isEmpty {
+            cutScopes.withLock { $0.formUnion(conclusion.touched.wholeScopes) }
+        }
         let documents = conclusion.touched.scopes.filter {
             $0.namespace == PurgeList.namespace || $0.namespace == Erasure.namespace
         }

@@ -130,10 +130,12 @@ struct ScopePurge {
             rule(at: store.milliseconds), try store.purges.listRecords(of: scope)
         )
         let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
-        let revocations = try store.revocations.count()
+        if store.purging.cutScopes.withLock({ $0.remove(scope) }) != nil {
+            progress.sweep = PurgeProgress.Round()
+        }
         let isHolding: Bool = ledger.value.isHolding(under: rule)
         let input: [UInt8] =
-            Blake2b.hash(Array("\(policies.etag) \(etag) \(revocations) \(isHolding)".utf8)).array
+            Blake2b.hash(Array("\(policies.etag) \(etag) \(isHolding)".utf8)).array
         let remaining = progress.sweep.remaining(of: rule.interval, now: rule.now, input: input)
         guard remaining == .zero else { return remaining }
         let lists = ScopeLists(of: scope, records)
@@ -141,7 +143,8 @@ struct ScopePurge {
         ledger.value.compare(with: lists, under: rule)
         let scan = try ScopeScan(scope, in: store, pause: pause)
         let sweep = PurgeSweep(store: store, scope: scope, rule: rule, lists: lists, scan: scan)
-        if revocations > 0 || ledger.value.timeSinceLoss(at: rule.now) != nil {
+        // Lists can be cut before the first sweep of an upgraded server has filled its ledger.
+        if try store.revocations.count() > 0 || ledger.value.timeSinceLoss(at: rule.now) != nil {
             try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
         }
         if let newest = lists.newest, documents.first?.policy.merge != .log {
