@@ -22,17 +22,22 @@ class Scene:
     def __init__(self, sequence=""):
         self.model = model = Model.after(parse(sequence))
         self.views = {disk.name: self.correct_view(disk) for disk in model.online}
-        self.residue = {disk: set() for disk in (*model.servers.values(), *model.replaced)}
+        self.residue = {disk: set() for disk in (*model.servers.values(), *model.former)}
+        self.rows = {}
 
     def correct_view(self, disk):
         model = self.model
-        present = [key for key, record in model.records.items() if model.expect(disk, record) is Expect.PRESENT]
+        present = [
+            key
+            for key, record in model.records.items()
+            if model.expect(model.responder(disk, record.scope.site), record) is Expect.PRESENT
+        ]
         valid = [name for name, token in model.tokens.items() if model.expect_token(disk, token) is Expect.PRESENT]
         states = [(f"{one.site}/{one.name}", "done") for one in model.servers.values()]
         return View(
             listings={
                 scope: [key for key in present if model.records[key].scope == scope]
-                if model.holds(disk, scope)
+                if disk.central or model.holds(disk, scope)
                 else 403
                 for scope in model.scopes(disk)
             },
@@ -48,7 +53,7 @@ class Scene:
 
     def rules(self):
         views = {self.model.servers[name]: view for name, view in self.views.items()}
-        return {violation.rule for violation in check(self.model, Observation(views, self.residue))}
+        return {violation.rule for violation in check(self.model, Observation(views, self.residue, self.rows))}
 
 
 class Records(unittest.TestCase):
@@ -141,6 +146,37 @@ class Records(unittest.TestCase):
         scene.views["b1"].digests["menu@all"] = "old"
         self.assertEqual(scene.rules(), {"diverged"})
 
+    def test_a_holder_must_not_lack_a_scope(self):
+        for sequence, scope, holders in (
+            ("", "_fleet@all", "c1 c2 a1 a2 b1"),
+            ("", "_tokens@site/shop1", "c1 c2 a1 a2"),
+            ("group-remove c1 shop1", "_erasures@group/north", "c1 c2 b1"),
+            ("split c1 3", "_tokens@site/hq", "p1 p2 p3"),
+            ("split c1 3", "_tokens@site/shop1", "p2 a1 a2"),
+            ("split c1 2; split p1 2; partition-add p3", "_tokens@site/shop2", "p3 p3b b1"),
+        ):
+            for lacking in (None, *holders.split()):
+                scene = Scene(sequence)
+                for name in set(holders.split()) - {lacking}:
+                    scene.views[name].digests[scope] = "cc"
+                self.assertEqual(scene.rules(), {"diverged"} if lacking else set(), (sequence, scope, lacking))
+
+    def test_the_index_is_judged_like_a_listing(self):
+        for listing, rules in ((["dish1"], set()), (["dish0", "dish1"], {"revived"}), ([], {"lost"})):
+            scene = Scene("erase c1 dish0")
+            scene.views["a1"].queries[MENU] = listing
+            self.assertEqual(scene.rules(), rules, listing)
+
+    def test_takeovers_and_splits_lose_nothing(self):
+        self.required("postgres; stop c2; put c1 customers k; takeover c1 crash", "c1", "k")
+        self.required("postgres; stop c2; put c1 customers k; dump c1; restore-dump c1", "c1", "k")
+        self.optional("postgres; stop c2; dump c1; put c1 customers k; restore-dump c1", "c1", "k")
+        for partition in ("p1", "p2", "p3"):
+            self.required("stop b1; split c1 3", partition, "customer2")
+            self.required("split c1 3; replace p2 p1", partition, "customer0")
+            self.forbidden("split c1 3; drop p3 customers", partition, "customer2")
+        self.optional("stop b1; split c1 3; replace p2 p1", "p2", "customer2")
+
 
 class Access(unittest.TestCase):
     def test_tokens(self):
@@ -203,9 +239,17 @@ class Erasures(unittest.TestCase):
     def test_the_report_names_every_replaced_disk_that_has_the_bytes(self):
         for entries, rules in ((0, {"unreported"}), (1, {"unreported"}), (2, set())):
             scene = Scene("replace c1 b1; replace c1 b1; erase c1 offer0")
-            scene.residue |= {disk: {"offer0"} for disk in scene.model.replaced}
+            scene.residue |= {disk: {"offer0"} for disk in scene.model.former}
             scene.report("offer0", {}, complete=True, extra=[("shop2/b1", "former")] * entries)
             self.assertEqual(scene.rules(), rules, entries)
+
+    def test_a_split_leaves_no_rows_of_the_old_partition(self):
+        scene = Scene("postgres; revoke c1 c2; split c1 2; erase p1 offer0")
+        left, revoked = scene.model.former
+        scene.rows = {revoked: {"offer0"}}
+        self.assertEqual(scene.rules(), set())
+        scene.rows = {left: {"offer0"}}
+        self.assertEqual(scene.rules(), {"residue"})
 
     def test_every_central_server_knows_the_erasure(self):
         scene = Scene("erase c1 offer0")
@@ -216,14 +260,15 @@ class Erasures(unittest.TestCase):
 class Sequences(unittest.TestCase):
     def test_a_seed_fixes_a_sequence_that_can_be_replayed(self):
         sequence = generate(7, 30)
-        self.assertEqual(len(sequence), 30)
+        self.assertEqual(len(sequence.operations), 30)
         self.assertNotEqual(generate(8, 30), sequence)
         self.assertEqual(parse(render(sequence)), sequence)
+        self.assertEqual([parse(render(generate(seed, 1))).postgres for seed in (7, 8)], [False, True])
         command = [sys.executable, "-m", "operations", "--print", "--seed=7"]
         self.assertEqual(parse(subprocess.check_output(command, text=True)), sequence)
 
     def test_every_kind_occurs_unless_it_is_skipped(self):
-        kinds = Counter(operation.kind for seed in range(10) for operation in generate(seed, 30, ["erase"]))
+        kinds = Counter(operation.kind for seed in range(20) for operation in generate(seed, 30, ["erase"]).operations)
         self.assertEqual(set(kinds), set(SIGNATURES) - {"erase"})
         with self.assertRaisesRegex(ValueError, "no operation is possible at step 1"):
             generate(1, 1, set(SIGNATURES) - {"start"})
@@ -241,6 +286,10 @@ class Sequences(unittest.TestCase):
             ("stop c9", "TARGET must be one of"),
             ("put c1 menu a/b", "letters and digits"),
             ("stop c1; stop c2", "last central server"),
+            ("split c1 2; stop p1", "last central server"),
+            ("split c1 2; stop c1", "no such server"),
+            ("stop c2; split c1 2", "cannot leave"),
+            ("takeover c1 crash", "not on PostgreSQL"),
             ("restore c1", "no backup"),
             ("revoke-since c1 a1", "not stolen"),
             ("erase a1 dish0", "needs a central server"),

@@ -1,28 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """Run sequences of operator commands on real servers while tills write, and check the fleet against a model.
 
-A seed fixes a sequence. Timing differs between runs.
+A seed fixes a sequence, and an even one puts the centre on PostgreSQL. Timing differs between runs.
 """
 
 import argparse
+import multiprocessing
 import os
-import shutil
 import signal
 import sys
-import time
-from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 
 from chaos.options import programs
-from harness import BIN, Sandbox
+from harness import BIN
 
-from .fleet import Failure
 from .generator import generate
-from .language import SIGNATURES, Operation, parse, render
+from .job import Job
+from .language import SIGNATURES, Plan, parse, render
 from .model import Model
-from .run import Run
-
-EXAMPLES = 3
 
 
 def positive(text: str) -> int:
@@ -31,18 +27,19 @@ def positive(text: str) -> int:
     return int(text)
 
 
-def read(path: Path) -> list[Operation]:
+def read(path: Path, postgres: bool) -> Plan:
     try:
         sequence = parse(path.read_text())
+        sequence = replace(sequence, postgres=postgres or sequence.postgres)
         Model.after(sequence)
     except (OSError, ValueError) as error:
         raise ValueError(f"{path}: {error}") from error
-    if not sequence:
+    if not sequence.operations:
         raise ValueError(f"{path} has no operations")
     return sequence
 
 
-def parse_options() -> tuple[argparse.Namespace, dict[str, list[Operation]]]:
+def parse_options() -> tuple[argparse.Namespace, dict[str, Plan]]:
     parser = argparse.ArgumentParser(prog="cluster/chaos --operations", description=__doc__)
     add = parser.add_argument
     add("--operations", action="store_true", help=argparse.SUPPRESS)
@@ -51,6 +48,8 @@ def parse_options() -> tuple[argparse.Namespace, dict[str, list[Operation]]]:
     add("--length", type=positive, metavar="N", help="operations in each sequence (default 30)")
     add("--skip", action="append", choices=SIGNATURES, metavar="KIND", help=f"leave out one of {', '.join(SIGNATURES)}")
     add("--replay", type=Path, nargs="+", metavar="FILE", help="run these written sequences instead")
+    add("--postgres", action="store_true", help="replay with the centre on PostgreSQL, whatever the files say")
+    add("--jobs", type=positive, default=1, metavar="N", help="sequences to run at a time (default 1)")
     add("--print", action="store_true", help="print the sequences and run nothing")
     add("--programs", type=Path, default=BIN, metavar="DIR", help="default: $HOLDFAST_BIN or .build/debug")
     add("--patience", type=positive, default=60, metavar="SECONDS", help="time to settle after each step (default 60)")
@@ -58,11 +57,13 @@ def parse_options() -> tuple[argparse.Namespace, dict[str, list[Operation]]]:
     options = parser.parse_args()
     if options.replay and any(getattr(options, name) is not None for name in ("seed", "sequences", "length", "skip")):
         parser.error("--replay excludes --seed, --sequences, --length and --skip")
+    if options.postgres and not options.replay:
+        parser.error("--postgres needs --replay; of the random sequences, those with even seeds use PostgreSQL")
     if options.keep and options.keep.exists():
         parser.error(f"--keep: {options.keep} already exists")
     first = int.from_bytes(os.urandom(3)) if options.seed is None else options.seed
     try:
-        sequences = {str(path): read(path) for path in options.replay or []} or {
+        sequences = {str(path): read(path, options.postgres) for path in options.replay or []} or {
             f"seed {seed}": generate(seed, options.length or 30, options.skip or ())
             for seed in range(first, first + (options.sequences or 1))
         }
@@ -75,31 +76,6 @@ def parse_options() -> tuple[argparse.Namespace, dict[str, list[Operation]]]:
     return options, sequences
 
 
-def passes(name: str, sequence: list[Operation], options: argparse.Namespace, keep: Path | None) -> bool:
-    began, step = time.monotonic(), 0
-    with Sandbox(options.programs) as sandbox:
-        try:
-            run = Run(sandbox, options.patience)
-            for step, operation in enumerate(sequence, 1):
-                print(f"{time.monotonic() - began:5.0f} s {step:3} {operation}", file=sys.stderr, flush=True)
-                run.step(operation)
-        except Failure as failure:
-            print(f"{name}: FAILED {f'at step {step}' if step else 'in the opening'}")
-            shown = Counter[str]()
-            for violation in failure.violations:
-                shown[violation.rule] += 1
-                if shown[violation.rule] <= EXAMPLES:
-                    print(violation)
-            print("violations:", ", ".join(f"{count} {rule}" for rule, count in shown.items()))
-            print(f"# Save these lines for --replay.\n{render(sequence[:step])}", flush=True)
-            if keep:
-                shutil.copytree(sandbox.path, keep, ignore=shutil.ignore_patterns("*.sock"))
-                print(f"logs and data are in {keep}")
-            return False
-    print(f"{name}: ok; {step} operations, {run.orders} orders, {time.monotonic() - began:.0f} s", flush=True)
-    return True
-
-
 def main() -> int:
     options, sequences = parse_options()
     if options.print:
@@ -107,11 +83,14 @@ def main() -> int:
         return 0
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     print(f"programs in {options.programs}", flush=True)
-    failed = [
-        name
-        for number, (name, sequence) in enumerate(sequences.items(), 1)
-        if not passes(name, sequence, options, options.keep and options.keep / str(number))
+    jobs = [
+        Job(name, plan, options.programs, options.patience, options.keep and options.keep / str(number))
+        for number, (name, plan) in enumerate(sequences.items(), 1)
     ]
+    with multiprocessing.get_context("fork").Pool(min(options.jobs, len(jobs)), maxtasksperchild=1) as pool:
+        failed = [job.name for job, passed in zip(jobs, pool.imap(Job.run, jobs), strict=True) if not passed]
+        pool.close()
+        pool.join()
     verdict = f"FAILED: {', '.join(failed)}" if failed else "ok"
     print(f"operations: {verdict}; {len(sequences) - len(failed)} of {len(sequences)} sequences passed")
     return 1 if failed else 0

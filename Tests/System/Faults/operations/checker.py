@@ -5,7 +5,6 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from .language import GROUP
 from .model import Disk, Expect, Model, Scope
 
 CONFIRMED = ("done", "rows_deleted")
@@ -34,6 +33,8 @@ class View:
 
     listings: dict[Scope, list[str] | int] = field(default_factory=dict)
     """The key of each record in a scope, marked if its value is wrong, or the status of the refusal."""
+    queries: dict[Scope, list[str] | int] = field(default_factory=dict)
+    """The same through the query index, for the scopes that have one."""
     writes: dict[str, int] = field(default_factory=dict)
     """The result of a write to each namespace that must refuse it."""
     tokens: dict[str, int] = field(default_factory=dict)
@@ -46,7 +47,9 @@ class View:
 class Observation:
     views: Mapping[Disk, View]
     residue: Mapping[Disk, set[str]]
-    """The erased keys whose name or value is in the files of each disk, including stopped and replaced ones."""
+    """The erased keys whose name or value each server stores anywhere, including stopped and former servers."""
+    rows: Mapping[Disk, set[str]] = field(default_factory=dict)
+    """The part of the residue that is in PostgreSQL."""
 
 
 def check(model: Model, observation: Observation) -> list[Violation]:
@@ -61,14 +64,20 @@ def check(model: Model, observation: Observation) -> list[Violation]:
         for key in sorted(observation.residue[disk]):
             # A site that has left the group may count as unconfirmed instead, which check_report covers.
             if model.holds(disk, model.records[key].scope):
-                violations.append(Violation("residue", f"the files of {disk.name} contain the erased {key}"))
-    return violations + list(check_digests(model, observation.views))
+                place = "rows" if key in observation.rows.get(disk, ()) else "files"
+                violations.append(Violation("residue", f"the {place} of {disk.name} contain the erased {key}"))
+    for disk, keys in observation.rows.items():
+        if disk.handed_over:
+            violations += [Violation("residue", f"{disk.name} has left {key} in its database") for key in sorted(keys)]
+    return violations + list(check_digests(model, {disk: view.digests for disk, view in observation.views.items()}))
 
 
 def check_records(model: Model, disk: Disk, view: View) -> Iterator[Violation]:
-    for scope in model.scopes(disk):
-        listing, place = view.listings[scope], f"{scope} at {disk.name}"
-        if not model.holds(disk, scope):
+    listings = [(scope, view.listings[scope], f"{scope} at {disk.name}") for scope in model.scopes(disk)]
+    listings += [(scope, listing, f"the index of {scope} at {disk.name}") for scope, listing in view.queries.items()]
+    for scope, listing, place in listings:
+        holder = model.responder(disk, scope.site)
+        if not model.holds(holder, scope):
             if listing != 403:
                 yield Violation("admitted", f"{place} is not refused with 403, although the site has left the group")
             continue
@@ -76,7 +85,7 @@ def check_records(model: Model, disk: Disk, view: View) -> Iterator[Violation]:
             if scope.namespace not in model.dropped or listing >= 500:
                 yield Violation("unavailable", f"listing {place} gets {listing}")
             continue
-        expected = {key: model.expect(disk, record) for key, record in model.records.items() if record.scope == scope}
+        expected = {key: model.expect(holder, item) for key, item in model.records.items() if item.scope == scope}
         for key, count in Counter(listing).items():
             if key not in expected or count > 1:
                 yield Violation("phantom", f"{place} has {key} more often than it was written")
@@ -111,7 +120,7 @@ def check_report(
     subject = f"the report of {centre.name} on {key}"
     unconfirmed = Counter(name for name, state in report.states if state not in CONFIRMED)
     for disk, keys in residue.items():
-        name, member = f"{disk.site}/{disk.name}", not disk.revoked and disk not in model.replaced
+        name, member = f"{disk.site}/{disk.name}", not disk.revoked and disk not in model.former
         if key in keys:
             unconfirmed[name] -= 1
             if unconfirmed[name] < 0:
@@ -124,13 +133,24 @@ def check_report(
                 yield Violation("unconfirmed", f"{subject} has no confirmation of {name}, which is online")
 
 
-def check_digests(model: Model, views: Mapping[Disk, View]) -> Iterator[Violation]:
+def check_digests(model: Model, digests: Mapping[Disk, Mapping[str, str]]) -> Iterator[Violation]:
     """Equal digests also show that replication has ended, so that an absent record is not merely late."""
-    roots: dict[str, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
-    for disk in model.online:
-        for scope, root in views[disk].digests.items():
-            if disk.central or disk.in_group or not scope.endswith(GROUP):
-                roots[scope][root].append(disk.name)
-    for scope, servers in roots.items():
+    for scope in sorted({scope for roots in digests.values() for scope in roots}):
+        servers: dict[str | None, list[str]] = defaultdict(list)
+        for disk in model.online:
+            if must_replicate(model, disk, scope):
+                servers[digests[disk].get(scope)].append(disk.name)
         if len(servers) > 1:
-            yield Violation("diverged", f"{scope} differs between {' and '.join(map('+'.join, servers.values()))}")
+            sides = ("+".join(names) + ("" if root else " (absent)") for root, names in servers.items())
+            yield Violation("diverged", f"{scope} differs between {' and '.join(sides)}")
+
+
+def must_replicate(model: Model, disk: Disk, scope: str) -> bool:
+    """The audience in a scope's name decides, so this covers the server's own namespaces too."""
+    match scope.partition("@")[2].split("/"):
+        case ["site", site]:
+            return model.holds_site(disk, site)
+        case ["group", _]:
+            return disk.central or disk.in_group
+        case _:
+            return True

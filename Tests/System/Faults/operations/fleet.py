@@ -2,20 +2,21 @@
 """Performs operations on real servers, as an operator and a client would."""
 
 import itertools
-import shutil
 import signal
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http.client import HTTPException
-from pathlib import Path
 
 from harness import Mesh, Response, Sandbox, Server, eventually
+from harness.pgcluster import Database
 
 from .checker import Violation
-from .language import CENTRE, GROUP, NAMESPACES, SERVERS, TILL_NAMESPACE, Operation
+from .language import FIRST_SERVERS, GROUP, INDEXED_NAMESPACES, NAMESPACES, SERVERS, SHOPS, TILL_NAMESPACE, Operation
 from .model import Disk, Model, Scope, scope_at
+from .nodes import Node, PostgresNode
 
+FIELD = "label"
 SHORT_PERIOD_SECONDS = 2
 PERIODS = {"short": f"{SHORT_PERIOD_SECONDS}s", "forever": "forever"}
 WITHOUT_NETWORK = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
@@ -47,19 +48,31 @@ def records_path(scope: Scope, key: str | None = None, query: str = "") -> str:
 class Fleet:
     """Reads the model only for names and scopes. Perform an operation here first, and then apply it to the model."""
 
-    def __init__(self, sandbox: Sandbox, model: Model, patience: float) -> None:
-        self.sandbox, self.model, self.patience = sandbox, model, patience
-        self.mesh = Mesh(sandbox)
-        self.servers = {name: self.mesh.join(name, site) for name, site in SERVERS.items()}
-        self.replaced: dict[Disk, Path] = {}
+    def __init__(self, sandbox: Sandbox, cluster: Database | None, model: Model, patience: float) -> None:
+        self.sandbox, self.cluster, self.model, self.patience = sandbox, cluster, model, patience
+        self.nodes: dict[str, Node] = {}
+        self.former: dict[Disk, Node] = {}
         self.secrets: dict[str, str] = {}
         self.erasures: dict[str, str] = {}
         self._thefts: dict[str, str] = {}
         self._numbers = itertools.count(1)
-        for name in SERVERS:
-            self._start(name)
+        mesh = Mesh(sandbox)
+        for name in FIRST_SERVERS:
+            self._add_node(name)
+        for name, site in FIRST_SERVERS.items():
+            mesh.ticket(name, site)
+            self._join(name)
         for namespace in NAMESPACES:
             self._define("c1", namespace)
+        for namespace in INDEXED_NAMESPACES:
+            self._put_as_admin("c1", f"/v1/indexes/{namespace}", {"fields": [FIELD]})
+
+    @contextmanager
+    def reach(self, name: str) -> Iterator[Server]:
+        try:
+            yield self.nodes[name].active
+        except CONNECTION_ERRORS as error:
+            raise Failure(Violation("unavailable", f"{name}: {error!r}")) from error
 
     def perform(self, operation: Operation) -> None:
         if operation["TARGET"]:
@@ -69,12 +82,12 @@ class Fleet:
 
     def write(self, name: str, scope: Scope, key: str, method: str = "PUT") -> None:
         """Retry at the same server until it acknowledges the write."""
-        body = stored_value(key) if method == "PUT" else None
+        body = {FIELD: stored_value(key)} if method == "PUT" else None
         headers = {"Idempotency-Key": f"request-{next(self._numbers)}"}
         deadline = time.monotonic() + self.patience
         while True:
             try:
-                response = self.servers[name].http(method, records_path(scope, key), body, headers)
+                response = self.nodes[name].active.http(method, records_path(scope, key), body, headers)
             except CONNECTION_ERRORS as error:
                 rule, result = "unavailable", repr(error)
             else:
@@ -91,10 +104,9 @@ class Fleet:
             case "put" if self.model.servers[name].online:
                 self.write(name, scope_at(SERVERS[name], namespace), key)
             case "put":
-                with self._isolated(name) as server:
+                with self._isolated(name):
                     path = records_path(scope_at(SERVERS[name], namespace), key)
-                    if (response := server.admin("PUT", path, stored_value(key))).status >= 300:
-                        raise Failure(Violation("refused", f"PUT of {key} at {name}: {describe(response)}"))
+                    self._put_as_admin(name, path, {FIELD: stored_value(key)})
             case "delete":
                 self.write(name, self.model.records[key].scope, key, "DELETE")
             case "token-create":
@@ -117,28 +129,42 @@ class Fleet:
                 [self.erasures[key]] = [line.split()[1] for line in output.splitlines() if line.startswith("erasure ")]
             case "backup":
                 self._ctl(name, "backup", f"{name}.backup")
+            case "dump":
+                self._on_postgres(name).dump()
+            case "split":
+                self._split(name, self.model.unused_partitions[: int(operation["PARTS"])])
+            case "partition-add":
+                second = f"{SERVERS[name]}b"
+                place = f"{SERVERS[name]}/{second}={self._add_node(second).addresses}"
+                self._ctl(name, "partition", "add", place, f"--out={second}.ticket")
+                self._join(second)
             case "rotate":
                 self._ctl(name, "keys", "rotate", operation["ROLE"], "--confirm=test")
 
     def _perform_on_target(self, operation: Operation, name: str) -> None:
-        server, qualified = self.servers[name], f"{SERVERS[name]}/{name}"
+        node, qualified = self.nodes[name], f"{SERVERS[name]}/{name}"
         match operation.kind:
             case "stop":
-                server.stop()
+                node.stop()
             case "start":
                 self._start(name)
+            case "takeover":
+                self._on_postgres(name).take_over(operation["CAUSE"])
             case "restore":
-                server.stop(signal.SIGKILL)
-                shutil.rmtree(server.data)
-                self._ctl(name, "restore", f"{name}.backup", f"--data={server.data}")
+                node.wipe()
+                self._ctl(name, "restore", f"{name}.backup", f"--data={node.hosts[0].data}")
                 self._start(name)
+            case "restore-dump":
+                self._on_postgres(name).restore_dump()
+                if not node.running:
+                    self._start(name)
             case "replace":
-                server.stop(signal.SIGKILL)
-                old = self.sandbox.path / f"{name}-replaced-{next(self._numbers)}"
-                self.replaced[self.model.servers[name]] = server.data.rename(old)
-                self._ctl(operation["SERVER"], "replace", qualified, f"--confirm={name}", "--out=new.ticket")
-                self._ctl(name, "join", "new.ticket", f"--data={server.data}")
-                self._start(name)
+                node.stop(signal.SIGKILL)
+                self.former[self.model.servers[name]] = node
+                for new, old in zip(self._add_node(name).hosts, node.hosts, strict=True):
+                    new.address = old.address
+                self._ctl(operation["SERVER"], "replace", qualified, f"--confirm={name}", f"--out={name}.ticket")
+                self._join(name)
             case "steal":
                 # --since takes whole seconds, and no write of the target may share that second with the theft.
                 second = int(time.time()) + 1
@@ -147,17 +173,64 @@ class Fleet:
             case "revoke" | "revoke-since":
                 since = [f"--since={self._thefts[name]}"] if operation.kind == "revoke-since" else []
                 self._ctl(operation["SERVER"], "revoke", qualified, f"--confirm={name}", "--erase", *since)
-                server.stop(signal.SIGKILL)
+                node.stop(signal.SIGKILL)
+
+    def _split(self, name: str, partitions: list[str]) -> None:
+        site = SERVERS[name]
+        into = [f"--into={new}/{new}={self._add_node(new).addresses}" for new in partitions]
+        seeds = [f"--seed={host.address}" for host in self.nodes[name].hosts]
+        self._ctl(name, "partition", "split", site, *into, *seeds, "--out-dir=.", again_if="never reported")
+        for new in partitions:
+            self._join(new)
+        for disk in self.model.members(site):
+            self._await_partitions(disk.name, partitions)
+            self._ctl(disk.name, "leave", again_if="try again")
+            for host in self.nodes[disk.name].hosts:
+                host.process.wait(self.patience)
+        for disk in self.model.servers.values():
+            if disk.site == site:
+                self.former[disk] = self.nodes.pop(disk.name)
+
+    def _await_partitions(self, name: str, partitions: list[str]) -> None:
+        def are_filling() -> bool:
+            listed = self.nodes[name].active.admin("GET", "/v1/partitions").json().get("partitions", [])
+            return {one["partition"] for one in listed if one["state"] == "filling"} >= set(partitions)
+
+        eventually(are_filling, f"{name} to list {' and '.join(partitions)} as filling", self.patience)
+
+    def _add_node(self, name: str) -> Node:
+        host = Server(self.sandbox, f"{name}-{next(self._numbers)}")
+        if self.cluster and SERVERS[name] not in SHOPS:
+            self.nodes[name] = PostgresNode(self.cluster, host, Server(self.sandbox, f"{host.name}-standby"))
+        else:
+            self.nodes[name] = Node(host)
+        return self.nodes[name]
+
+    def _on_postgres(self, name: str) -> PostgresNode:
+        node = self.nodes[name]
+        assert isinstance(node, PostgresNode)
+        return node
+
+    def _join(self, name: str) -> None:
+        self._ctl(name, "join", f"{name}.ticket", f"--data={self.nodes[name].hosts[0].data}")
+        self._start(name)
+
+    def _put_as_admin(self, name: str, path: str, body: object) -> None:
+        with self.reach(name) as server:
+            if (response := server.admin("PUT", path, body)).status >= 300:
+                raise Failure(Violation("refused", f"PUT {path} at {name}: {describe(response)}"))
 
     def _define(self, name: str, namespace: str, *options: str) -> None:
         policy = NAMESPACES[namespace]
         rules = [f"--audience={policy.audience}", "--writers=any", f"--merge={policy.merge}"]
         self._ctl(name, "namespace", "create", namespace, *rules, *options)
 
-    def _ctl(self, name: str, *arguments: str) -> str:
+    def _ctl(self, name: str, *arguments: str, again_if: str | None = None) -> str:
+        """Repeat the command while no server responds, or while its error contains `again_if`."""
         deadline = time.monotonic() + self.patience
-        while (result := self.servers[name].ctl(*arguments, check=False)).returncode == NO_SERVER_RESPONDS:
-            if time.monotonic() > deadline:
+        while (result := self.nodes[name].active.ctl(*arguments, check=False)).returncode != 0:
+            is_early = result.returncode == NO_SERVER_RESPONDS or (again_if and again_if in result.stderr)
+            if not is_early or time.monotonic() > deadline:
                 break
             time.sleep(0.2)
         output = f"meshctl {' '.join(arguments)} at {name} exits {result.returncode}\n{result.stdout}{result.stderr}"
@@ -168,23 +241,19 @@ class Fleet:
         return result.stdout
 
     def _start(self, name: str) -> None:
-        server = self.servers[name]
-        peers = [peer for peer, site in SERVERS.items() if peer != name and site in (CENTRE, SERVERS[name])]
-        server.log = self.sandbox.path / f"{name}-{next(self._numbers):04}.log"
-        try:
-            server.start("--mesh-seeds", ",".join(self.servers[peer].address for peer in peers))
-        except AssertionError as error:
-            raise Failure(Violation("crashed", str(error))) from error
+        """Seed it with its neighbours and today's central servers, as discovery and a DNS name would."""
+        peers = [peer for peer in self.nodes if SERVERS[peer] not in SHOPS or SERVERS[peer] == SERVERS[name]]
+        self.nodes[name].start([self.nodes[peer] for peer in peers if peer != name])
 
     @contextmanager
-    def _isolated(self, name: str) -> Iterator[Server]:
+    def _isolated(self, name: str) -> Iterator[None]:
         """Run a stopped server where only its admin socket can be reached."""
-        server = self.servers[name]
-        server.wrapper = WITHOUT_NETWORK
+        node = self.nodes[name]
+        node.active.wrapper = WITHOUT_NETWORK
         self._start(name)
-        server.wrapper = ()
-        yield server
-        server.stop(signal.SIGKILL)
+        node.active.wrapper = ()
+        yield
+        node.stop(signal.SIGKILL)
 
 
 def describe(response: Response) -> str:

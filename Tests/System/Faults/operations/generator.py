@@ -5,7 +5,7 @@ import itertools
 import random
 from collections.abc import Collection
 
-from .language import CHOICES, SIGNATURES, Operation
+from .language import CHOICES, SIGNATURES, Operation, Plan
 from .model import Model
 
 # Kinds that need an earlier operation weigh more, because they are seldom possible. Drops use up namespaces.
@@ -20,7 +20,12 @@ WEIGHTS = dict.fromkeys(SIGNATURES, 2.0) | {
     "revoke-since": 4,
     "drop": 1.5,
     "revoke": 0.7,
+    "takeover": 4,
+    "restore-dump": 4,
+    "partition-add": 3,
 }
+# Most fleets on SQLite stay whole, so that they keep two central servers to stop and revoke.
+SQLITE_WEIGHTS = WEIGHTS | {"split": 0.5}
 # A command at a stolen server is what a later --since can undo.
 STOLEN_SERVER_WEIGHT = 4
 
@@ -28,6 +33,8 @@ STOLEN_SERVER_WEIGHT = 4
 def candidates(model: Model, kind: str, step: int) -> list[Operation]:
     choices = {
         **CHOICES,
+        "SERVER": model.servers,
+        "TARGET": model.servers,
         "KEY": [f"key{step}"] if kind == "put" else model.records,
         "TOKEN": [f"token{step}"] if kind == "token-create" else model.tokens,
     }
@@ -36,17 +43,18 @@ def candidates(model: Model, kind: str, step: int) -> list[Operation]:
     return [operation for operation in operations if not model.objection(operation)]
 
 
-def generate(seed: int, length: int, skipped: Collection[str] = ()) -> list[Operation]:
-    """Raise ValueError if the kinds that are not skipped run out before the sequence has its length."""
-    rng, model = random.Random(seed), Model.after()
+def generate(seed: int, length: int, skipped: Collection[str] = ()) -> Plan:
+    """Even seeds use PostgreSQL. Raise ValueError if the kinds that are not skipped run out too early."""
+    rng, model = random.Random(seed), Model.after(Plan(postgres=seed % 2 == 0))
+    kind_weights = WEIGHTS if model.postgres else SQLITE_WEIGHTS
     sequence: list[Operation] = []
     for step in range(1, length + 1):
         options = {kind: found for kind in WEIGHTS if kind not in skipped and (found := candidates(model, kind, step))}
         if not options:
             raise ValueError(f"seed {seed}: no operation is possible at step {step}; skip fewer kinds")
-        [kind] = rng.choices(list(options), [WEIGHTS[kind] for kind in options])
+        [kind] = rng.choices(list(options), [kind_weights[kind] for kind in options])
         stolen = {name for name, disk in model.servers.items() if disk.stolen}
         weights = [STOLEN_SERVER_WEIGHT if operation["SERVER"] in stolen else 1 for operation in options[kind]]
         sequence += rng.choices(options[kind], weights)
         model.apply(sequence[-1])
-    return sequence
+    return Plan(sequence, model.postgres)

@@ -1,16 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the manual promises after a sequence of operations. It does no I/O and shares no code with the server.
 
-The fleet settles after each operation, and a central server is always online. Some server also stays online through
-each operation, so every online server must know every removal and every signed change. Those are plain attributes of
-the model. Ordinary writes can be lost with a disk, so the model tracks which disks are certain to hold each one.
+The fleet settles after each operation, and each partition of the centre always has a server online. Some server also
+stays online through each operation, so every online server must know every removal and every signed change. Those are
+plain attributes of the model. Ordinary writes can be lost with a disk, so the model tracks which disks are certain to
+hold each one.
 """
 
+import hashlib
+import itertools
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum
 
-from .language import CENTRE, NAMESPACES, OPENING, SERVERS, TILL_NAMESPACE, Operation
+from .language import CENTRE, FIRST_SERVERS, NAMESPACES, OPENING, PARTITIONS, SERVERS, SHOPS, SITES, TILL_NAMESPACE, Operation, Plan
 
 # A server that has missed more rotations of the mesh secret cannot link any more.
 SECRET_ROTATIONS_MAX = 7
@@ -25,8 +28,17 @@ class Scope:
         return self.namespace + (f"@{self.site}" if self.site else "")
 
 
+def slot(site: str) -> int:
+    return int.from_bytes(hashlib.blake2b(site.encode(), digest_size=32).digest()[:2])
+
+
+def client_site(site: str) -> str:
+    """The site to which a request without one refers."""
+    return CENTRE if site in PARTITIONS else site
+
+
 def scope_at(site: str, namespace: str) -> Scope:
-    return Scope(namespace, site if NAMESPACES[namespace].audience == "site" else None)
+    return Scope(namespace, client_site(site) if NAMESPACES[namespace].audience == "site" else None)
 
 
 def is_group(scope: Scope) -> bool:
@@ -55,10 +67,13 @@ class Disk:
     online: bool = True
     revoked: bool = False
     stolen: bool = False
+    handed_over: bool = False
+    """Whether the server has left the mesh in a split."""
     in_group: bool = False
     """The membership that the server last learned."""
     writes: set["Write"] = field(default_factory=set)
     backup: frozenset["Write"] | None = None
+    dump: frozenset["Write"] | None = None
 
     @property
     def site(self) -> str:
@@ -66,7 +81,7 @@ class Disk:
 
     @property
     def central(self) -> bool:
-        return self.site == CENTRE
+        return self.site not in SHOPS
 
 
 @dataclass(eq=False)
@@ -96,9 +111,13 @@ class Item:
 
 
 class Model:
-    def __init__(self) -> None:
-        self.servers = {name: Disk(name) for name in SERVERS}
-        self.replaced: list[Disk] = []
+    def __init__(self, postgres: bool) -> None:
+        self.postgres = postgres
+        self.servers = {name: Disk(name) for name in FIRST_SERVERS}
+        self.former: list[Disk] = []
+        """The disks of replaced servers, and of partitions that were split."""
+        self.slots = {CENTRE: range(1 << 16)}
+        """The range of each partition, including former ones."""
         self.records: dict[str, Item] = {}
         self.tokens: dict[str, Item] = {}
         self.group: set[str] = set()
@@ -108,10 +127,10 @@ class Model:
         self.secret_rotations = 0
 
     @classmethod
-    def after(cls, sequence: Iterable[Operation] = ()) -> "Model":
+    def after(cls, plan: Plan) -> "Model":
         """Return the state after the opening and the sequence. An impossible operation raises ValueError."""
-        model = cls()
-        for operation in (*OPENING, *sequence):
+        model = cls(plan.postgres)
+        for operation in (*OPENING, *plan.operations):
             model.apply(operation)
         return model
 
@@ -123,12 +142,34 @@ class Model:
     def erased(self) -> list[str]:
         return [key for key, record in self.records.items() if record.removal is Expect.ERASED]
 
+    @property
+    def unused_partitions(self) -> list[str]:
+        return [name for name in PARTITIONS if name not in self.slots]
+
+    def members(self, site: str) -> list[Disk]:
+        return [disk for disk in self.servers.values() if disk.site == site and not disk.revoked]
+
+    def holds_site(self, disk: Disk, site: str) -> bool:
+        return site == disk.site or (disk.central and (site == CENTRE or slot(site) in self.slots[disk.site]))
+
     def holds(self, disk: Disk, scope: Scope) -> bool:
-        return disk.central or (disk.in_group if is_group(scope) else scope.site in (None, disk.site))
+        if is_group(scope):
+            return disk.central or disk.in_group
+        return scope.site is None or self.holds_site(disk, scope.site)
+
+    def responders(self, disk: Disk, site: str | None) -> list[Disk]:
+        """The servers that may answer a request about a site. A partition forwards what it does not hold."""
+        if not site or not disk.central or self.holds_site(disk, site):
+            return [disk]
+        return [other for other in self.online if other.central and self.holds_site(other, site)]
+
+    def responder(self, disk: Disk, site: str | None) -> Disk:
+        """Any of the responders, which hold the same writes once the fleet has settled."""
+        return self.responders(disk, site)[0]
 
     def scopes(self, disk: Disk) -> list[Scope]:
         """The scopes that a client can name at this server, including those that it must refuse."""
-        sites = dict.fromkeys(SERVERS.values()) if disk.central else [disk.site]
+        sites = SITES if disk.central else (disk.site,)
         return list(dict.fromkeys(scope_at(site, namespace) for namespace in NAMESPACES for site in sites))
 
     def must_refuse_writes(self, disk: Disk, namespace: str) -> bool:
@@ -146,12 +187,17 @@ class Model:
         return item.creation.fate if item.creation in disk.writes else Expect.EITHER
 
     def expect_token(self, disk: Disk, token: Item) -> Expect:
-        return self.expect(disk, token) if disk.site == token.scope.site else Expect.FOREIGN
+        return self.expect(disk, token) if client_site(disk.site) == token.scope.site else Expect.FOREIGN
 
     def objection(self, operation: Operation) -> str | None:
         """Say why the operation is impossible now, or why the manual leaves its result open."""
         kind = operation.kind
         server, target = self.servers.get(operation["SERVER"]), self.servers.get(operation["TARGET"])
+        if (operation["SERVER"] and not server) or (operation["TARGET"] and not target):
+            return "the fleet has no such server"
+        if kind in ("takeover", "dump", "restore-dump"):
+            if not self.postgres or not self.servers[operation.arguments[0]].central:
+                return "the server is not on PostgreSQL"
         if operation["NAMESPACE"] in self.dropped:
             return "the namespace is dropped"
         if server and (server.revoked or server is target):
@@ -170,11 +216,18 @@ class Model:
     def _target_objection(self, kind: str, server: Disk | None, target: Disk) -> str | None:
         others = [disk for disk in self.online if disk is not target]
         has_centre = any(disk.central for disk in others)
+        is_needed = target.central and not any(disk.site == target.site for disk in others)
         if target.revoked and kind != "replace":
             return "the target is revoked"
         match kind:
-            case "stop" if not target.online or not has_centre:
-                return "the target is offline, or is the last central server online"
+            case "stop" if not target.online or is_needed:
+                return "the target is offline, or is the last central server online in its partition"
+            case "takeover" if not target.online:
+                return "the target is offline"
+            case "restore-dump" if target.dump is None or not others:
+                return "the target has no dump, or no other server is online"
+            case "revoke" | "revoke-since" if server and target.central and server.site != target.site:
+                return "only a server of the same partition holds all of the target's writes"
             case "start" if target.online:
                 return "the target is online"
             case "restore" if target.backup is None or not others:
@@ -198,6 +251,16 @@ class Model:
                 return "no register has the key"
             case "delete" if not self._has(server, record):
                 return "the server may not have the key"
+            case "delete" if record and len(self.responders(server, record.scope.site)) > 1:
+                return "either server of another partition may become the author"
+            case "token-create" if len(self.responders(server, operation["SITE"])) > 1:
+                return "either server of another partition may become the author"
+            case "split" if not all(disk.online for disk in self.members(server.site)):
+                return "a server of the partition is offline, so it cannot leave"
+            case "split" if int(operation["PARTS"]) > len(self.unused_partitions):
+                return "too few names of partitions are left"
+            case "partition-add" if server.site == CENTRE or f"{server.site}b" in self.servers:
+                return "the partition has two servers already"
             case "token-create" if not server.central and operation["SITE"] != server.site:
                 return "the command needs a central server"
             case "token-revoke" if not self._has(server, token):
@@ -206,8 +269,8 @@ class Model:
                 return "the group would not change"
             case "retain" if (operation["NAMESPACE"] in self.short_period) == (operation["PERIOD"] == "short"):
                 return "the period would not change"
-            case "erase" if not record or record.removal or record.scope.namespace in self.dropped:
-                return "the key is unknown, erased or dropped"
+            case "erase" if not record or record.removal is Expect.ERASED:
+                return "the key is unknown or erased"
             case "erase" if record and not record.scope.site and not self._has_match(server, record):
                 return "a key of a shared namespace needs a match at the server"
             case "rotate" if operation["ROLE"] == "secret" and self.secret_rotations == SECRET_ROTATIONS_MAX:
@@ -215,7 +278,10 @@ class Model:
         return None
 
     def _has(self, disk: Disk, item: Item | None) -> bool:
-        return item is not None and self.holds(disk, item.scope) and self.expect(disk, item) is Expect.PRESENT
+        if item is None:
+            return False
+        disk = self.responder(disk, item.scope.site)
+        return self.holds(disk, item.scope) and self.expect(disk, item) is Expect.PRESENT
 
     def _has_match(self, disk: Disk, record: Item) -> bool:
         has_tombstone = self.expect(disk, record) is Expect.DELETED and record.scope.namespace not in self.ever_short
@@ -237,6 +303,7 @@ class Model:
         self._settle()
 
     def _write(self, disk: Disk, scope: Scope) -> Write:
+        disk = self.responder(disk, scope.site)
         write = Write(scope, disk, after_theft=disk.stolen)
         disk.writes.add(write)
         return write
@@ -263,15 +330,31 @@ class Model:
                 self.records[key].removal = Expect.ERASED
             case "backup":
                 server.backup = frozenset(server.writes)
+            case "dump":
+                server.dump = frozenset(server.writes)
+            case "split":
+                self._split(server, self.unused_partitions[: int(operation["PARTS"])])
+            case "partition-add":
+                self.servers[f"{server.site}b"] = Disk(f"{server.site}b")
             case "rotate":
                 self.secret_rotations += operation["ROLE"] == "secret"
+
+    def _split(self, server: Disk, partitions: list[str]) -> None:
+        slots = self.slots[server.site]
+        bounds = [len(slots) * index // len(partitions) for index in range(len(partitions) + 1)]
+        for name, (start, end) in zip(partitions, itertools.pairwise(bounds), strict=True):
+            self.slots[name], self.servers[name] = slots[start:end], Disk(name)
+        self._settle()
+        for disk in [disk for disk in self.servers.values() if disk.site == server.site]:
+            disk.online, disk.handed_over = False, not disk.revoked
+            self.former.append(self.servers.pop(disk.name))
 
     def _drop(self, server: Disk, namespace: str) -> None:
         self.dropped.add(namespace)
         for record in self.records.values():
             if record.scope.namespace != namespace or record.removal:
                 continue
-            if record.creation in server.writes:
+            if record.creation in self.responder(server, record.scope.site).writes:
                 record.removal = Expect.DROPPED
             elif record.creation.fate is Expect.PRESENT:
                 # A write that reaches the centre after the drop stays readable for a while.
@@ -281,18 +364,20 @@ class Model:
         match operation.kind:
             case "stop" | "start":
                 target.online = operation.kind == "start"
-            case "restore":
-                assert target.backup is not None
-                target.online, target.writes = True, set(target.backup)
+            case "restore" | "restore-dump":
+                saved = target.backup if operation.kind == "restore" else target.dump
+                assert saved is not None
+                target.online, target.writes = True, set(saved)
             case "replace":
                 target.online = False
-                self.replaced.append(target)
+                self.former.append(target)
                 self.servers[target.name] = Disk(target.name)
             case "steal":
                 target.stolen = True
             case "revoke" | "revoke-since":
                 target.online, target.revoked = False, True
-                self._revoke(self.servers[operation["SERVER"]], target, since=operation.kind == "revoke-since")
+                server = self.responder(self.servers[operation["SERVER"]], target.site)
+                self._revoke(server, target, since=operation.kind == "revoke-since")
 
     def _revoke(self, server: Disk, target: Disk, since: bool) -> None:
         def fate(write: Write) -> Expect:
@@ -325,7 +410,7 @@ class Model:
             namespace = record.scope.namespace
             if namespace in self.short_period - self.dropped and NAMESPACES[namespace].merge == "log":
                 for disk in self.online:
-                    if disk.central and self._has(disk, record):
+                    if disk.central and self.holds(disk, record.scope) and self._has(disk, record):
                         record.deletion = Write(record.scope, None)
                         disk.writes.add(record.deletion)
                         self._spread(record.deletion)

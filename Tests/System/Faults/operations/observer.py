@@ -2,43 +2,55 @@
 """Collects what the checker judges: the responses of the online servers, and the bytes on every disk."""
 
 import uuid
-from pathlib import Path
+from collections.abc import Callable, Collection
 from typing import Any
 from urllib.parse import quote
 
-from harness import Server, find_bytes
+from harness import Server
 
 from .checker import Observation, Report, View, Violation
-from .fleet import CONNECTION_ERRORS, Failure, Fleet, describe, records_path, stored_key, stored_value
-from .language import NAMESPACES, TILL_NAMESPACE
+from .fleet import FIELD, Failure, Fleet, describe, records_path, stored_key, stored_value
+from .language import INDEXED_NAMESPACES, NAMESPACES, TILL_NAMESPACE
 from .model import Disk, Scope
 
 # A server may accept a probe until it learns of the drop or the removal, so listings leave probes out.
 PROBE_PREFIX = "probe-"
 
 
-def observe(fleet: Fleet) -> Observation:
-    """Raise Failure if an online server does not respond."""
+def digests(fleet: Fleet) -> dict[Disk, dict[str, str]]:
+    """This is the cheap part of an observation. Raise Failure if an online server does not respond."""
+    roots = {}
+    for disk in fleet.model.online:
+        with fleet.reach(disk.name) as server:
+            roots[disk] = {one["scope"]: one["root"] for one in fetch(server, "/v1/digest")["digests"]}
+            # The mesh secret is left out, because each server may take a minute to apply it and pass it on.
+            roots[disk]["the root document"] = str(fetch(server, "/v1/root")["version"])
+    return roots
+
+
+def observe(fleet: Fleet, roots: dict[Disk, dict[str, str]]) -> Observation:
+    """Complete an observation that began with `digests`. Raise Failure if an online server does not respond."""
     model, views = fleet.model, {}
     for disk in model.online:
-        try:
-            views[disk] = view_of(fleet, disk)
-        except CONNECTION_ERRORS as error:
-            raise Failure(Violation("unavailable", f"{disk.name}: {error!r}")) from error
-    directories = {disk: fleet.servers[name].data for name, disk in model.servers.items()} | fleet.replaced
-    return Observation(views, {disk: residue(path, model.erased) for disk, path in directories.items()})
+        with fleet.reach(disk.name) as server:
+            views[disk] = view_of(fleet, disk, server, roots[disk])
+    nodes = {disk: fleet.nodes[name] for name, disk in model.servers.items()} | fleet.former
+    rows = {disk: residue(node.search_rows, model.erased) for disk, node in nodes.items()}
+    anywhere = {disk: residue(node.search_files, model.erased) | rows[disk] for disk, node in nodes.items()}
+    return Observation(views, anywhere, rows)
 
 
-def view_of(fleet: Fleet, disk: Disk) -> View:
-    server, view = fleet.servers[disk.name], View()
-    view.digests = {digest["scope"]: digest["root"] for digest in fetch(server, "/v1/digest")["digests"]}
-    # The mesh secret is left out, because each server may take a minute to apply it and pass it on.
-    view.digests["the root document"] = str(fetch(server, "/v1/root")["version"])
-    view.listings = {scope: listing(server, scope) for scope in fleet.model.scopes(disk)}
+def view_of(fleet: Fleet, disk: Disk, server: Server, roots: dict[str, str]) -> View:
+    view = View(digests=roots)
+    for scope in fleet.model.scopes(disk):
+        view.listings[scope] = listing(server, scope, "limit=1000")
+        if scope.namespace in INDEXED_NAMESPACES:
+            # The query also copies the values into the index file, which an erasure must then clear.
+            view.queries[scope] = listing(server, scope, f"limit=1000&order={FIELD}")
     for namespace in NAMESPACES:
         if fleet.model.must_refuse_writes(disk, namespace):
             view.writes[namespace] = server.http(
-                "PUT", f"/v1/records/{namespace}/{PROBE_PREFIX}{uuid.uuid4()}", 1
+                "PUT", f"/v1/records/{namespace}/{PROBE_PREFIX}{uuid.uuid4()}", {}
             ).status
     for name, secret in fleet.secrets.items():
         headers = {"Authorization": f"Bearer {secret}"}
@@ -56,17 +68,17 @@ def fetch(server: Server, path: str) -> Any:
     return response.json()
 
 
-def listing(server: Server, scope: Scope) -> list[str] | int:
-    keys, query = [], "limit=1000"
+def listing(server: Server, scope: Scope, options: str) -> list[str] | int:
+    keys, query = [], options
     while (response := server.http("GET", records_path(scope, query=query))).status == 200:
         page = response.json()
         for record in page["records"]:
             key, value = record["key"].removeprefix("key-").removesuffix("-end"), record.get("value")
             if not key.startswith(PROBE_PREFIX):
-                keys.append(key if value == stored_value(key) else f"{key} with the value {value!r}")
+                keys.append(key if value == {FIELD: stored_value(key)} else f"{key} with the value {value!r}")
         if not page.get("next"):
             return keys
-        query = f"limit=1000&after={quote(page['next'])}"
+        query = f"{options}&after={quote(page['next'])}"
     return response.status
 
 
@@ -75,6 +87,6 @@ def report(server: Server, erasure: str) -> Report:
     return Report([(one["name"], one["state"]) for one in view["servers"]], view["confirmed"] == view["holders"])
 
 
-def residue(directory: Path, keys: list[str]) -> set[str]:
+def residue(search: Callable[[Collection[bytes]], set[bytes]], keys: list[str]) -> set[str]:
     needles = {text.encode(): key for key in keys for text in (stored_key(key), stored_value(key))}
-    return {needles[needle] for found in find_bytes(directory, needles).values() for needle in found} if keys else set()
+    return {needles[needle] for needle in search(needles)} if keys else set()

@@ -7,12 +7,14 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import Sandbox
+from harness.pgcluster import Database
 
-from .checker import Violation, check
+from .checker import Violation, check, check_digests
 from .fleet import SHORT_PERIOD_SECONDS, Failure, Fleet
 from .language import NAMESPACES, OPENING, SERVERS, TILL_NAMESPACE, Operation
 from .model import Expect, Model, scope_at
-from .observer import observe, residue
+from .nodes import PostgresNode
+from .observer import digests, observe, residue
 
 TILL_SECONDS = 0.1
 POLL_SECONDS_MAX = 2.0
@@ -21,9 +23,9 @@ POLL_SECONDS_MAX = 2.0
 class Run:
     """Each method raises Failure with the violations."""
 
-    def __init__(self, sandbox: Sandbox, patience: float) -> None:
-        self.model, self.patience = Model(), patience
-        self.fleet = Fleet(sandbox, self.model, patience)
+    def __init__(self, sandbox: Sandbox, cluster: Database | None, patience: float) -> None:
+        self.model, self.patience = Model(postgres=cluster is not None), patience
+        self.fleet = Fleet(sandbox, cluster, self.model, patience)
         self.orders = 0
         self._numbers = itertools.count(1)
         self._settle()
@@ -37,6 +39,8 @@ class Run:
             self._prove_search(operation["SERVER"], operation["KEY"])
         # The target's till pauses, because the model could not tell which of its last orders survive.
         others = [disk.name for disk in self.model.online if disk.name != operation["TARGET"]]
+        if operation.kind == "split":
+            others = [name for name in others if SERVERS[name] != SERVERS[operation["SERVER"]]]
         finished = threading.Event()
         with ThreadPoolExecutor(1) as pool:
             tills = pool.submit(self._sell_until, finished, others)
@@ -76,25 +80,37 @@ class Run:
 
     def _prove_search(self, name: str, key: str) -> None:
         """A search that misses a stored record would pass every erasure."""
-        if self.model.expect(self.model.servers[name], self.model.records[key]) is not Expect.PRESENT:
+        record = self.model.records[key]
+        disk = self.model.responder(self.model.servers[name], record.scope.site)
+        node = self.fleet.nodes[disk.name]
+        if self.model.expect(disk, record) is not Expect.PRESENT:
             return
-        if not residue(self.fleet.servers[name].data, [key]):
-            raise Failure(Violation("blind", f"the search misses {key} in the files of {name}"))
+        if isinstance(node, PostgresNode):
+            node.analyse()
+        if not residue(node.search_rows if self.model.postgres else node.search_files, [key]):
+            raise Failure(Violation("blind", f"the search misses {key} in the store of {disk.name}"))
 
     def _settle(self) -> None:
         """Wait until one observation breaks no rule."""
-        deadline, pause = time.monotonic() + self.patience, 0.1
+        deadline, pause = time.monotonic() + self.patience, 0.05
         while True:
             time.sleep(pause)
-            for disk in self.model.online:
-                if (status := self.fleet.servers[disk.name].process.poll()) is not None:
-                    raise Failure(Violation("crashed", f"{disk.name} exited with {status}"))
-            try:
-                violations = tuple(check(self.model, observe(self.fleet)))
-            except Failure as failure:
-                violations = failure.violations
-            if not violations:
+            for host in (host for disk in self.model.online for host in self.fleet.nodes[disk.name].hosts):
+                if (status := host.process.poll()) is not None:
+                    raise Failure(Violation("crashed", f"{host.name} exited with {status}"))
+            is_last = time.monotonic() > deadline
+            if not (violations := self._violations(thorough=is_last)):
                 return
-            if time.monotonic() > deadline:
+            if is_last:
                 raise Failure(*violations)
             pause = min(pause * 1.5, POLL_SECONDS_MAX)
+
+    def _violations(self, thorough: bool) -> list[Violation]:
+        """Unless `thorough` is set, read no records and files while the digests differ."""
+        try:
+            roots = digests(self.fleet)
+            if not thorough and (diverged := list(check_digests(self.model, roots))):
+                return diverged
+            return check(self.model, observe(self.fleet, roots))
+        except Failure as failure:
+            return list(failure.violations)
