@@ -95,7 +95,8 @@ class Records(unittest.TestCase):
         self.required("put a1 menu k; steal a1; revoke-since c1 a1", "b1", "k")
         self.forbidden("steal a1; put a1 menu k; revoke-since c1 a1", "b1", "k")
         self.forbidden("stop a1; put a1 menu k; revoke c1 a1", "b1", "k")
-        self.optional("stop c2; put a1 visits k; stop a1; stop a2; replace b1 c1; revoke c1 a1; start a2", "a2", "k")
+        missed = "stop c2; backup c1; put a1 visits k; stop a1; stop a2; restore c1; revoke c1 a1; start a2"
+        self.optional(missed, "a2", "k")
 
     def test_a_thief_cannot_destroy_live_data(self):
         self.required("steal c1; delete c1 dish1; revoke-since c2 c1", "a1", "dish1")
@@ -221,7 +222,7 @@ class Erasures(unittest.TestCase):
     def test_an_online_holder_must_erase_and_confirm(self):
         scene = self.with_residue("erase c1 offer0", "b1")
         scene.report("offer0", {"shop2/b1": "pending"}, complete=False)
-        self.assertEqual(scene.rules(), {"residue"})
+        self.assertEqual(scene.rules(), {"residue", "unconfirmed"})
         scene.residue[scene.model.servers["b1"]].clear()
         self.assertEqual(scene.rules(), {"unconfirmed"})
 
@@ -243,6 +244,16 @@ class Erasures(unittest.TestCase):
             scene.report("offer0", {}, complete=True, extra=[("shop2/b1", "former")] * entries)
             self.assertEqual(scene.rules(), rules, entries)
 
+    def test_a_rebuilt_centre_must_name_the_servers_whose_writes_it_has(self):
+        for before, rebuild, rules in (
+            ("backup c1", "restore c1", {"unreported"}),
+            ("put b1 menu k", "replace a1 c1", {"unreported"}),
+            ("", "replace a1 c1; start c2", {"unreported"}),
+            ("", "replace a1 c1", set()),
+        ):
+            scene = self.with_residue(f"{before}; stop b1; stop c2; {rebuild}; erase c1 offer0", "b1")
+            self.assertEqual(scene.rules(), rules, (before, rebuild))
+
     def test_a_split_leaves_no_rows_of_the_old_partition(self):
         scene = Scene("postgres; revoke c1 c2; split c1 2; erase p1 offer0")
         left, revoked = scene.model.former
@@ -260,7 +271,9 @@ class Erasures(unittest.TestCase):
 class Sequences(unittest.TestCase):
     def test_a_seed_fixes_a_sequence_that_can_be_replayed(self):
         sequence = generate(7, 30)
-        self.assertEqual(len(sequence.operations), 30)
+        self.assertGreaterEqual(len(sequence.operations), 30)
+        self.assertLessEqual({operation.kind for operation in sequence.operations[30:]}, {"start"})
+        self.assertTrue(all(disk.online or disk.revoked for disk in Model.after(sequence).servers.values()))
         self.assertNotEqual(generate(8, 30), sequence)
         self.assertEqual(parse(render(sequence)), sequence)
         self.assertEqual([parse(render(generate(seed, 1))).postgres for seed in (7, 8)], [False, True])
@@ -290,6 +303,7 @@ class Sequences(unittest.TestCase):
             ("split c1 2; stop c1", "no such server"),
             ("stop c2; split c1 2", "cannot leave"),
             ("takeover c1 crash", "not on PostgreSQL"),
+            ("stop b1; stop c2; replace a1 c1; revoke c1 b1", "may not know the target"),
             ("restore c1", "no backup"),
             ("revoke-since c1 a1", "not stolen"),
             ("erase a1 dish0", "needs a central server"),

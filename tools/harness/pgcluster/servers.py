@@ -48,7 +48,8 @@ class Database(Postgres):
     def tool(self, name: str, *arguments: object) -> str:
         """Run a client program such as pg_dump as the superuser."""
         env = {"PGHOST": str(self.folder), "PGPORT": str(self.port), "PGUSER": USER}
-        return self.sandbox.run(f"/usr/bin/{name}", *arguments, env=env).stdout
+        # Debian's wrappers in /usr/bin take longer to start than most commands take to run.
+        return self.sandbox.run(self._program(name)[-1], *arguments, env=env).stdout
 
     @contextmanager
     def transaction(self, statements: str) -> Iterator[None]:

@@ -52,15 +52,24 @@ class Observation:
     """The part of the residue that is in PostgreSQL."""
 
 
+def check_progress(model: Model, views: Mapping[Disk, View]) -> list[Violation]:
+    """Apply the rules that need only the digests and the reports."""
+    violations = list(check_digests(model, {disk: view.digests for disk, view in views.items()}))
+    for centre in (disk for disk in model.online if disk.central):
+        for key in model.erased:
+            violations += check_confirmations(model, key, centre, views[centre].reports.get(key))
+    return violations
+
+
 def check(model: Model, observation: Observation) -> list[Violation]:
-    violations: list[Violation] = []
+    violations = check_progress(model, observation.views)
     for disk in model.online:
         view = observation.views[disk]
         violations += check_records(model, disk, view)
         violations += check_access(model, disk, view)
         if disk.central:
-            for key in model.erased:
-                violations += check_report(model, key, disk, view.reports.get(key), observation.residue)
+            for key, report in view.reports.items():
+                violations += check_report(model, key, disk, report, observation.residue)
         for key in sorted(observation.residue[disk]):
             # A site that has left the group may count as unconfirmed instead, which check_report covers.
             if model.holds(disk, model.records[key].scope):
@@ -69,7 +78,7 @@ def check(model: Model, observation: Observation) -> list[Violation]:
     for disk, keys in observation.rows.items():
         if disk.handed_over:
             violations += [Violation("residue", f"{disk.name} has left {key} in its database") for key in sorted(keys)]
-    return violations + list(check_digests(model, {disk: view.digests for disk, view in observation.views.items()}))
+    return violations
 
 
 def check_records(model: Model, disk: Disk, view: View) -> Iterator[Violation]:
@@ -111,26 +120,30 @@ def check_access(model: Model, disk: Disk, view: View) -> Iterator[Violation]:
             yield Violation(rule, f"{disk.name} answers {status} to the token {name}, which is {expected.value}")
 
 
-def check_report(
-    model: Model, key: str, centre: Disk, report: Report | None, residue: Mapping[Disk, set[str]]
-) -> Iterator[Violation]:
+def check_confirmations(model: Model, key: str, centre: Disk, report: Report | None) -> Iterator[Violation]:
     if report is None:
         yield Violation("forgotten", f"{centre.name} does not know the erasure of {key}")
         return
+    confirmed = {name for name, state in report.states if state in CONFIRMED}
+    for disk in model.online:
+        if model.holds(disk, model.records[key].scope) and f"{disk.site}/{disk.name}" not in confirmed:
+            yield Violation("unconfirmed", f"the report of {centre.name} on {key} lacks {disk.name}, which is online")
+
+
+def check_report(
+    model: Model, key: str, centre: Disk, report: Report, residue: Mapping[Disk, set[str]]
+) -> Iterator[Violation]:
     subject = f"the report of {centre.name} on {key}"
     unconfirmed = Counter(name for name, state in report.states if state not in CONFIRMED)
     for disk, keys in residue.items():
         name, member = f"{disk.site}/{disk.name}", not disk.revoked and disk not in model.former
-        if key in keys:
+        if key in keys and model.knows(centre, disk):
             unconfirmed[name] -= 1
             if unconfirmed[name] < 0:
                 whose = name if member else f"the former {name}"
                 yield Violation("unreported", f"the files of {whose} contain the bytes, but {subject} omits that")
             elif member and report.complete:
                 yield Violation("unreported", f"the files of {name} contain the bytes, but {subject} is complete")
-        elif disk.online and model.holds(disk, model.records[key].scope):
-            if not any((name, state) in report.states for state in CONFIRMED):
-                yield Violation("unconfirmed", f"{subject} has no confirmation of {name}, which is online")
 
 
 def check_digests(model: Model, digests: Mapping[Disk, Mapping[str, str]]) -> Iterator[Violation]:

@@ -139,7 +139,8 @@ class Fleet:
                 self._ctl(name, "partition", "add", place, f"--out={second}.ticket")
                 self._join(second)
             case "rotate":
-                self._ctl(name, "keys", "rotate", operation["ROLE"], "--confirm=test")
+                kept = self._keep_unknown_servers(name) if operation["ROLE"] == "enrol" else []
+                self._ctl(name, "keys", "rotate", operation["ROLE"], "--confirm=test", *kept)
 
     def _perform_on_target(self, operation: Operation, name: str) -> None:
         node, qualified = self.nodes[name], f"{SERVERS[name]}/{name}"
@@ -174,6 +175,13 @@ class Fleet:
                 since = [f"--since={self._thefts[name]}"] if operation.kind == "revoke-since" else []
                 self._ctl(operation["SERVER"], "revoke", qualified, f"--confirm={name}", "--erase", *since)
                 node.stop(signal.SIGKILL)
+
+    def _keep_unknown_servers(self, name: str) -> list[str]:
+        """A rebuilt centre shows the servers that it does not know as unused tickets, which a rotation would expel."""
+        disks = (*self.model.servers.values(), *self.model.former)
+        if all(self.model.knows(self.model.servers[name], disk) for disk in disks):
+            return []
+        return [f"--include={one}" for one in self._ctl(name, "ticket", "list", "--unused", "--output=name").split()]
 
     def _split(self, name: str, partitions: list[str]) -> None:
         site = SERVERS[name]

@@ -43,6 +43,8 @@ class Job:
             if cluster:
                 cluster.start()
                 stack.callback(cluster.stop)
+                # No operation cuts the power of the database.
+                cluster.configure("fsync", "off")
             try:
                 run = Run(sandbox, cluster, self.patience)
                 for step, operation in enumerate(self.plan.operations, 1):

@@ -75,6 +75,11 @@ class Disk:
     backup: frozenset["Write"] | None = None
     dump: frozenset["Write"] | None = None
 
+    def __post_init__(self) -> None:
+        # This stands for the first order of the server's till. A certificate travels with its server's writes.
+        self.first_write = Write(scope_at(self.site, TILL_NAMESPACE), self)
+        self.writes.add(self.first_write)
+
     @property
     def site(self) -> str:
         return SERVERS[self.name]
@@ -167,6 +172,11 @@ class Model:
         """Any of the responders, which hold the same writes once the fleet has settled."""
         return self.responders(disk, site)[0]
 
+    def knows(self, centre: Disk, disk: Disk) -> bool:
+        """Whether the centre is certain to know a server. After a restore or a replacement, it may not."""
+        writes = self.responder(centre, disk.site).writes
+        return any(write.author is disk and write.fate is Expect.PRESENT for write in writes)
+
     def scopes(self, disk: Disk) -> list[Scope]:
         """The scopes that a client can name at this server, including those that it must refuse."""
         sites = SITES if disk.central else (disk.site,)
@@ -219,6 +229,8 @@ class Model:
         is_needed = target.central and not any(disk.site == target.site for disk in others)
         if target.revoked and kind != "replace":
             return "the target is revoked"
+        if server and server.central and not self.knows(server, target):
+            return "the server may not know the target"
         match kind:
             case "stop" if not target.online or is_needed:
                 return "the target is offline, or is the last central server online in its partition"
@@ -271,8 +283,6 @@ class Model:
                 return "the period would not change"
             case "erase" if not record or record.removal is Expect.ERASED:
                 return "the key is unknown or erased"
-            case "erase" if record and not record.scope.site and not self._has_match(server, record):
-                return "a key of a shared namespace needs a match at the server"
             case "rotate" if operation["ROLE"] == "secret" and self.secret_rotations == SECRET_ROTATIONS_MAX:
                 return "an offline server could no longer link"
         return None
@@ -282,10 +292,6 @@ class Model:
             return False
         disk = self.responder(disk, item.scope.site)
         return self.holds(disk, item.scope) and self.expect(disk, item) is Expect.PRESENT
-
-    def _has_match(self, disk: Disk, record: Item) -> bool:
-        has_tombstone = self.expect(disk, record) is Expect.DELETED and record.scope.namespace not in self.ever_short
-        return has_tombstone or self._has(disk, record)
 
     def apply(self, operation: Operation) -> None:
         if objection := self.objection(operation):
@@ -403,6 +409,8 @@ class Model:
     def _settle(self) -> None:
         for disk in self.online:
             disk.in_group = disk.site in self.group
+        for disk in (*self.servers.values(), *self.former):
+            self._spread(disk.first_write)
         for item in (*self.records.values(), *self.tokens.values()):
             # A new server need not receive a deleted value.
             self._spread(item.deletion or item.creation)

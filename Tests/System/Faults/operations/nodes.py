@@ -38,7 +38,8 @@ class Node:
 
     def start(self, seeds: Sequence["Node"]) -> None:
         self._flags = [f"--mesh-seeds={','.join(seed.addresses for seed in seeds)}"] if seeds else []
-        self._launch(self.hosts[0], READY)
+        self._launch(self.hosts[0])
+        self.hosts[0].wait_for_log(READY)
 
     def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
         while self.running:
@@ -55,12 +56,11 @@ class Node:
     def search_rows(self, needles: Collection[bytes]) -> set[bytes]:
         return set()
 
-    def _launch(self, host: Server, awaited: str, *flags: str) -> None:
+    def _launch(self, host: Server, *flags: str) -> None:
         earlier = len(list(host.sandbox.path.glob(f"{host.name}.*.log")))
         host.log = host.sandbox.path / f"{host.name}.{earlier + 1}.log"
         host.start(*self._flags, *flags, wait=False)
         self.running.append(host)
-        host.wait_for_log(awaited)
 
 
 class PostgresNode(Node):
@@ -82,7 +82,7 @@ class PostgresNode(Node):
         if not standby.data.exists():
             shutil.copytree(first.data, standby.data, ignore=shutil.ignore_patterns("restored-tables"))
         super().start(seeds)
-        self._launch(standby, STANDING_BY)
+        self._add_standby(standby)
 
     def wipe(self) -> None:
         super().wipe()
@@ -101,7 +101,7 @@ class PostgresNode(Node):
         else:
             holder.process.wait(holder.stop_seconds)
             self.running.remove(holder)
-            self._launch(holder, STANDING_BY)
+            self._add_standby(holder)
 
     def dump(self) -> None:
         self._cluster.tool("pg_dump", "--format=custom", "--schema=holdfast", f"--file={self._dump}", self._database)
@@ -121,13 +121,18 @@ class PostgresNode(Node):
         rows = self._cluster.tool("psql", "-XAtq", "--set=ON_ERROR_STOP=1", f"--file={script}", self._database)
         return {needle for needle in needles if needle.decode() in rows}
 
+    def _add_standby(self, host: Server) -> None:
+        self._launch(host)
+        # It takes the lease at once if the holder is just restarting for a rotation.
+        eventually(lambda: STANDING_BY in host.log.read_text() or is_listening(host), f"{host.name} to stand by")
+
     def _recreate_database(self) -> None:
         self._cluster.tool("dropdb", "--force", "--if-exists", self._database)
         self._cluster.tool("createdb", "--owner=holdfast", self._database)
 
-    def _launch(self, host: Server, awaited: str, *flags: str) -> None:
+    def _launch(self, host: Server, *flags: str) -> None:
         url = f"{url_of(self._cluster).rpartition('/')[0]}/{self._database}"
-        super()._launch(host, awaited, f"--store-url={url}", *flags)
+        super()._launch(host, f"--store-url={url}", *flags)
 
 
 def is_listening(host: Server) -> bool:

@@ -17,31 +17,33 @@ from .model import Disk, Scope
 PROBE_PREFIX = "probe-"
 
 
-def digests(fleet: Fleet) -> dict[Disk, dict[str, str]]:
-    """This is the cheap part of an observation. Raise Failure if an online server does not respond."""
-    roots = {}
-    for disk in fleet.model.online:
+def observe_progress(fleet: Fleet) -> dict[Disk, View]:
+    """Read the digests and the erasure reports, which are cheap to poll. Raise Failure if a server does not respond."""
+    views = {disk: View() for disk in fleet.model.online}
+    for disk, view in views.items():
         with fleet.reach(disk.name) as server:
-            roots[disk] = {one["scope"]: one["root"] for one in fetch(server, "/v1/digest")["digests"]}
+            view.digests = {digest["scope"]: digest["root"] for digest in fetch(server, "/v1/digest")["digests"]}
             # The mesh secret is left out, because each server may take a minute to apply it and pass it on.
-            roots[disk]["the root document"] = str(fetch(server, "/v1/root")["version"])
-    return roots
+            view.digests["the root document"] = str(fetch(server, "/v1/root")["version"])
+            if disk.central and fleet.erasures:
+                known = {erasure["id"] for erasure in fetch(server, "/v1/erasures")["erasures"]}
+                view.reports = {key: report(server, one) for key, one in fleet.erasures.items() if one in known}
+    return views
 
 
-def observe(fleet: Fleet, roots: dict[Disk, dict[str, str]]) -> Observation:
-    """Complete an observation that began with `digests`. Raise Failure if an online server does not respond."""
-    model, views = fleet.model, {}
-    for disk in model.online:
+def observe(fleet: Fleet, views: dict[Disk, View]) -> Observation:
+    """Complete the views of `observe_progress`, and search every disk. Raise Failure if a server does not respond."""
+    model = fleet.model
+    for disk, view in views.items():
         with fleet.reach(disk.name) as server:
-            views[disk] = view_of(fleet, disk, server, roots[disk])
+            add_client_responses(view, fleet, disk, server)
     nodes = {disk: fleet.nodes[name] for name, disk in model.servers.items()} | fleet.former
     rows = {disk: residue(node.search_rows, model.erased) for disk, node in nodes.items()}
     anywhere = {disk: residue(node.search_files, model.erased) | rows[disk] for disk, node in nodes.items()}
     return Observation(views, anywhere, rows)
 
 
-def view_of(fleet: Fleet, disk: Disk, server: Server, roots: dict[str, str]) -> View:
-    view = View(digests=roots)
+def add_client_responses(view: View, fleet: Fleet, disk: Disk, server: Server) -> None:
     for scope in fleet.model.scopes(disk):
         view.listings[scope] = listing(server, scope, "limit=1000")
         if scope.namespace in INDEXED_NAMESPACES:
@@ -55,10 +57,6 @@ def view_of(fleet: Fleet, disk: Disk, server: Server, roots: dict[str, str]) -> 
     for name, secret in fleet.secrets.items():
         headers = {"Authorization": f"Bearer {secret}"}
         view.tokens[name] = server.http("GET", f"/v1/records/{TILL_NAMESPACE}?limit=1", None, headers).status
-    if disk.central and fleet.erasures:
-        known = {erasure["id"] for erasure in fetch(server, "/v1/erasures")["erasures"]}
-        view.reports = {key: report(server, erasure) for key, erasure in fleet.erasures.items() if erasure in known}
-    return view
 
 
 def fetch(server: Server, path: str) -> Any:

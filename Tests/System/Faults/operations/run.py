@@ -9,14 +9,15 @@ from concurrent.futures import ThreadPoolExecutor
 from harness import Sandbox
 from harness.pgcluster import Database
 
-from .checker import Violation, check, check_digests
+from .checker import Violation, check, check_progress
 from .fleet import SHORT_PERIOD_SECONDS, Failure, Fleet
 from .language import NAMESPACES, OPENING, SERVERS, TILL_NAMESPACE, Operation
 from .model import Expect, Model, scope_at
 from .nodes import PostgresNode
-from .observer import digests, observe, residue
+from .observer import observe, observe_progress, residue
 
-TILL_SECONDS = 0.1
+# The tills slow down during a long operation, so that a busy machine does not get ever more to do.
+TILL_SECONDS, TILL_SECONDS_MAX = 0.05, 0.5
 POLL_SECONDS_MAX = 2.0
 
 
@@ -74,7 +75,7 @@ class Run:
         orders = []
         for name in itertools.cycle(names):
             orders.append(self._sell(name))
-            if finished.wait(TILL_SECONDS):
+            if finished.wait(min(TILL_SECONDS * len(orders), TILL_SECONDS_MAX)):
                 break
         return orders
 
@@ -92,7 +93,7 @@ class Run:
 
     def _settle(self) -> None:
         """Wait until one observation breaks no rule."""
-        deadline, pause = time.monotonic() + self.patience, 0.05
+        deadline, pause = time.monotonic() + self.patience, 0.1
         while True:
             time.sleep(pause)
             for host in (host for disk in self.model.online for host in self.fleet.nodes[disk.name].hosts):
@@ -103,14 +104,14 @@ class Run:
                 return
             if is_last:
                 raise Failure(*violations)
-            pause = min(pause * 1.5, POLL_SECONDS_MAX)
+            pause = min(pause * 2, POLL_SECONDS_MAX)
 
     def _violations(self, thorough: bool) -> list[Violation]:
-        """Unless `thorough` is set, read no records and files while the digests differ."""
+        """Unless `thorough` is set, read no records and files while replication or an erasure is under way."""
         try:
-            roots = digests(self.fleet)
-            if not thorough and (diverged := list(check_digests(self.model, roots))):
-                return diverged
-            return check(self.model, observe(self.fleet, roots))
+            views = observe_progress(self.fleet)
+            if not thorough and (violations := check_progress(self.model, views)):
+                return violations
+            return check(self.model, observe(self.fleet, views))
         except Failure as failure:
             return list(failure.violations)
