@@ -8,6 +8,7 @@ import MeshClient
 import MeshCore
 import MeshCrypto
 import MeshReplication
+import MeshSetup
 import MeshTrust
 
 /// Signs and submits erasures.
@@ -69,6 +70,7 @@ struct Erase: AsyncParsableCommand {
             _ = try await client.erase(erasure.encoded)
             Console.line("erasure \(erasure.id) accepted for \(erasure.scope)")
         }
+        await warnOfUnknownServers(in: folder, client)
         guard waiting.wait != nil else {
             return Console.complain("to see which servers have erased, run: meshctl erasures")
         }
@@ -117,12 +119,28 @@ struct Erase: AsyncParsableCommand {
         return drafts
     }
 
-    private func show(_ scopes: [ErasurePreview.Matches], unmatched: [String]) {
-        func some(_ names: [String], of count: Int) -> String {
-            let shown = names.prefix(10)
-            return shown.joined(separator: ", ")
-                + (count > shown.count ? " and \(count - shown.count) more" : "")
+    /// A restored or new centre may not know an offline server. Only its ticket then tells of it.
+    private func warnOfUnknownServers(in folder: KeyFolder, _ client: NodeClient) async {
+        do {
+            let tickets = try await IssuedTickets(folder, client)
+            let names: [String] = tickets.all.filter { tickets.state(of: $0) == .unused }
+                .map { "\($0.site)/\($0.node)" }
+            if names.isEmpty { return }
+            Console.complain(
+                "! these servers have a ticket but are unknown to the centre, so they are not counted: \(some(names, of: names.count)); any that holds the keys erases them when it connects"
+            )
+        } catch {
+            Console.complain("! cannot tell whether the centre knows every server: \(error)")
         }
+    }
+
+    private func some(_ names: [String], of count: Int) -> String {
+        let shown = names.prefix(10)
+        return shown.joined(separator: ", ")
+            + (count > shown.count ? " and \(count - shown.count) more" : "")
+    }
+
+    private func show(_ scopes: [ErasurePreview.Matches], unmatched: [String]) {
         Console.table(
             ["SCOPE", "SERVERS", "KEYS", "MATCHES"],
             scopes.map {
