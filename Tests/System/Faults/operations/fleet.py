@@ -139,8 +139,7 @@ class Fleet:
                 self._ctl(name, "partition", "add", place, f"--out={second}.ticket")
                 self._join(second)
             case "rotate":
-                kept = self._keep_unknown_servers(name) if operation["ROLE"] == "enrol" else []
-                self._ctl(name, "keys", "rotate", operation["ROLE"], "--confirm=test", *kept)
+                self._rotate(name, operation["ROLE"])
 
     def _perform_on_target(self, operation: Operation, name: str) -> None:
         node, qualified = self.nodes[name], f"{SERVERS[name]}/{name}"
@@ -175,6 +174,21 @@ class Fleet:
                 since = [f"--since={self._thefts[name]}"] if operation.kind == "revoke-since" else []
                 self._ctl(operation["SERVER"], "revoke", qualified, f"--confirm={name}", "--erase", *since)
                 node.stop(signal.SIGKILL)
+
+    def _rotate(self, name: str, role: str) -> None:
+        def generation() -> int:
+            root = self.nodes[name].active.admin("GET", "/v1/root").json()
+            return int(root.get("secret_epoch" if role == "secret" else "version", 0))
+
+        kept = self._keep_unknown_servers(name) if role == "enrol" else []
+        before, holder = eventually(generation, f"the keys of {name}", self.patience), self.nodes[name].active
+        try:
+            self._ctl(name, "keys", "rotate", role, "--confirm=test", *kept)
+        except Failure as failure:
+            # If the holder takes over 2 s to restart, its standby takes over, and meshctl cannot ask that host.
+            if "has not confirmed" not in str(failure) or self.nodes[name].active is holder:
+                raise
+        eventually(lambda: generation() > before, f"{name} to use the new key", self.patience)
 
     def _keep_unknown_servers(self, name: str) -> list[str]:
         """A rebuilt centre shows the servers that it does not know as unused tickets, which a rotation would expel."""

@@ -12,8 +12,8 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from chaos.network import CLONE_NEWNET, libc
 from harness import Sandbox
+from harness.network.line import CLONE_NEWNET, libc
 from harness.pgcluster import Database
 
 from .checker import Violation
@@ -48,7 +48,9 @@ class Job:
             try:
                 run = Run(sandbox, cluster, self.patience)
                 for step, operation in enumerate(self.plan.operations, 1):
-                    sys.stderr.write(f"{Path(self.name).stem}: {time.monotonic() - began:3.0f} s {step:3} {operation}\n")
+                    sys.stderr.write(
+                        f"{Path(self.name).stem}: {time.monotonic() - began:3.0f} s {step:3} {operation}\n"
+                    )
                     run.step(operation)
             except Failure as failure:
                 self._report(failure.violations, step, sandbox)
@@ -69,7 +71,10 @@ class Job:
             if shown[violation.rule] <= EXAMPLES:
                 lines.append(str(violation))
         lines.append("violations: " + ", ".join(f"{count} {rule}" for rule, count in shown.items()))
-        lines += ["# Save these lines for --replay.", render(replace(self.plan, operations=self.plan.operations[:step]))]
+        lines += [
+            "# Save these lines for --replay.",
+            render(replace(self.plan, operations=self.plan.operations[:step])),
+        ]
         print("\n".join(lines), flush=True)
         if self.keep:
             try:

@@ -13,7 +13,19 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from enum import Enum
 
-from .language import CENTRE, FIRST_SERVERS, NAMESPACES, OPENING, PARTITIONS, SERVERS, SHOPS, SITES, TILL_NAMESPACE, Operation, Plan
+from .language import (
+    CENTRE,
+    FIRST_SERVERS,
+    NAMESPACES,
+    OPENING,
+    PARTITIONS,
+    SERVERS,
+    SHOPS,
+    SITES,
+    TILL_NAMESPACE,
+    Operation,
+    Plan,
+)
 
 # A server that has missed more rotations of the mesh secret cannot link any more.
 SECRET_ROTATIONS_MAX = 7
