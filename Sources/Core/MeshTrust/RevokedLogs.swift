@@ -8,8 +8,6 @@ package struct RevokedLogs: Sendable {
     private var nodesByPrefix = ShardedDictionary<UInt64, [NodeID]>()
     private var serials = ShardedDictionary<[UInt8], Void>()
     private var logsOfLists = ShardedDictionary<[UInt8], (scope: Scope, author: Author)>()
-    /// The number of valid revocations, of which those with the same node and cutoffs count once.
-    package private(set) var revocationCount: Int = 0
 
     /// What one revocation says.
     private struct Words: Hashable {
@@ -39,7 +37,6 @@ package struct RevokedLogs: Sendable {
         let said = Words(span: revocation.span, ends: ends)
         if words[revocation.node]?.contains(said) == true { return }
         set((words[revocation.node] ?? []) + [said], for: revocation.node)
-        revocationCount += 1
     }
 
     /// Takes out a node whose enrol key the mesh has retired: nothing that it wrote stands.

@@ -14,6 +14,8 @@ final class RevokedSet: Sendable {
             (Set(revocations.map(\.node) + retired), Set(revocations.flatMap(\.serials))))
     }
 
+    var isEmpty: Bool { state.withLock { $0.nodes.isEmpty } }
+
     func contains(_ node: NodeID) -> Bool { state.withLock { $0.nodes.contains(node) } }
 
     func contains(_ certificate: Certificate) -> Bool {

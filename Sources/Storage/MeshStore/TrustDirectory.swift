@@ -28,9 +28,10 @@ package final class TrustDirectory: Sendable {
     private struct Known {
         var certificates: [NodeID: [Certificate]] = [:]
         var revokedLogs: RevokedLogs?
-        /// Changes with the stored revocations, so that a slow reader cannot cache outdated ones.
-        var generation: Int = 0
-        /// The stored revocations whose signatures were checked, by the hash of their bytes.
+        /// Whether the writer has loaded `revokedLogs`. A reader's snapshot may be outdated.
+        var isLoadedByWriter: Bool = false
+        /// The revocations whose signatures were checked, by the hash of their bytes. Only an
+        /// operator's key can add one.
         var revocations: [Digest: Revocation] = [:]
         /// Certificates whose signatures were checked, by the hash of their bytes.
         var verified: [Digest: Certificate] = [:]
@@ -100,12 +101,23 @@ package final class TrustDirectory: Sendable {
 
     /// What stands of the logs of revoked nodes.
     package func revokedLogs(_ db: some TrustRows) throws -> RevokedLogs {
-        let (cached, generation) = known.withLock { ($0.revokedLogs, $0.generation) }
-        if let cached { return cached }
+        if let logs = known.withLock({ $0.revokedLogs }) { return logs }
+        let logs: RevokedLogs = try storedRevokedLogs(db)
+        known.withLock { if $0.revokedLogs == nil { $0.revokedLogs = logs } }
+        return logs
+    }
+
+    /// A store whose readers call `revokedLogs` must call this before each transaction's first read.
+    package func prepareForWriting(_ db: some TrustRows) throws {
+        if known.withLock({ $0.isLoadedByWriter }) { return }
+        let logs: RevokedLogs = try storedRevokedLogs(db)
+        known.withLock { ($0.revokedLogs, $0.isLoadedByWriter) = (logs, true) }
+    }
+
+    private func storedRevokedLogs(_ db: some TrustRows) throws -> RevokedLogs {
         var logs = RevokedLogs()
         for revocation in try held(db) { logs.add(revocation) }
         for node in try retired(db) { logs.retire(node) }
-        known.withLock { if $0.generation == generation { $0.revokedLogs = logs } }
         return logs
     }
 
@@ -141,7 +153,6 @@ package final class TrustDirectory: Sendable {
         known.withLock {
             $0.revocations[hash] = revocation
             $0.revokedLogs?.add(revocation)
-            $0.generation += 1
         }
     }
 
@@ -149,7 +160,7 @@ package final class TrustDirectory: Sendable {
     package func forgetRevocations() {
         known.withLock {
             $0.revokedLogs = nil
-            $0.generation += 1
+            $0.isLoadedByWriter = false
         }
     }
 

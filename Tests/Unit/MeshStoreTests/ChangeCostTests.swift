@@ -11,6 +11,16 @@ import MeshTrust
 import Synchronization
 import Testing
 
+/// A snapshot of a database that has only revocations.
+private struct RevocationRows: TrustRows {
+    let rows: [[UInt8]]
+
+    func revocationRows() -> [[UInt8]] { rows }
+    func certificateRows(of node: NodeID) -> [[UInt8]] { [] }
+    func certificateRows() -> [(node: NodeID?, bytes: [UInt8])] { [] }
+    func setCertificateRow(of node: NodeID, hash: Digest, to bytes: [UInt8]?) {}
+}
+
 @Suite struct `The cost of a group change or a revocation` {
     private let mesh: TestMesh
 
@@ -73,7 +83,7 @@ import Testing
         let (few, many) = (
             try await keyReads(afterChanges: 3), try await keyReads(afterChanges: 30)
         )
-        #expect(few == many)
+        #expect(few == many && few[0] > 0)
     }
 
     @Test func `is one merge in the engine`() async throws {
@@ -99,6 +109,19 @@ import Testing
         try mesh.rot(identity, "DELETE FROM revocation")
         try await revoke(2, at: store)
         #expect(try revoked(at: store) == [1, 2])
+    }
+
+    @Test func `is not saved by trusting what an outdated reader has cached`() throws {
+        let trust = TrustDirectory(root: mesh.root, own: mesh.identity("a").certificate)
+        let node: NodeID = mesh.identity("b").certificate.node
+        let revocation = Revocation(
+            of: node, created: 1, reason: "", cuts: [], key: mesh.revoke, mesh: mesh.root.meshID)
+        let current = RevocationRows(rows: [revocation.encoded])
+        try trust.prepareForWriting(current)
+        trust.forgetRevocations()
+        #expect(try trust.revokedLogs(RevocationRows(rows: [])).isEmpty)
+        try trust.prepareForWriting(current)
+        #expect(try trust.revokedLogs(current).contains(node))
     }
 
     @Test func `is not saved by trusting a row that has become corrupt`() async throws {

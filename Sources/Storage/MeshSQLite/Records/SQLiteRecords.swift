@@ -168,6 +168,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         var damage: Set<Damage> = []
         let before = changes.counters.arrival
         changes.begin(wall: transaction.input.wall)
+        try trust.prepareForWriting(db)
         while true {
             let snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, seal: seal)
             var facts = try snapshot.facts(needs)

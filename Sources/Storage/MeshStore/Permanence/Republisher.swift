@@ -97,6 +97,7 @@ package final class Republisher: Sendable {
 
     private func check(_ scope: Scope, _ pass: inout Pass) throws {
         // Fleet changes need no copies, so there is nothing to do while the logs hold them all.
+        // The set includes every stored one, so counts suffice. The scrubber finds corrupt rows.
         if scope == FleetChange.scope,
             store.permanentSet.withLock({ $0.count(in: scope) }) == store.fleet.storedCount
         {

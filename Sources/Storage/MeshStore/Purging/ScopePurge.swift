@@ -144,7 +144,7 @@ struct ScopePurge {
         let scan = try ScopeScan(scope, in: store, pause: pause)
         let sweep = PurgeSweep(store: store, scope: scope, rule: rule, lists: lists, scan: scan)
         // Lists can be cut before the first sweep of an upgraded server has filled its ledger.
-        if try store.revocations.count() > 0 || ledger.value.timeSinceLoss(at: rule.now) != nil {
+        if !store.revoked.isEmpty || ledger.value.timeSinceLoss(at: rule.now) != nil {
             try sweep.restoreUnlisted(except: ledger.value.barrier(under: rule))
         }
         if let newest = lists.newest, documents.first?.policy.merge != .log {

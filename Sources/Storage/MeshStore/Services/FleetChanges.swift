@@ -57,10 +57,10 @@ package struct FleetChanges: Sendable {
     ///
     /// - Returns: the merge of the new changes; nil if there are none.
     func refresh(after touched: TouchedKeys) -> FleetState? {
-        guard touched.areUnknown || touched.scopes.contains(FleetChange.scope) else { return nil }
         let needsAll: Bool =
             touched.areUnknown || touched.rewrittenScopes.contains(FleetChange.scope)
             || storedCount == nil
+        guard needsAll || touched.scopes.contains(FleetChange.scope) else { return nil }
         let added: [FleetChange]? = store.attempt("read the fleet changes") {
             try needsAll ? load() : load(touched.permanent.filter { $0.scope == FleetChange.scope })
         }

@@ -19,9 +19,6 @@ package struct Revocations: Sendable {
     /// Every revocation that is known here, in the order of their hashes.
     package func all() throws -> [Revocation] { try store.read { try $0.revocations() } }
 
-    /// A number that grows whenever a revocation changes a cutoff. It is cached.
-    func count() throws -> Int { try store.read { try $0.facts(Needs()).revoked.revocationCount } }
-
     /// Stores a revocation, and completes with whether it is new here.
     ///
     /// It also writes the inventories that the revocation names, if this server built them in
