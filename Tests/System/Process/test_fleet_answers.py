@@ -205,6 +205,8 @@ class Partitioned(unittest.TestCase):
             self.assertEqual(self.p2.http("GET", "/v1/enrolments").json()["missing"][0]["partition"], "p1")
             self.assertIn('"key":"sales"', self.p2.ctl("export", "prices", "--site=*").stdout)
             self.assertEqual(self.ctl("content", "prune").returncode, 2)
+            rotated = self.ctl("content", "rotate", "signs", "--keys=keys")
+            self.assertEqual((rotated.returncode, rotated.stdout), (2, "signs epoch 1\n"))
             self.assertEqual(self.ctl("sites", HIGH).returncode, 0)
             self.p1.start("--http-sql-partial", wait=False)
             self.assertEqual(eventually(self.first_response, "p1 to listen")[0].headers["Mesh-Partial"], "8000-ffff")

@@ -346,14 +346,19 @@ struct Rotate: AsyncParsableCommand {
     func run() async throws {
         try Sodium.start()
         let folder = try keys.folder(for: connection)
-        let latest = try await FleetCharters(client: connection.client(), root: folder.root())
-            .latest(of: [channel])
-        let known = max(latest.map(\.epoch).max() ?? 0, try folder.charter(channel)?.epoch ?? 0)
+        let fleet = try await FleetCharters(
+            of: [channel], at: connection.client(), root: folder.root())
+        let known = max(
+            fleet.charters.map(\.epoch).max() ?? 0, try folder.charter(channel)?.epoch ?? 0)
         guard known < .max else {
             throw Failure("channel '\(channel)' has used all key epochs; publish to a new channel")
         }
         let charter = try folder.makeCharter(
             channel, epoch: known + 1, publishers: publishers, threshold: threshold ?? publishers)
         Console.line("\(channel) epoch \(charter.epoch)")
+        // A partition that is down or stolen must not be able to prevent the rotation.
+        if let gap = fleet.gaps.first {
+            throw Failure("\(gap). Rotate again if a later epoch is in use there", code: 2)
+        }
     }
 }

@@ -7,36 +7,57 @@ import MeshTrust
 
 /// Finds the publish keys in use. A release for one site exists only in that site's partition.
 struct FleetCharters {
-    let client: NodeClient
-    let root: RootDocument
+    /// The charter of each partition's latest release of each channel.
+    private(set) var charters: [Charter] = []
+    /// Why some may be missing.
+    private(set) var gaps: [String] = []
+    private var releasesSeen: [String: Set<String>] = [:]
+    private let channels: [String]?
+    private let root: RootDocument
 
-    /// The charter of each partition's latest release, for the given channels or for all.
-    func latest(of channels: [String]? = nil) async throws -> [Charter] {
-        var charters: [Charter] = []
-        for client in try await clients() {
-            let view: ContentView = try await client.content()
-            if let gap = view.missing?.first { throw Failure("\(gap.message); nothing was done") }
-            let listed: Set<String> = Set(
-                view.channels.filter { !$0.releases.isEmpty }.map(\.channel))
-            for channel in channels ?? view.channels.map(\.channel) {
-                if let signed = try await Publication.latest(client, channel, root: root) {
-                    charters.append(signed.charter)
-                } else if listed.contains(channel) {
-                    throw Failure(
-                        "cannot fetch the latest release of '\(channel)' from its partition; nothing was done. Connect to a server of 0.3.0 or later, with the admin socket or a token that has _mesh:r"
-                    )
-                }
-            }
-        }
-        return charters
-    }
-
-    private func clients() async throws -> [NodeClient] {
-        do { return try await PartitionClients(client).all } catch let problem as Problem
+    /// - Parameter channels: nil for all.
+    init(of channels: [String]? = nil, at client: NodeClient, root: RootDocument) async throws {
+        (self.channels, self.root) = (channels, root)
+        let partitions: PartitionClients
+        do { partitions = try await PartitionClients(client) } catch let problem as Problem
             where problem.status == 403
         {
             // A token for content cannot list the partitions, but sees the channels of all.
-            return [client]
+            try await read(client, isHome: true)
+            return
+        }
+        try await read(partitions.home, isHome: true)
+        for other in partitions.all {
+            guard let name = other.partition, name != partitions.home.partition else { continue }
+            do { try await read(other, isHome: false) } catch {
+                gaps.append(Self.reason(error, at: name))
+            }
+        }
+    }
+
+    /// Explains why a request about content failed at another partition.
+    static func reason(_ error: any Error, at partition: String) -> String {
+        (error as? Problem)?.status == 403
+            ? "partition \(partition) does not answer for its content here; upgrade it, or run this there"
+            : "cannot reach the content of partition \(partition): \(Failure(of: error)?.message ?? "\(error)")"
+    }
+
+    private mutating func read(_ client: NodeClient, isHome: Bool) async throws {
+        let view: ContentView = try await client.content()
+        gaps += view.missing?.map(\.message) ?? []
+        let listed: [String: [ChannelView]] = Dictionary(grouping: view.channels, by: \.channel)
+        for channel in channels ?? listed.keys.sorted() {
+            let unseen: Set<String> = Set(listed[channel]?.first?.releases.map(\.release) ?? [])
+                .subtracting(releasesSeen[channel] ?? [])
+            guard isHome || !unseen.isEmpty else { continue }
+            if let signed = try await Publication.latest(client, channel, root: root) {
+                charters.append(signed.charter)
+                releasesSeen[channel, default: []].formUnion(unseen)
+            } else if !unseen.isEmpty {
+                gaps.append(
+                    "cannot fetch the latest release of '\(channel)' from its partition; that needs a server of 0.3.0 or later, and the admin socket or _mesh:r"
+                )
+            }
         }
     }
 }

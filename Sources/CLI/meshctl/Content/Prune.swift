@@ -36,12 +36,26 @@ struct Prune: AsyncParsableCommand {
         }
         if let channel, chosen.isEmpty { throw Failure.unknownChannel(channel) }
         var views: [PruneView] = []
+        var failures: [String] = []
         for view in chosen {
-            // This is the connected server's site, unless only another partition has the channel.
-            var holder: NodeClient = client
-            holder.partition = view.own.site
-            views.append(try await holder.pruneContent(view.channel, dryRun: dryRun))
+            do {
+                views.append(try await client.pruneContent(view.channel, dryRun: dryRun))
+            } catch let problem as Problem where problem.code == ErrorCode.unknownContent.rawValue {
+                var holder: NodeClient = client
+                holder.partition = view.own.site
+                Console.complain("'\(view.channel)' is stored at partition \(view.own.site)")
+                do {
+                    views.append(try await holder.pruneContent(view.channel, dryRun: dryRun))
+                } catch {
+                    failures.append(FleetCharters.reason(error, at: view.own.site))
+                }
+            }
         }
+        try show(views)
+        if let failure = failures.first { throw Failure(failure, code: 2) }
+    }
+
+    private func show(_ views: [PruneView]) throws {
         if json { return try Console.json(Summary(channels: views)) }
         for view in views {
             for removal in view.removed {

@@ -41,7 +41,8 @@ struct EnrolmentEntry {
         let byPrefix: [Substring: [EnrolmentEntry]] = Dictionary(grouping: all) { $0.id.prefix(8) }
         for word in words {
             let matches: [EnrolmentEntry] =
-                byName[word] ?? byPrefix[word.prefix(8)]?.filter { $0.id.hasPrefix(word) } ?? []
+                byName[word, default: []]
+                + byPrefix[word.prefix(8), default: []].filter { $0.id.hasPrefix(word) }
             guard !matches.isEmpty else {
                 throw Failure("--include: no server or ticket is called '\(word)'")
             }

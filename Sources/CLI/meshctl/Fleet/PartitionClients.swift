@@ -15,8 +15,6 @@ struct PartitionClients {
     let home: NodeClient
     let status: StatusView
 
-    var isCentral: Bool { status.role == "central" }
-
     init(_ client: NodeClient) async throws {
         let status: StatusView = try await client.status()
         self.status = status

@@ -195,7 +195,9 @@ struct Survey {
     private mutating func lookAtChannels(
         _ client: NodeClient, _ folder: KeyFolder
     ) async throws {
-        var charters: [Charter] = try await FleetCharters(client: client, root: root).latest()
+        let fleet = try await FleetCharters(at: client, root: root)
+        if let gap = fleet.gaps.first { throw Failure("\(gap); nothing was done") }
+        var charters: [Charter] = fleet.charters
         for name in try folder.channels() {
             if let charter = try folder.charter(name) { charters.append(charter) }
         }

@@ -97,10 +97,10 @@ struct KeysRefresh: AsyncParsableCommand {
         var problems: [String] = []
         let channels: [String] = try folder.channels()
         guard !channels.isEmpty else { return [] }
-        let charters: [Charter] = try await FleetCharters(client: client, root: root)
-            .latest(of: channels)
+        let fleet = try await FleetCharters(of: channels, at: client, root: root)
+        problems += fleet.gaps
         for channel in channels {
-            guard let epoch = charters.filter({ $0.channel == channel }).map(\.epoch).max(),
+            guard let epoch = fleet.charters.filter({ $0.channel == channel }).map(\.epoch).max(),
                 epoch > (try folder.charter(channel)?.epoch ?? 0)
             else { continue }
             let prefix: String = "publish-\(channel)-\(epoch)-"

@@ -25,22 +25,28 @@ struct RotationCapacity {
         }
         let cause: String =
             "this rotation keeps \(count) documents, and releases before 0.3.0 can read only \(Honours.legacyCountMax)"
-        let partitions: PartitionClients = try await PartitionClients(client)
-        guard !Self.legacyReleases.contains(partitions.status.version) else {
+        let status: StatusView = try await client.status()
+        guard !Self.legacyReleases.contains(status.version) else {
             throw Failure("\(cause); nothing was done. Upgrade the connected server first")
         }
-        guard partitions.isCentral || isForced else {
+        guard status.role == "central" || isForced else {
             throw Failure(
                 "\(cause); nothing was done. Only a central server knows every server's release, so run this there, or pass --force"
             )
         }
-        let outdated: [String] = try await Self.outdatedServers(partitions)
+        let outdated: [String]
+        do { outdated = try await Self.outdatedServers(PartitionClients(client)) } catch
+            where isForced
+        {
+            let reason: String = Failure(of: error)?.message ?? "\(error)"
+            return Console.line("! \(cause), but their servers cannot be listed: \(reason)")
+        }
         guard !outdated.isEmpty else { return }
         Console.line("! servers that cannot link until they run 0.3.0 or later:")
         for line in outdated { Console.line("  \(line)") }
         guard isForced else {
             throw Failure(
-                "\(cause); nothing was done. Upgrade the \(Console.count(outdated.count, "server")) listed above, or pass --force"
+                "\(cause); nothing was done. Upgrade the \(Console.count(outdated.count, "server")) listed above, or pass --force if they can wait or are being expelled"
             )
         }
     }
