@@ -50,7 +50,8 @@ struct HTTPConnection: Sendable {
 
     /// Longest answer that is kept in memory, and longest line of a stream.
     static let answerBytesMax = 256 << 20
-    static let lineBytesMax = 16 << 20
+    /// The first line of a signed export has up to 32 MiB of retained signatures in hexadecimal.
+    static let lineBytesMax = 40 << 20
 
     let endpoint: Endpoint
     /// How long the server may be silent; nil for any time.

@@ -40,6 +40,8 @@ package final class LinkConnection: Sendable {
         package var handshake = TimeAmount.seconds(5)
         /// How long each frame of a root document may take after that.
         package var settling = TimeAmount.seconds(60)
+        /// How many incoming connections may deliver a long root document at once.
+        package var rootDownloads = 8
         /// How long bytes may wait for a peer that does not read.
         package var write = TimeAmount.seconds(30)
         /// Bytes that may wait for a peer.

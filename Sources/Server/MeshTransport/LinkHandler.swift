@@ -14,6 +14,8 @@ internal import Synchronization
 /// The memory that the links of a port share.
 final class SharedBuffers: Sendable {
     let retained = Mutex(RetainedBlocks())
+    /// The incoming connections that are delivering a root document.
+    let rootDownloads = Mutex<Set<UInt64>>([])
     private let count = Atomic<Int>(0)
 
     /// Accounts for bytes that wait to be sent, and returns the total of all links.
@@ -173,6 +175,11 @@ final class LinkHandler: ChannelDuplexHandler {
                 callbacks.message(connection, message)
             }
         case .settling:
+            if isSettling, !reserveRootDownload() {
+                reason = "other peers are already sending the root document"
+                isClosing = true
+                return context.close(promise: nil)
+            }
             isSettling = true
             reason = "the transfer of the root document was interrupted"
             expect(within: limits.settling, context)
@@ -185,6 +192,15 @@ final class LinkHandler: ChannelDuplexHandler {
             failure = error
             reason = "\(error)"
             close(context)
+        }
+    }
+
+    /// Bounds the memory of unverified lists. Dials are exempt, so callers cannot block a rotation.
+    private func reserveRootDownload() -> Bool {
+        guard dialled == nil else { return true }
+        return shared.rootDownloads.withLock { [number, limits] downloads in
+            if downloads.count < limits.rootDownloads { downloads.insert(number) }
+            return downloads.contains(number)
         }
     }
 
@@ -335,6 +351,7 @@ final class LinkHandler: ChannelDuplexHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         retireMultiplexer()
+        shared.rootDownloads.withLock { [number] in _ = $0.remove(number) }
         // A responder that cannot open the first message says nothing: it does not know to whom.
         if deadline != nil, dialled != nil, failure == nil, !isLate, !isSettling {
             failure = .turnedAway

@@ -8,6 +8,7 @@ import MeshLink
 internal import MeshStore
 import MeshTesting
 @testable import MeshTransport
+import MeshTrust
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -57,15 +58,53 @@ private final class DeafPeer: ChannelInboundHandler {
             case .send(let bytes):
                 context.writeAndFlush(
                     NIOAny(context.channel.allocator.buffer(bytes: bytes)), promise: nil)
-            case .established:
+            case .established, .settling:
                 _ = context.channel.setOption(.autoRead, value: false)
-            case .message, .settling, .newRoot, .ended: break
+            case .message, .newRoot, .ended: break
             }
         }
     }
 }
 
 @Suite struct `A peer` {
+    @Test(.timeLimit(.minutes(10)))
+    func `that is slow to take a root document keeps no other from it`() async throws {
+        let (mesh, group) = (try TestMesh(), MultiThreadedEventLoopGroup.singleton)
+        let own = mesh.identity("a")
+        let root = try mesh.rotated(honours: (0..<40_000).map { Blake2b.hash(Array("\($0)".utf8)) })
+        var limits = LinkPort.Limits()
+        limits.halfOpen = 1
+        let told = Told()
+        let port = LinkPort(
+            group: group,
+            identity: LinkIdentity(
+                certificate: own.certificate, key: own.linkKey, root: root, secrets: own.secrets,
+                version: "9"), callbacks: told.callbacks, limits: limits)
+        let listener = try await port.listen(host: "127.0.0.1", port: 0)[0]
+        let target = try #require(listener.localAddress)
+        let identity = mesh.identity("b", site: "s2").link
+        let slow = try await ClientBootstrap(group: group).channelInitializer { channel in
+            channel.eventLoop.makeCompletedFuture {
+                try channel.pipeline.syncOperations.addHandler(DeafPeer(identity))
+            }
+        }.connect(to: target).get()
+        while try await slow.getOption(.autoRead).get() {
+            try await Task.sleep(for: .milliseconds(5))
+        }
+        let other = LinkPort(group: group, identity: identity, callbacks: Told().callbacks)
+        let address = try #require(Address(host: "127.0.0.1", port: UInt16(target.port ?? 0)))
+        var outcome: LinkError?
+        for _ in 0..<100 where outcome != .rootWasTaken(2) {
+            try await Task.sleep(for: .milliseconds(50))
+            do throws(DialError) { try await other.dial(address, known: nil) } catch {
+                outcome = error.linkError
+            }
+        }
+        #expect(outcome == .rootWasTaken(2))
+        try await slow.close().get()
+        try await listener.close().get()
+    }
+
     @Test func `that never reads is closed when its share of memory is used`() async throws {
         let mesh = try TestMesh()
         let told = Told()

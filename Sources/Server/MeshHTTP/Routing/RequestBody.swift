@@ -22,7 +22,7 @@ struct RequestBody: Sendable {
 }
 
 extension BodyLimit {
-    /// A document that is signed elsewhere, or what an operator sends.
+    /// A document that is signed elsewhere, or what an operator sends. Clients rely on this size.
     static let document = Self(bytes: 573_448)
     /// A root document with its retained-signature list.
     static let root = Self(bytes: RootDocument.carriedBytesMax)
