@@ -40,8 +40,15 @@ package struct ErasureJob: Sendable {
 
     private static let noticePeriod: Duration = .seconds(2)
     private static let backoffMax: Duration = .seconds(60)
+    /// After this many runs, withheld receipts are reported once as a failure.
+    private static let quietRuns: Int = 10
+
+    /// The host sets this while its files may hold what an earlier lease holder has erased.
+    package var holdsReceipts: Bool = false
 
     private let store: Store
+    /// The goal that lacks only its receipts, and the number of runs that had to withhold them.
+    private var withheld: (goal: Goal, runs: Int)?
     private var running: (goal: Goal, phase: Phase)?
     private var reached: Goal?
     private var retry: (at: Instant, backoff: Duration)?
@@ -57,7 +64,9 @@ package struct ErasureJob: Sendable {
         let count: Int = store.purging.erasures.values.reduce(0) { $0 + $1.ids.count }
         guard count > 0, retry.map({ $0.at <= now }) ?? true else { return false }
         let goal = Goal(count: count, outcome: outcome())
-        running = goal == reached ? nil : (goal, .removeRows)
+        if withheld?.goal != goal { withheld = nil }
+        let phase: Phase = withheld == nil ? .removeRows : .publishReceipts
+        running = goal == reached ? nil : (goal, phase)
         return running != nil
     }
 
@@ -94,14 +103,27 @@ package struct ErasureJob: Sendable {
             return .announce(batch.map(\.scope))
         case .publishReceipts: break
         }
-        // A receipt covers the standbys' files too. Until they are done, each run ends here.
-        guard try store.leased?.haveStandbysErased() ?? true else {
-            running = nil
-            return nil
-        }
-        try publishReceipts(goal.outcome)
-        (running, reached, retry) = (nil, goal, nil)
+        try finish(goal)
         return nil
+    }
+
+    /// A receipt covers the standbys' files too, so it is withheld until they have erased.
+    private mutating func finish(_ goal: Goal) throws {
+        running = nil
+        let mayPublish: Bool = try !holdsReceipts && (store.leased?.haveStandbysErased() ?? true)
+        if mayPublish {
+            for (scope, receipt) in try dueReceipts(goal.outcome) {
+                try receipts.publish(receipt, for: scope)
+            }
+        } else if try withheld != nil || !dueReceipts(goal.outcome).isEmpty {
+            let runs: Int = (withheld?.runs ?? 0) + 1
+            withheld = (goal, runs)
+            guard runs == Self.quietRuns, !holdsReceipts else { return }
+            throw StoreError.unusable(
+                "the rows are deleted, but a standby is stopped or has not yet erased its query index; if it is gone for good, wipe its disk and lower store.standbys"
+            )
+        }
+        (reached, retry, withheld) = (goal, nil, nil)
     }
 
     /// Ends a run that has failed.
@@ -125,13 +147,17 @@ package struct ErasureJob: Sendable {
         try receipts.publish(ErasureReceipt(.scrubbed, for: []), for: scope)
     }
 
-    private func publishReceipts(_ outcome: ErasureReceipt.Outcome) throws {
+    private func dueReceipts(_ outcome: ErasureReceipt.Outcome) throws -> [(Scope, ErasureReceipt)]
+    {
         // In this order, an erasure that arrives in between makes its scope pending.
         let all: [Scope: ErasureSet] = store.purging.erasures
         let pending = Set(try Eraser(store).pending().map(\.scope))
+        var due: [(Scope, ErasureReceipt)] = []
         for (scope, erasures) in all.sorted(by: { $0.key < $1.key })
         where !pending.contains(scope) {
-            try receipts.publish(ErasureReceipt(outcome, for: erasures.ids), for: scope)
+            let receipt = ErasureReceipt(outcome, for: erasures.ids)
+            if try receipts.receipt(for: scope) != receipt { due.append((scope, receipt)) }
         }
+        return due
     }
 }

@@ -355,6 +355,9 @@ package final class IndexFollower: Sendable {
     /// Stops any build, and leaves the files for another follower.
     func close() { work.sync { closeDatabase() } }
 
+    /// Aborts the running statement, such as the drop of a large table.
+    func interrupt() { state.withLock { $0.database?.interrupt() } }
+
     private func closeDatabase() {
         let database = state.withLock { state in
             defer { (state.database, state.indexes) = (nil, [:]) }
@@ -366,7 +369,9 @@ package final class IndexFollower: Sendable {
     }
 }
 
-/// Whether the store could not be read for now, which says nothing against the index.
+/// Whether the store could not be read for now or the work was interrupted,
+/// which says nothing against the index.
 func isOutage(_ error: any Error) -> Bool {
-    if case StoreError.unavailable = error { true } else { false }
+    if case StoreError.unavailable = error { return true }
+    return (error as? DatabaseError)?.isInterruptionError ?? false
 }

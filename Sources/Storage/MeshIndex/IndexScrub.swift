@@ -27,7 +27,7 @@ package struct IndexScrub: Sendable {
                 try await IndexRebuild(of: namespace, in: index).run()
                 try save([namespace: mark])
             }
-        } catch let error as DatabaseError {
+        } catch let error as DatabaseError where !isOutage(error) {
             // Removing the files needs neither free space nor intact pages.
             index.discard()
             throw error

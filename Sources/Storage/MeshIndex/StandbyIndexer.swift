@@ -55,6 +55,7 @@ package struct StandbyIndexer: Sendable {
                 _ = try await tasks.next()
             } onCancel: {
                 view.close()
+                index.interrupt()
             }
         }
     }

@@ -14,7 +14,8 @@ package protocol LeasedStore: Sendable {
     /// The erasures that any holder has completed. Blocks on the database.
     func erasureMarks() throws -> ErasureMarks
 
-    /// Whether every running standby has removed those from its files. Blocks on the database.
+    /// Whether the expected standbys run, and all have removed those from their files.
+    /// Blocks on the database.
     func haveStandbysErased() throws -> Bool
 }
 

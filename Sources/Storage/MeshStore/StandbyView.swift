@@ -45,12 +45,15 @@ package struct FeedEnd: Equatable, Sendable {
 package final class StandbyView: IndexSource {
     package let epoch: [UInt8]
     private let store: any StandbyStore
+    /// A new root document restarts the holder, which begins another epoch.
+    private let root: RootDocument
     private let end: Mutex<FeedPosition>
     private let failure: Mutex<StoreError?> = Mutex(nil)
 
     package init(of store: any StandbyStore) throws {
         let first: FeedEnd = try store.read { _, end in end }
         self.store = store
+        root = try store.root()
         epoch = first.epoch
         end = Mutex(first.position)
     }
@@ -117,7 +120,7 @@ package final class StandbyView: IndexSource {
         guard let name: KeyName = BuiltIn.policyKey(of: namespace),
             let state: KeyState = try get(name.key, in: name.scope)
         else { return nil }
-        return PolicyDocument.ordered(state.versions.map(\.record.body), root: try store.root())
+        return PolicyDocument.ordered(state.versions.map(\.record.body), root: root)
             .first?.policy.scope(of: namespace, site: store.site)
     }
 

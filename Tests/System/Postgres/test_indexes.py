@@ -10,7 +10,10 @@ from suite import OLD, StoreTest, needs_old, put
 
 
 def has_bytes(host, text):
-    return any(text.encode() in file.read_bytes() for file in host.data.glob("index.sqlite*"))
+    try:
+        return any(text.encode() in file.read_bytes() for file in host.data.glob("index.sqlite*"))
+    except FileNotFoundError:
+        return has_bytes(host, text)
 
 
 def on_disk(host, statement):
@@ -77,7 +80,9 @@ class Indexes(StoreTest):
         for host in (second, third):
             self.await_index(host, "alice", "tom")
             host.stop(signal.SIGKILL)
-        self.erase(first, "alice")
+        first.ctl("erase", "menu", "alice", "--yes", f"--keys={self.mesh.keys}")
+        first.wait_for_log("a standby is stopped")
+        self.assertEqual(first.ctl("erasures", check=False).returncode, 2)
         first.stop()
         for host, role in [(second, "meshd: ready"), (third, "waiting as a standby")]:
             self.assertTrue(has_bytes(host, "alice"))
@@ -86,6 +91,21 @@ class Indexes(StoreTest):
             eventually(lambda host=host: not has_bytes(host, "alice"), f"the erasure at {host.name}")
         self.assertEqual(names(second), ["tom"])
         self.await_index(third, "tom")
+        second.ctl("erasures", "--wait=50")
+
+    def test_a_new_holder_rebuilds_for_an_erasure_that_its_file_has_not_been_through(self):
+        centre, hq = self.serve()
+        self.fill(hq, "alice", "tom")
+        self.assertEqual(names(hq), ["alice", "tom"])
+        self.assertEqual(hq.http("DELETE", "/v1/records/menu/alice").status, 200)
+        self.assertEqual(names(hq), ["tom"])
+        hq.stop()
+        self.assertTrue(has_bytes(hq, "alice"))
+        # This is the state of a standby that takes over between the removal of the rows and its rebuild.
+        self.database.sql(f"INSERT INTO holdfast.mark VALUES({centre.number}, 'erased/menu@all', 'done')")
+        centre.start()
+        eventually(lambda: not has_bytes(hq, "alice"), "the rebuild")
+        self.await_index(hq, "tom")
 
     def test_a_restored_database_meets_no_row_of_the_lost_history(self):
         centre, first = self.serve(standbys=2)

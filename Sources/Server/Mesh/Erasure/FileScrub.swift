@@ -24,17 +24,18 @@ struct FileScrub {
     }
 
     /// Removes what earlier holders of a shared store have erased from this host's index.
-    /// It returns once that is done, or the task is cancelled.
-    func finishInherited() async {
-        while storage.store.leased != nil, !Task.isCancelled {
-            do {
-                try await IndexScrub(of: index.follower).run()
-                return
-            } catch {
-                if Task.isCancelled { return }
+    ///
+    /// - Returns: false after a failure, which it reports.
+    func finishInherited() async -> Bool {
+        if storage.store.leased == nil { return true }
+        do {
+            try await IndexScrub(of: index.follower).run()
+            return true
+        } catch {
+            if !Task.isCancelled {
                 storage.store.report(operation: "scrub the query index", error: error)
-                try? await Task.sleep(for: Self.blockedPause)
             }
+            return false
         }
     }
 

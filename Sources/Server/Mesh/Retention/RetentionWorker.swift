@@ -22,11 +22,16 @@ struct RetentionWorker: Sendable {
     func run() async {
         var (erasures, purger) = (ErasureJob(store: store), Purger(store))
         var lastFailure: String?
-        await files.finishInherited()
+        erasures.holdsReceipts = true
         while !Task.isCancelled {
             try? await Task.sleep(for: Self.interval, tolerance: Self.interval)
+            if erasures.holdsReceipts, await files.finishInherited() {
+                erasures.holdsReceipts = false
+            }
             if erasures.begin(outcome: files.outcome, now: clock.now) { await erase(&erasures) }
             guard purger.isDue, !Task.isCancelled else { continue }
+            // The index has to read the removals that the purger makes the feed forget.
+            store.attempt("update the query index") { try index.catchUp() }
             do {
                 try purger.run(await engine.purgeEvidence()) { try Task.checkCancellation() }
                 lastFailure = nil

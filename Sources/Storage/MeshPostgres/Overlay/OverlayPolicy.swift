@@ -15,7 +15,7 @@ struct OverlayPolicy {
         """
 
     private static let commitsPerCheck: Int = 32
-    /// An overlay of more logs is merged and begun again, which keeps a merge short.
+    /// An overlay of more logs is merged and begun again, which bounds the rows that a merge writes.
     private static let logsMax: Int = 16_384
 
     private(set) var isActive: Bool = false

@@ -76,7 +76,14 @@ package final class PostgresRecords: RecordStore, LeasedStore {
     package func erasureMarks() throws -> ErasureMarks { try lease.read(MarkTable.erasures) }
 
     package func haveStandbysErased() throws -> Bool {
-        try lease.read(StandbyHeartbeat.haveAllErased)
+        // The standbys of a sealed store keep no index.
+        if seal != nil { return true }
+        return try lease.read { transaction in
+            let count: StandbyCount = try StandbyHeartbeat.count(
+                expected: lease.settings.standbys, in: transaction)
+            return try count.running >= count.expected
+                && StandbyHeartbeat.haveAllErased(in: transaction)
+        }
     }
 
     private func session(_ transaction: Transaction) -> Session {
