@@ -10,9 +10,11 @@ package struct TLSCertificatesView: Codable, Sendable {
         /// The certificate in its files, then the renewal that it presents, if any; both in DER.
         /// Nil if it has published nothing.
         package let certificates: Data?
+        /// Whether it advertises an HTTPS address, as older releases do too.
+        package let hasHttpsUrl: Bool
 
-        package init(node: String, certificates: Data?) {
-            (self.node, self.certificates) = (node, certificates)
+        package init(node: String, certificates: Data?, hasHttpsUrl: Bool) {
+            (self.node, self.certificates, self.hasHttpsUrl) = (node, certificates, hasHttpsUrl)
         }
     }
 

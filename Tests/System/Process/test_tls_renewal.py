@@ -118,6 +118,7 @@ class OneCentre(Case):
         self.assertEqual(result.returncode, 2)
         for reason in ("s1: the revoked server s1/b", "s2: .* another site", "s3: .* another authority"):
             self.assertRegex(result.stderr, reason)
+        self.assertRegex(self.renew("--within=1").stdout, "s1 +exposed")
         sites = self.centre.admin("GET", "/v1/tls-certificates").json()["sites"]
         self.assertEqual([site["renewals"] for site in sites], [[]] * 4)
 
@@ -136,13 +137,23 @@ class OneCentre(Case):
         self.issue("s1", days_left=100, env=env)
         shop = self.serve(self.mesh.join("a", "s1"), "s1")
         shutil.rmtree(self.mesh.keys)
-        self.mesh.keys.mkdir()
-        for name in ("tls.crt", "tls.key"):
-            shutil.copy(self.sandbox.path / "safe" / name, self.mesh.keys)
+        own = shutil.copy(passphrase, self.sandbox.path / "tls.pass")
+        own.write_text("only for the timer\n")
+        self.ctl("site", "export-authority", "keys", f"--passphrase-file={own}", env=env)
         self.wait_for_rows("s1 due a -")
         self.assertIn("tls.key is encrypted", self.renew().stderr)
-        self.assertEqual(self.renew("--keys=keys", env=env).returncode, 0)
+        self.assertEqual(self.renew(env={"MESH_PASSPHRASE_FILE": str(own)}).returncode, 0)
         self.wait_for_renewal(shop)
+
+    def test_the_options_and_the_authority_limit_a_renewal(self):
+        self.issue("s1", days_left=500)
+        shop = self.serve(self.mesh.join("a", "s1"), "s1")
+        self.wait_for_rows("s1 valid a -")
+        self.assertIn("only a central server", self.renew(env={"MESH_DATA": str(shop.data)}).stderr)
+        self.assertIn("hq/centre has published no certificate", self.renew("hq").stderr)
+        self.assertIn("too short", self.renew("--within=600", "--days=400").stderr)
+        self.assertIn("renewed", self.renew("--within=600", "--days=7300").stdout)
+        self.assertIn("the authority expires too", self.renew("--within=7300", "--days=7300").stderr)
 
     def test_nothing_is_renewed_while_the_clocks_disagree(self):
         self.issue("s1", days_left=100)
@@ -172,3 +183,9 @@ class Partitioned(Case):
         self.assertEqual(self.renew().returncode, 0)
         for server in (*shops, p1):
             self.wait_for_renewal(server)
+
+        sites, after = [], ""
+        while after is not None:
+            page = self.centre.admin("GET", f"/v1/tls-certificates?limit=1&after={after}").json()
+            sites, after = sites + [site["site"] for site in page["sites"]], page.get("next")
+        self.assertEqual(sites, ["p1", "p2", "s1", "s2"])

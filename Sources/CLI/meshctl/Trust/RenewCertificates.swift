@@ -15,7 +15,7 @@ struct RenewCertificates: AsyncParsableCommand {
             have not confirmed it yet.
 
             Run this daily from a timer. It needs the admin socket of a central server, and \
-            tls.crt and tls.key in the key directory. It exits 2 if a certificate is due and \
+            tls.crt and tls.key in the key directory. It exits 2 if a certificate \
             cannot be renewed, or if a partition does not respond.
 
             Examples:
@@ -58,10 +58,10 @@ struct RenewCertificates: AsyncParsableCommand {
         repeat {
             let page: TLSCertificatesView = try await page(after: after, from: renewer.client)
             for site in page.sites where sites.isEmpty || unseen.remove(site.site) != nil {
-                try await renewer.renew(site)
+                try await renewer.renew(site, isNamed: !sites.isEmpty)
             }
             after = page.next
-        } while after != nil
+        } while after != nil && (sites.isEmpty || !unseen.isEmpty)
         Console.table(SiteRenewer.header, renewer.rows, noHeaders: false)
         let failures: [String] =
             renewer.failures + unseen.sorted().map { "found no server of site '\($0)'" }
@@ -77,7 +77,7 @@ struct RenewCertificates: AsyncParsableCommand {
             throw Failure("\(folder.path)/tls.crt: \(error)")
         }
         // The key is opened even if nothing is due, so that a broken timer fails on its first day.
-        let key: [UInt8]? = dryRun ? nil : try folder.readSecret("tls.key")
+        let key: [UInt8]? = dryRun ? nil : try TLSAuthority.key(in: folder)
         return SiteRenewer(
             policy: RenewalPolicy(
                 authority: authority, now: Int64(SigningClock.now / 1000), withinDays: within,

@@ -60,8 +60,19 @@ struct RenewalPolicy {
         let start: Int64 = now - min(Self.day, lifetime / 10)
         let end: Int64 = min(start + lifetime, authority.notAfter)
         if end > max(latest.notAfter, now) { return .renew(start...end) }
-        return end < authority.notAfter
-            ? .keep : .refuse(reason: "the authority expires too; create a new one")
+        if end == authority.notAfter {
+            return .refuse(reason: "the authority expires too; create a new one")
+        }
+        // With an unchanged lifetime, the certificate was issued only hours ago.
+        return days == nil
+            ? .keep : .refuse(reason: "--days is too short to extend the certificate")
+    }
+
+    /// A server that was revoked after the certificate's key was created, and so may have it.
+    func revokedHolder(of original: X509Certificate, at site: TLSCertificatesView.Site) -> String? {
+        site.lastRevocation.flatMap {
+            Int64($0.createdMs / 1000) > original.notBefore ? $0.server : nil
+        }
     }
 
     private func objection(to original: X509Certificate, at site: TLSCertificatesView.Site)
@@ -75,10 +86,9 @@ struct RenewalPolicy {
         guard owners.contains(where: { TLSAuthority.commonName(of: $0) == original.commonName })
         else { return "the certificate was issued for another site; \(replace)" }
         // A certificate is public, so a renewal would also serve a thief who has the site's key.
-        guard !ignoresRevocations, let revocation = site.lastRevocation,
-            Int64(revocation.createdMs / 1000) > original.notBefore
+        guard !ignoresRevocations, let holder = revokedHolder(of: original, at: site)
         else { return nil }
         return
-            "the revoked server \(revocation.server) may have the certificate's key; \(replace), or give --ignore-revocations if the key is safe"
+            "the revoked server \(holder) may have the certificate's key; \(replace), or give --ignore-revocations if the key is safe"
     }
 }

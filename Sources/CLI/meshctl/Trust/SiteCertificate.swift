@@ -12,7 +12,10 @@ import MeshTrust
 struct SiteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "site", abstract: "Issue and renew TLS certificates, or close a site.",
-        subcommands: [CertificateCommand.self, RenewCertificates.self, Close.self, Rename.self])
+        subcommands: [
+            CertificateCommand.self, RenewCertificates.self, ExportAuthority.self, Close.self,
+            Rename.self,
+        ])
 
     struct CertificateCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -133,7 +136,7 @@ struct TLSAuthority {
         // Nobody is to have keys of a mesh here by a typing mistake.
         let mesh: String = try folder.root().name
         if FileManager.default.fileExists(atPath: "\(folder.path)/tls.key") {
-            try encryptPlainKey()
+            try Self.encryptPlainKey(in: folder)
             return
         }
         // Opening a key makes its passphrase that of the new one.
@@ -149,8 +152,14 @@ struct TLSAuthority {
         try folder.writeSecret(key, "tls.key")
     }
 
+    /// Opens the private key of an existing authority.
+    static func key(in folder: KeyFolder) throws -> [UInt8] {
+        try encryptPlainKey(in: folder)
+        return try folder.readSecret("tls.key")
+    }
+
     /// Earlier releases left the key in plain text. A script without the passphrase still works.
-    private func encryptPlainKey() throws {
+    private static func encryptPlainKey(in folder: KeyFolder) throws {
         guard !SealedBytes.isSealed(try folder.read("tls.key")),
             let other = try folder.encryptedKeyName()
         else { return }

@@ -16,7 +16,7 @@ struct SiteRenewer {
     private(set) var rows: [[String]] = []
     private(set) var failures: [String] = []
 
-    mutating func renew(_ site: TLSCertificatesView.Site) async throws {
+    mutating func renew(_ site: TLSCertificatesView.Site, isNamed: Bool) async throws {
         for installed in certificates(of: site) {
             let (state, latest) = try await renew(installed, at: site)
             let waiting: [String] = installed.servers
@@ -28,6 +28,12 @@ struct SiteRenewer {
         }
         let silent: [String] = site.servers.filter { $0.certificates == nil }.map(\.node)
         if !silent.isEmpty { rows.append([site.site, "unknown", "-", Self.list(silent), "-"]) }
+        for server in site.servers
+        where server.certificates == nil && (isNamed || server.hasHttpsUrl) {
+            failures.append(
+                "\(site.site)/\(server.node) has published no certificate; it needs TLS and release 0.3.0 or later"
+            )
+        }
     }
 
     private mutating func renew(
@@ -36,7 +42,10 @@ struct SiteRenewer {
         let original: X509Certificate = installed.original
         let latest: X509Certificate = policy.latest(of: original, at: site)
         switch policy.decide(installed, latest: latest, at: site) {
-        case .keep: return ("valid", latest)
+        case .keep:
+            return (
+                policy.revokedHolder(of: original, at: site) == nil ? "valid" : "exposed", latest
+            )
         case .refuse(let reason):
             failures.append("\(site.site): \(reason)")
             return ("refused", latest)

@@ -9,8 +9,6 @@ internal import MeshTrust
 
 /// The TLS certificates of the sites that this server holds.
 package struct TLSDirectory: Sendable {
-    private static let sitesPerPage: Int = 200
-
     let surveyor: FleetSurveyor
     private var store: Store { surveyor.store }
 
@@ -26,7 +24,10 @@ package struct TLSDirectory: Sendable {
     }
 
     /// The certificates of current members, without renewals. Reads the database.
-    package func page(after: String?) async throws -> TLSCertificatesView {
+    package func page(after: String?, limit: Int) async throws -> TLSCertificatesView {
+        guard store.fleet.certificate.ticket.isCentral else {
+            throw Problem(.forbidden, "only a central server knows every site; run this there")
+        }
         let servers: [FleetSurvey.Server] = try await FleetSurvey(surveyor).servers
         let members: [String: [Certificate]] = Dictionary(
             grouping: servers.filter(\.facts.isMember).map(\.certificate), by: \.ticket.site)
@@ -34,7 +35,7 @@ package struct TLSDirectory: Sendable {
         let reader: Certificate = store.fleet.certificate
         let remaining: [TLSRecords] = members.keys.filter { $0 > after ?? "" }.sorted()
             .map { TLSRecords(store: store, site: $0) }.filter { reader.allows(.read, $0.scope) }
-        let sites: [TLSCertificatesView.Site] = try remaining.prefix(Self.sitesPerPage).map {
+        let sites: [TLSCertificatesView.Site] = try remaining.prefix(limit).map {
             try Self.site($0, members: members[$0.site] ?? [], revoked: revoked)
         }
         return TLSCertificatesView(
@@ -66,7 +67,8 @@ package struct TLSDirectory: Sendable {
         view.servers = try members.map { member in
             TLSCertificatesView.Server(
                 node: member.ticket.node,
-                certificates: try records.certificates(of: member.node).map { Data($0) })
+                certificates: try records.certificates(of: member.node).map { Data($0) },
+                hasHttpsUrl: try records.advertisesHTTPS(member.node))
         }
         // The partitions of a centre may share its certificate.
         let appSite: String = view.centre ?? records.site

@@ -25,6 +25,12 @@ package struct TLSRecords: Sendable {
         try versions(of: Self.key(of: node)).first { $0.dot.author.node == node }?.record.body
     }
 
+    func advertisesHTTPS(_ node: NodeID) throws -> Bool {
+        try versions(of: AppAddresses.key(of: node))
+            .compactMap { try? AppAddresses(decoding: $0.record.body) }
+            .flatMap(\.urls).contains { $0.hasPrefix("https://") }
+    }
+
     /// Publishes this server's certificates, unless they are unchanged. Nil withdraws them.
     package func publish(_ body: [UInt8]?) async throws {
         let node: NodeID = store.identity.certificate.node

@@ -9,10 +9,16 @@ internal import NIOHTTP1
 
 /// The TLS certificates of the fleet, and their renewals.
 struct TLSResource: Sendable {
+    private static let sitesMax: Int = 200
+
     let directory: TLSDirectory
 
     func list(_ call: Call) async throws -> Response {
-        var view = try await directory.page(after: call.request.parameter("after"))
+        let text: String = call.request.parameter("limit") ?? "\(Self.sitesMax)"
+        guard let limit = Int(text), (1...Self.sitesMax).contains(limit) else {
+            throw Problem(.badLimit, "limit must be 1 to \(Self.sitesMax), not '\(text)'")
+        }
+        var view = try await directory.page(after: call.request.parameter("after"), limit: limit)
         view.sites = try view.sites.map(addingRenewals)
         return try .json(view)
     }
@@ -59,7 +65,12 @@ extension TLSResource {
             .GET, "/v1/tls-certificates",
             summary: "List the servers' TLS certificates and their renewals, by site.",
             permission: .adminSocket, placement: .gathered { try await merge($0) },
-            parameters: [.query("after", "`next` of the previous page.", schema: .anyText)],
+            parameters: [
+                .query("after", "`next` of the previous page.", schema: .anyText),
+                .query(
+                    "limit", "The most sites of each partition.",
+                    schema: .integer(in: 1...sitesMax)),
+            ],
             responses: [.ok()],
             handler: .task { try await $0.tls.list($1) }),
         Route(
