@@ -64,7 +64,11 @@ struct APIHandler: RequestHandler {
         if request.path == "/healthz" { return .respond(.plain("ok\n")) }
         if audience == .monitors { return try verdictForMonitor(request) }
         // A neighbour may have unlocked this server while someone was typing a code.
-        if request.path == UnlockPage.path { return .respond(UnlockPage.unlocked) }
+        if audience == .apps, request.path == UnlockPage.path {
+            try gate.checkHost(request)
+            try countRequest(request, of: .nobody)
+            return .respond(UnlockPage.unlocked)
+        }
         if let fields = try gate.preflight(request) {
             return .respond(Response(status: .noContent, headers: fields))
         }

@@ -405,6 +405,7 @@ export class Site {
         }
         let problem = {};
         try { problem = JSON.parse(text); } catch { /* Not of ours. */ }
+        if (problem?.code === 'locked') continue;
         const refusal = new Refused(problem, answer.status);
         if (isFinal(refusal)) throw refusal;
         codes.push(refusal.code);

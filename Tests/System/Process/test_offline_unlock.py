@@ -2,6 +2,7 @@
 """A sealed shop that reaches no keeper is unlocked with a one-time code."""
 
 import json
+import shutil
 import signal
 import subprocess
 import unittest
@@ -64,7 +65,7 @@ class OfflineUnlock(unittest.TestCase):
 
     def test_each_power_cut_needs_a_new_code(self):
         self.cut_wan()
-        used = []
+        used, inode = [], (self.shop.data / "key-slot").stat().st_ino
         for _ in range(3):
             challenge = cut_power(self.shop)
             code = issue(self.centre, self.shop, challenge).stdout.strip()
@@ -76,11 +77,17 @@ class OfflineUnlock(unittest.TestCase):
             unlock(self.shop, code.replace("-", " "))
             self.assertEqual(self.shop.http("GET", ORDER).body, b"soup")
             self.assertFalse(find_bytes(self.shop.data, [slot, code.encode()]))
+            self.assertEqual((self.shop.data / "key-slot").stat().st_ino, inode, "the slot is overwritten in place")
             for server in (self.centre, self.shop):
                 self.assertIn(challenge, server.log.read_text())
                 self.assertNotIn(code, server.log.read_text())
             used.append(code)
         self.assert_code_refused(code, "not locked")
+
+    def test_the_operator_is_warned_of_a_challenge_from_a_copy(self):
+        copy = Server(self.fleet.sandbox, "copy")
+        shutil.copytree(self.shop.data, copy.data, ignore=shutil.ignore_patterns("*.sock", "*.sqlite*", "*.new"))
+        self.assertIn("seems to be running", issue(self.centre, self.shop, start_offline(copy)["challenge"]).stderr)
 
     def test_one_code_unlocks_the_site_and_cancels_the_other_codes(self):
         other = self.fleet.mesh.join("b", "shop", sealed=True)
@@ -108,6 +115,8 @@ class OfflineUnlock(unittest.TestCase):
         self.assertIn(f"meshctl unlock shop/a --challenge {challenge}", status.stdout)
         self.assertTrue(json.loads(self.shop.ctl("status", "--output=json", check=False).stdout)["locked"])
         self.assertRegex(self.shop.ctl("check", check=False).stdout, "^CRITICAL .* locked")
+        (self.fleet.sandbox.path / "rows.csv").write_text("id,dish\n1,soup\n")
+        self.assertIn("only the file", self.shop.ctl("import", "orders", "rows.csv", "--key=id", "--dry-run").stderr)
         self.assertEqual(self.shop.http("GET", "/livez").status, 200)
         for path in (ORDER, "/readyz", "/healthz", "/v1/status"):
             response = self.shop.http("GET", path)

@@ -91,6 +91,9 @@ struct Import: AsyncParsableCommand {
         } catch ClientError.unreachable where dryRun {
             Console.complain("cannot reach the server, so only the file is checked")
             return nil
+        } catch let problem as Problem where dryRun && problem.code == ErrorCode.locked.rawValue {
+            Console.complain("the server is locked, so only the file is checked")
+            return nil
         }
     }
 

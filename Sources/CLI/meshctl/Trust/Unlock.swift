@@ -81,11 +81,41 @@ struct Unlock: AsyncParsableCommand {
         }
     }
 
+    /// It only warns, because the centre notices a power cut late.
+    private func warnIfRunning(_ server: String, at client: NodeClient) async {
+        let peers: [PeerView]
+        do { peers = try await client.quiet.peers().peers } catch {
+            return Console.complain("! cannot check whether \(server) is running")
+        }
+        for peer in peers where peer.state == .alive {
+            let name: String = "\(peer.site)/\(peer.node)"
+            guard
+                server == name || server == peer.node
+                    || (server.count >= 8 && peer.id.hasPrefix(server))
+            else { continue }
+            Console.complain(
+                "! \(name) seems to be running, so this challenge may come from a copy of its disk")
+        }
+    }
+
+    private func issue(for server: String, challenge: String, at client: NodeClient) async throws
+        -> String
+    {
+        do {
+            return try await client.unlockCode(for: server, challenge: challenge)
+        } catch let problem as Problem
+            where problem.status == 404 && problem.detail.contains("/v1/unlock-codes")
+        {
+            throw Failure("the server that holds the key is too old to issue codes; upgrade it")
+        }
+    }
+
     private func release(_ server: String, at client: NodeClient) async throws {
         let name = server.split(separator: "/").last.map(String.init) ?? server
+        if challenge != nil { await warnIfRunning(server, at: client) }
         try Console.demand(name, given: confirm, to: "release the key of \(server)")
         if let challenge {
-            Console.line(try await client.unlockCode(for: server, challenge: challenge))
+            Console.line(try await issue(for: server, challenge: challenge, at: client))
             return Console.complain(
                 "read this code only to someone who you know is at the site; it works once")
         }

@@ -39,7 +39,9 @@ package final class ServerLock: Sendable {
         do {
             if let slot = try file.read(keyID: keyID) { return .awaitingCode(slot) }
             return .awaitingKeeper(
-                reason: "after an upgrade or a restore, another server must unlock it once")
+                reason:
+                    "after an upgrade, a restore or a disk fault, another server must unlock it once"
+            )
         } catch { return .awaitingKeeper(reason: "\(error)") }
     }
 
@@ -53,6 +55,9 @@ package final class ServerLock: Sendable {
         }
         return view
     }
+
+    /// The name under which the server announced itself, which clients may still resolve.
+    package var announcedHost: String { ServiceOffer.host(of: own) }
 
     var key: Bytes32? {
         if case .open(let key) = state.withLock({ $0 }) { key } else { nil }
@@ -75,9 +80,20 @@ package final class ServerLock: Sendable {
         changes.withLock { _ in
             guard self.key == nil else { return }
             do { try file.renew(key: key) } catch {
-                logger.log(.keySlotNotKept, "Cannot prepare the next one-time code: \(error)")
+                logger.log(
+                    .keySlotNotKept,
+                    "Cannot prepare the next one-time code; retrying every minute: \(error)")
+                Task { await renewUntilSaved(key: key) }
             }
             state.withLock { $0 = .open(key) }
+        }
+    }
+
+    private func renewUntilSaved(key: Bytes32) async {
+        while !Task.isCancelled {
+            try? await Task.sleep(for: .seconds(60))
+            // The first failure was logged, and the health checks report a failing disk.
+            if (try? file.renew(key: key)) != nil { return }
         }
     }
 

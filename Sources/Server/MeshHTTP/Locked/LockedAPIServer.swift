@@ -27,8 +27,9 @@ package struct LockedAPIServer: Sendable {
 
     /// After a power cut, the host may get its address later than this process starts.
     private func serve(_ audience: APIHandler.Audience) async {
+        let announced: [String] = listeners.configuration.isAnnounced ? [lock.announcedHost] : []
         let handler = LockedHandler(
-            lock: lock, audience: audience, hosts: listeners.configuration.hosts,
+            lock: lock, audience: audience, hosts: listeners.configuration.hosts + announced,
             bodies: listeners.limits.bodies)
         var hasFailed: Bool = false
         while !Task.isCancelled {

@@ -25,7 +25,7 @@ enum UnlockPage {
     static let unlocked: Response = page(
         "This server is unlocked", status: .ok, head: "",
         body:
-            "<p>The other servers on this network follow within a minute. You can close this page.</p>"
+            "<p>The other servers on this network follow within a minute. If one stays locked, open /unlock on that server.</p>"
     )
 
     /// Stands in for any other page. It reloads, so that an unattended screen recovers.
