@@ -48,11 +48,14 @@ class PartitionRetries(unittest.TestCase):
         for value in (5, 7):
             assert send(hq, "PUT", "deliveries/d?site=shop", value, value) < 300
         fleet.begin_split("hq", ["p1", "p2"])
+        fleet.centres["p1"].wait_until_caught_up()
+        for name in ("hq", "p1"):
+            first_requests(fleet.centres[name], "filling")
         fleet.finish_split("hq")
         cls.p1, cls.p2 = fleet.centres["p1"], fleet.centres["p2"]
 
-    def expect_once(self, key, total=1000 + LATER):
-        for namespace, value in [("stock", {"value": total}), ("prices", 7), ("events", "once")]:
+    def expect_once(self, key):
+        for namespace, value in [("stock", {"value": 1000 + LATER}), ("prices", 7), ("events", "once")]:
 
             def agree(path=f"/v1/records/{namespace}/{key}", value=value):
                 responses = [server.http("GET", path) for server in (self.p1, self.p2, self.shop)]
@@ -75,6 +78,10 @@ class PartitionRetries(unittest.TestCase):
             self.assertEqual(send(partition, "PUT", "deliveries/d?site=shop", 5, 5), 201)
             self.assertEqual(partition.http("GET", "/v1/records/deliveries/d?site=shop").json(), 7)
         self.expect_once("split")
+
+    def test_a_retry_during_the_split_counts_once(self):
+        later_requests(self.p1, "filling")
+        self.expect_once("filling")
 
     def test_attempts_at_partitions_that_were_cut_off_are_reconciled(self):
         # The node IDs decide which server cancels an increment, so each plays both parts.
