@@ -90,6 +90,13 @@ package struct RecordPlacement {
                 chosen.append(.backup(site: candidate))
             }
         }
+        // A partition may have few sites, but it shares the centre's own with the other partitions.
+        let shared: String = own.ticket.appSite
+        if chosen.count < Self.backupSiteCount, own.ticket.isCentral, shared != own.ticket.site,
+            site != nil, site != shared
+        {
+            chosen.append(.backup(site: shared))
+        }
         return chosen
     }
 }
