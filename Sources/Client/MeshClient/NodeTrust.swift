@@ -53,9 +53,11 @@ extension NodeClient {
     /// The root document that holds at the node.
     public func root() async throws -> RootView { try await get("/v1/root") }
 
-    /// Like `root`, but the server may leave the retained-signature list empty.
-    package func minimalRoot() async throws -> RootView {
-        let call = Call(path: "/v1/root", headers: [("Prefer", "return=minimal")])
+    /// Like `root` or `bring(root:)`, but the response may lack the retained signatures.
+    package func minimalRoot(submitting body: [UInt8] = []) async throws -> RootView {
+        let fields = [("Prefer", "return=minimal"), ("Content-Type", "application/octet-stream")]
+        let method: String = body.isEmpty ? "GET" : "PUT"
+        let call = Call(method: method, path: "/v1/root", headers: fields, body: body)
         return try Self.decode(try await connection.answer(call))
     }
 

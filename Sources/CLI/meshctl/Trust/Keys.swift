@@ -114,7 +114,7 @@ struct KeysCommand: AsyncParsableCommand {
 extension NodeClient {
     /// Hands a root document over, and waits until the server serves by it.
     func take(_ root: RootDocument, within seconds: Int) async throws {
-        let answer = try await bring(root: root.carried)
+        let answer = try await minimalRoot(submitting: root.carried)
         guard answer.isNew == true else {
             return Console.complain("the server already has version \(root.version)")
         }

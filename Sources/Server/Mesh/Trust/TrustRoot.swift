@@ -13,31 +13,32 @@ package struct TrustRoot: Sendable {
     private var root: RootDocument { identity.root }
     private var secretEpoch: UInt32 { identity.secrets.newest.epoch }
 
-    package var current: RootView { view(of: root, isNew: nil) }
-
-    /// Omits the retained signatures, which take megabytes in a large fleet.
-    package func currentWithoutList() throws -> RootView {
-        var view: RootView = view(of: try root.with(Honours([])), isNew: nil)
-        view.isWhole = root.isWhole
-        return view
+    /// - Parameter isMinimal: whether to omit the retained signatures, which can take megabytes.
+    package func current(isMinimal: Bool) throws -> RootView {
+        try view(of: root, isNew: nil, isMinimal: isMinimal)
     }
 
     /// Stores the next version of the root document. Blocks.
     ///
     /// - Returns: the document, and whether it is the one that is already in force.
-    package func adopt(_ encoded: [UInt8]) throws -> (view: RootView, isCurrent: Bool) {
+    package func adopt(_ encoded: [UInt8], isMinimal: Bool) throws -> (
+        view: RootView, isCurrent: Bool
+    ) {
         let next: RootDocument
         do throws(TrustError) { next = try RootDocument(carried: encoded, of: root.meshID) } catch {
             throw MeshError(.rootRefused, "\(error)")
         }
-        if next == root { return (view(of: root, isNew: false), true) }
+        if next == root { return (try view(of: root, isNew: false, isMinimal: isMinimal), true) }
         guard root.isSucceeded(by: next) else {
             throw MeshError(
                 .rootRefused,
                 "version \(next.version) is not a successor of version \(root.version), which is in force here"
             )
         }
-        return (view(of: next, isNew: try updater.adopt(next)), false)
+        // The restart closes the connection, so the response is prepared first.
+        var response: RootView = try view(of: next, isNew: nil, isMinimal: isMinimal)
+        response.isNew = try updater.adopt(next)
+        return (response, false)
     }
 
     /// Stores a signed change of the mesh secret. Blocks.
@@ -50,10 +51,11 @@ package struct TrustRoot: Sendable {
         return SecretView(epoch: max(secretEpoch, isNew ? change.secret.epoch : 0), isNew: isNew)
     }
 
-    private func view(of root: RootDocument, isNew: Bool?) -> RootView {
-        RootView(
+    private func view(of root: RootDocument, isNew: Bool?, isMinimal: Bool) throws -> RootView {
+        let shown: RootDocument = isMinimal ? try root.with(Honours([])) : root
+        return RootView(
             meshId: root.meshID.description, name: root.name, version: root.version,
             createdMs: root.current.created, isWhole: root.isWhole, secretEpoch: secretEpoch,
-            document: Hex.encode(root.carried), isNew: isNew)
+            document: Hex.encode(shown.carried), isNew: isNew)
     }
 }

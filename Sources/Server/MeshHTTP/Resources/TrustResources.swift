@@ -150,12 +150,13 @@ struct RootResource: Sendable {
     let root: TrustRoot
 
     func get(_ call: Call) throws -> Response {
-        try .json(call.prefersMinimal ? try root.currentWithoutList() : root.current)
+        try .json(root.current(isMinimal: call.prefersMinimal))
     }
 
     func put(_ call: Call) throws -> Response {
         let (view, isCurrent) = try root.adopt(
-            try call.request.body(upTo: RootDocument.carriedBytesMax))
+            try call.request.body(upTo: RootDocument.carriedBytesMax),
+            isMinimal: call.prefersMinimal)
         return try .json(view, status: isCurrent ? .ok : .accepted)
     }
 
@@ -166,22 +167,23 @@ struct RootResource: Sendable {
 }
 
 extension RootResource {
+    private static let prefer: Parameter = .header(
+        "Prefer", "Leave the retained-signature list in the response empty.",
+        schema: .string(matching: "return=minimal"))
+
     static let routes: [Route] = [
         Route(
             .GET, "/v1/root",
             summary: "Get the root document.",
             permission: .readsMesh, placement: .replicated,
-            parameters: [
-                .header(
-                    "Prefer", "Leave the document's retained-signature list empty.",
-                    schema: .string(matching: "return=minimal"))
-            ],
+            parameters: [prefer],
             responses: [.ok()],
             handler: .task { try $0.root.get($1) }),
         Route(
             .PUT, "/v1/root",
             summary: "Submit the next version of the root document.",
             permission: .writesMesh, placement: .replicated,
+            parameters: [prefer],
             body: .binary(limit: .root),
             responses: [.documentKnown, .documentAccepted(202)],
             handler: .task { try $0.root.put($1) }),
