@@ -90,6 +90,8 @@ class OfflineUnlock(unittest.TestCase):
         self.assertIn("seems to be running", issue(self.centre, self.shop, start_offline(copy)["challenge"]).stderr)
 
     def test_one_code_unlocks_the_site_and_cancels_the_other_codes(self):
+        if "MULTICAST" not in subprocess.check_output(["ip", "link", "show", "lo"], text=True):
+            self.skipTest("loopback counts as a LAN only after: ip link set lo multicast on")
         other = self.fleet.mesh.join("b", "shop", sealed=True)
         other.start("--mesh-seeds", f"{self.shop.address},{self.centre.address}")
 
@@ -166,7 +168,11 @@ class Upgrade(unittest.TestCase):
         keeper, sealed = Server(sandbox, "shop"), Server(sandbox, "sealed")
         self.assertIn("after an upgrade", start_offline(sealed)["reason"])
         sealed.stop()
-        keeper.start(LAN)
+        keeper.start()
+        sealed.start("--mesh-seeds", keeper.address, wait=False)
+        sealed.wait_for_log("locked until an operator")
+        sealed.stop()
+        keeper.ctl("unlock", "sealed", "--confirm=sealed")
         sealed.start("--mesh-seeds", keeper.address)
         code = issue(keeper, sealed, cut_power(sealed)).stdout
         keeper.stop()
