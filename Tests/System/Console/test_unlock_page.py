@@ -4,10 +4,9 @@
 import unittest
 from contextlib import suppress
 
-from selenium.webdriver.common.by import By
-
 from harness import Mesh, Sandbox, eventually
 from harness.webdriver import LAN_HOST, chromium
+from selenium.webdriver.common.by import By
 
 
 class UnlockPage(unittest.TestCase):

@@ -17,7 +17,8 @@ package struct KeySlot: Sendable {
     package init(key: Bytes32, node: NodeID, nonce: [UInt8]) {
         challenge = UnlockChallenge(nonce: nonce, key: key, node: node)
         keyID = StorageSeal.name(of: key)
-        box = Self.cipher(challenge.code(of: node, key: key), keyID, challenge).seal(key.array)
+        box = Self.cipher(challenge.code(of: node, key: key), keyID: keyID, for: challenge).seal(
+            key.array)
     }
 
     /// Reads a slot, and refuses one that is corrupt or holds another key.
@@ -38,13 +39,13 @@ package struct KeySlot: Sendable {
 
     /// Returns the storage key, or nil for any code but this slot's.
     package func open(with code: UnlockCode) -> Bytes32? {
-        guard let bytes: [UInt8] = Self.cipher(code, keyID, challenge).open(box),
+        guard let bytes: [UInt8] = Self.cipher(code, keyID: keyID, for: challenge).open(box),
             let key = Bytes32(bytes), StorageSeal.name(of: key) == keyID
         else { return nil }
         return key
     }
 
-    private static func cipher(_ code: UnlockCode, _ keyID: Digest, _ challenge: UnlockChallenge)
+    private static func cipher(_ code: UnlockCode, keyID: Digest, for challenge: UnlockChallenge)
         -> StorageSeal
     {
         let context: [UInt8] = Array("MESH1 slot".utf8) + keyID.array + challenge.bytes

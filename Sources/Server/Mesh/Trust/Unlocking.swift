@@ -54,7 +54,7 @@ public final class Unlocking: Sendable {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let started = ContinuousClock.now
 
-    private init(_ configuration: MeshConfiguration, _ lock: ServerLock, _ logger: Logger) {
+    private init(_ configuration: MeshConfiguration, lock: ServerLock, logger: Logger) {
         (self.configuration, self.lock, self.logger) = (configuration, lock, logger)
     }
 
@@ -115,7 +115,7 @@ public final class Unlocking: Sendable {
         let lock = try ServerLock(directory, keyID: keyID, logger: logger)
         waits()
         let offering = Task { await whileLocked(lock) }
-        let unlocking = Unlocking(configuration, lock, logger)
+        let unlocking = Unlocking(configuration, lock: lock, logger: logger)
         let result: Result<Bytes32, any Error>
         do { result = .success(try await unlocking.run(want)) } catch { result = .failure(error) }
         offering.cancel()

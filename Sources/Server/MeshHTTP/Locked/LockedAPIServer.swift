@@ -16,7 +16,7 @@ package struct LockedAPIServer: Sendable {
         listeners = StartupListeners(configuration: configuration, logger: logger)
     }
 
-    /// Serves until the task is cancelled. The content port stays closed, as it is for public screens.
+    /// Serves until cancelled. The content port is for public screens, and stays shut.
     package func run() async {
         await withDiscardingTaskGroup { tasks in
             for audience: APIHandler.Audience in [.operators, .apps, .monitors] {

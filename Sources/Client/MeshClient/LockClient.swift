@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+package import MeshAPI
+
+/// The requests that unlock a sealed server with a one-time code.
+package struct LockClient: Sendable {
+    private let node: NodeClient
+
+    package init(_ node: NodeClient) { self.node = node }
+
+    /// The challenge of a locked server. A server that is not locked does not have this route.
+    package func status() async throws -> LockView { try await node.get("/v1/lock") }
+
+    /// Asks a server that escrows the key of `server` for a code; only over the admin socket.
+    package func issueCode(for server: String, challenge: String) async throws -> String {
+        let path: String =
+            "/v1/unlock-codes/\(NodeClient.escape(server))?challenge=\(NodeClient.escape(challenge))"
+        let body: UnlockCodeBody = try NodeClient.decode(
+            try await node.connection.answer(Call(method: "POST", path: path)))
+        return body.code
+    }
+
+    /// Gives a code to the locked server, which then starts.
+    package func unlock(code: String) async throws -> LockView {
+        let call = Call(
+            method: "POST", path: "/v1/lock", headers: [("Content-Type", "application/json")],
+            body: Array(try MeshJSON.encode(UnlockCodeBody(code: code))))
+        return try NodeClient.decode(try await node.connection.answer(call))
+    }
+}
