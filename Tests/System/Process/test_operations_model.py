@@ -114,8 +114,8 @@ class Records(unittest.TestCase):
         self.required("retain c1 menu short", "a1", "dish0")
         late = "stop b1; put b1 visits k; retain c1 visits short; retain c1 visits forever; start b1"
         self.required(late, "c1", "k")
-        undone = "steal c1; retain c1 visits short; retain c2 visits forever; revoke-since c2 c1"
-        self.optional(undone, "a1", "visit1")
+        revoked = "steal c1; retain c1 visits short; retain c2 visits forever; revoke-since c2 c1"
+        self.forbidden(revoked, "a1", "visit1")
 
     def test_drops_and_erasures_are_permanent(self):
         self.forbidden("stop b1; steal c1; drop c1 menu; revoke-since c2 c1; start b1", "b1", "dish1")
@@ -252,6 +252,9 @@ class Erasures(unittest.TestCase):
             ("", "replace a1 c1", set()),
         ):
             scene = self.with_residue(f"{before}; stop b1; stop c2; {rebuild}; erase c1 offer0", "b1")
+            self.assertEqual(scene.rules(), {"unreported"}, "a false confirmation is never excused")
+            for view in scene.views.values():
+                view.reports["offer0"].states.remove(("shop2/b1", "done"))
             self.assertEqual(scene.rules(), rules, (before, rebuild))
 
     def test_a_split_leaves_no_rows_of_the_old_partition(self):
@@ -304,6 +307,7 @@ class Sequences(unittest.TestCase):
             ("stop c2; split c1 2", "cannot leave"),
             ("takeover c1 crash", "not on PostgreSQL"),
             ("stop b1; stop c2; replace a1 c1; revoke c1 b1", "may not know the target"),
+            ("stop b1; revoke c1 c2; backup c1; restore c1; split c1 2", "version of every server"),
             ("restore c1", "no backup"),
             ("revoke-since c1 a1", "not stolen"),
             ("erase a1 dish0", "needs a central server"),

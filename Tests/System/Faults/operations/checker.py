@@ -137,7 +137,8 @@ def check_report(
     unconfirmed = Counter(name for name, state in report.states if state not in CONFIRMED)
     for disk, keys in residue.items():
         name, member = f"{disk.site}/{disk.name}", not disk.revoked and disk not in model.former
-        if key in keys and model.knows(centre, disk):
+        is_named = sum(one == name for one, _ in report.states) >= sum(one.name == disk.name for one in residue)
+        if key in keys and (is_named or model.knows(centre, disk)):
             unconfirmed[name] -= 1
             if unconfirmed[name] < 0:
                 whose = name if member else f"the former {name}"

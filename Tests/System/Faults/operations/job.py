@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 import time
+import traceback
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import ExitStack
@@ -58,6 +59,10 @@ class Job:
             except (AssertionError, subprocess.TimeoutExpired) as error:
                 # The harness raises these if a process fails, or does not start or end in time.
                 self._report([Violation("unavailable", str(error))], step, sandbox)
+                return False
+            except Exception:
+                # An unexpected response must not end the other sequences.
+                self._report([Violation("unavailable", traceback.format_exc())], step, sandbox)
                 return False
         times = f"{time.monotonic() - began:.0f} s, {sum(os.times()[:4]):.0f} s of CPU"
         print(f"{self.name}: ok; {step} operations, {run.orders} orders, {times}", flush=True)

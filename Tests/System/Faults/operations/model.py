@@ -81,6 +81,8 @@ class Disk:
     stolen: bool = False
     handed_over: bool = False
     """Whether the server has left the mesh in a split."""
+    has_reported: bool = True
+    """Whether the centre is certain to have the server's version, which a backup lacks."""
     in_group: bool = False
     """The membership that the server last learned."""
     writes: set["Write"] = field(default_factory=set)
@@ -281,10 +283,14 @@ class Model:
                 return "either server of another partition may become the author"
             case "split" if not all(disk.online for disk in self.members(server.site)):
                 return "a server of the partition is offline, so it cannot leave"
+            case "split" if server.site == CENTRE and any(
+                not disk.has_reported and not disk.revoked for disk in self.servers.values()
+            ):
+                return "the first split needs the version of every server"
             case "split" if int(operation["PARTS"]) > len(self.unused_partitions):
                 return "too few names of partitions are left"
             case "partition-add" if server.site == CENTRE or f"{server.site}b" in self.servers:
-                return "the partition has two servers already"
+                return "the partition has two servers already, or the centre has not been split"
             case "token-create" if not server.central and operation["SITE"] != server.site:
                 return "the command needs a central server"
             case "token-revoke" if not self._has(server, token):
@@ -379,6 +385,10 @@ class Model:
                 record.creation.fate = Expect.EITHER
 
     def _apply_to_target(self, operation: Operation, target: Disk) -> None:
+        is_only_centre = [disk for disk in self.online if disk.central] == [target]
+        if is_only_centre and operation.kind in ("restore", "restore-dump", "replace"):
+            for disk in self.servers.values():
+                disk.has_reported = False
         match operation.kind:
             case "stop" | "start":
                 target.online = operation.kind == "start"
@@ -399,9 +409,6 @@ class Model:
 
     def _revoke(self, server: Disk, target: Disk, since: bool) -> None:
         def fate(write: Write) -> Expect:
-            if write.author is None:
-                # The target may have written the list that expired the entry.
-                return Expect.EITHER if since and target.central else write.fate
             if write.author is not target:
                 return write.fate
             if not write.sent or (since and write.after_theft):
@@ -420,7 +427,7 @@ class Model:
 
     def _settle(self) -> None:
         for disk in self.online:
-            disk.in_group = disk.site in self.group
+            disk.in_group, disk.has_reported = disk.site in self.group, True
         for disk in (*self.servers.values(), *self.former):
             self._spread(disk.first_write)
         for item in (*self.records.values(), *self.tokens.values()):

@@ -19,6 +19,8 @@ from .observer import observe, observe_progress, residue
 # The tills slow down during a long operation, so that a busy machine does not get ever more to do.
 TILL_SECONDS, TILL_SECONDS_MAX = 0.05, 0.5
 POLL_SECONDS_MAX = 2.0
+# After a purge list is lost, a server keeps hiding its records for 20 s.
+HOLD_SECONDS = 25
 
 
 class Run:
@@ -58,6 +60,10 @@ class Run:
             # No rule needs this pause. Without it, the next operations would seldom meet a collected deletion.
             time.sleep(2 * SHORT_PERIOD_SECONDS)
         self._settle()
+        has_lists = self.model.ever_short or self.model.dropped
+        if operation.kind == "revoke-since" and has_lists and self.model.servers[operation["TARGET"]].central:
+            time.sleep(HOLD_SECONDS)
+            self._settle()
 
     def _makes_tombstones_due(self, operation: Operation) -> bool:
         deleted = {record.scope.namespace for record in self.model.records.values() if record.deletion}
