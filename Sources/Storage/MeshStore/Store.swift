@@ -287,8 +287,7 @@ package final class Store: Sendable {
         var context = RuleContext(
             root: identity.root, key: identity.nodeKey,
             certificates: certificates.own, lineageLives: lineageLives, fleet: fleet.state)
-        (context.erasures, context.drops) = (purging.erasures, purging.drops)
-        context.barriers = purging.barriers.all
+        purging.constrain(&context)
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
         records.perform(transaction, under: lease) { result in
             let unanswered: [StoreJob] = self.queue.withLock { $0.takeRunning() }
@@ -324,11 +323,8 @@ package final class Store: Sendable {
         caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
         // This comes first, because `permanent` schedules a check that uses `fleet.storedCount`.
         let fleetChanges: FleetState? = fleet.refresh(after: conclusion.touched)
-        let noted = Result {
-            try permanent.note(conclusion)
-            try purging.barriers.note(conclusion, in: records)
-        }
-        purging.note(conclusion)
+        let noted = Result { try permanent.note(conclusion) }
+        let purged = Result { try purging.note(conclusion, in: records) }
         var answers = conclusion.answers[...]
         // Whoever is answered may ask at once who else holds what was written.
         if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }
@@ -344,7 +340,7 @@ package final class Store: Sendable {
         if conclusion.wantsTrim { submit(.trim) }
         // The jobs are answered: what fails from here on is nobody's answer.
         do {
-            try noted.get()
+            try noted.flatMap { _ in purged }.get()
             try records.catchUp()
         } catch {
             let error = StoreError(error)

@@ -131,7 +131,7 @@ package struct PurgeLedger: Hashable, Sendable {
         lost = lost.intersection(known)
     }
 
-    /// Returns whether a central server was revoked since the last call, while entries are in doubt.
+    /// Returns whether a central server was revoked since the last call, while entries are doubted.
     package mutating func note(revokedCentres count: Int) -> Bool {
         UInt64(count) > exchange(&revokedCentres, with: UInt64(count)) && !doubted.isEmpty
     }

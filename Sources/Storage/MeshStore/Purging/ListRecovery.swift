@@ -19,7 +19,10 @@ struct ListRecovery {
         ledger.compare(with: lists, under: rule)
         defer { barriers.set(ledger.barrier(under: rule), for: scope, generation: generation) }
         if store.purges.mayList(scope) {
-            try relist(&ledger, in: lists, revokedCentres: revokedCentres)
+            // After a failure, the next run must still see the revocation as new.
+            var updated: PurgeLedger = ledger
+            try relist(&updated, in: lists, revokedCentres: revokedCentres)
+            ledger = updated
         } else {
             try claim(&ledger)
         }

@@ -89,8 +89,18 @@ package final class PurgeState: Sendable {
         horizonPosition.withLock { $0 = max($0, position) }
     }
 
-    /// Tells the purger which documents a commit has changed.
-    func note(_ conclusion: Conclusion) {
+    /// Gives a transaction the removals that it has to enforce.
+    func constrain(_ context: inout RuleContext) {
+        (context.erasures, context.drops, context.barriers) = (erasures, drops, barriers.all)
+    }
+
+    /// Call this after a commit and before the next transaction.
+    func note(_ conclusion: Conclusion, in records: any RecordStore) throws {
+        defer { notifyPurger(of: conclusion) }
+        try barriers.note(conclusion, in: records)
+    }
+
+    private func notifyPurger(of conclusion: Conclusion) {
         guard conclusion.touched.touchesMesh else { return }
         if !conclusion.revoked.isEmpty {
             cutScopes.withLock { $0.formUnion(conclusion.touched.wholeScopes) }

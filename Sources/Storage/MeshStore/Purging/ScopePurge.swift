@@ -130,8 +130,10 @@ struct ScopePurge {
             rule(at: store.milliseconds), try store.purges.listRecords(of: scope)
         )
         let etag = EntityTag.of(records.flatMap { $0.versions.map(\.dot) })
-        if store.purging.cutScopes.withLock({ $0.remove(scope) }) != nil {
+        if store.purging.cutScopes.withLock({ $0.contains(scope) }) {
             progress.sweep = PurgeProgress.Round()
+            try store.purges.run(.mark(mark, progress.encoded))
+            store.purging.cutScopes.withLock { _ = $0.remove(scope) }
         }
         let isHolding: Bool = ledger.value.isHolding(under: rule)
         let input: [UInt8] =
