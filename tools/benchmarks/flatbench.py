@@ -3,7 +3,7 @@
 """What one site pays for the rest of the fleet, at one and at ten times the size; 'tools/bench flat' calls it.
 
 Six meshes run side by side, each with one unaffected shop of 1,000 orders: BENCH_PARTITIONS partitions (2),
-BENCH_CHANGES group changes (1,000), as many revocations, and ten times each. They idle together for BENCH_SECONDS (120).
+BENCH_CHANGES group changes (1,000), as many revocations, and ten times each. All idle for BENCH_SECONDS (120).
 Then they take turns to receive 100 further changes. Bytes are the TCP payload of the links, in both directions.
 The last line is one JSON object.
 """

@@ -55,10 +55,8 @@ extension NodeClient {
 
     /// Like `root` or `bring(root:)`, but the response may lack the retained signatures.
     package func minimalRoot(submitting body: [UInt8] = []) async throws -> RootView {
-        let fields = [("Prefer", "return=minimal"), ("Content-Type", "application/octet-stream")]
-        let method: String = body.isEmpty ? "GET" : "PUT"
-        let call = Call(method: method, path: "/v1/root", headers: fields, body: body)
-        return try Self.decode(try await connection.answer(call))
+        let minimal: [(String, String)] = [("Prefer", "return=minimal")]
+        return try await submit(body, body.isEmpty ? "GET" : "PUT", to: "/v1/root", with: minimal)
     }
 
     /// Brings a further version of the root document in.
@@ -72,11 +70,10 @@ extension NodeClient {
     }
 
     private func submit<View: Decodable>(
-        _ document: [UInt8], _ method: String, to path: String
+        _ document: [UInt8], _ method: String, to path: String, with extra: [(String, String)] = []
     ) async throws -> View {
-        let call = Call(
-            method: method, path: path, headers: [("Content-Type", "application/octet-stream")],
-            body: document)
+        let fields: [(String, String)] = extra + [("Content-Type", "application/octet-stream")]
+        let call = Call(method: method, path: path, headers: fields, body: document)
         return try Self.decode(try await connection.answer(call))
     }
 }

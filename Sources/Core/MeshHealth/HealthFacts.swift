@@ -147,7 +147,7 @@ package struct HealthFacts: Sendable {
 
     func isNeighbour(_ peer: ServerFacts) -> Bool { peer.standing.site == own.standing.site }
 
-    /// Whether this server gets the reports of `peer`. A site gets only its own and its partition's.
+    /// Whether this server gets the reports of `peer`. A site gets its own and its partition's.
     package func observes(_ peer: ServerFacts) -> Bool {
         own.isCentral || (peer.isCentral && !peer.isOfOtherPartition) || isNeighbour(peer)
     }

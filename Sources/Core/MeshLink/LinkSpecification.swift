@@ -12,7 +12,7 @@ package enum LinkSpecification {
     package static let versions: ClosedRange<UInt8> = 1...4
     /// The first version whose servers apply signed changes of groups and seeds.
     package static let fleetChangesVersion: UInt8 = 3
-    /// The first version whose servers accept more than `Honours.legacyCountMax` retained signatures.
+    /// The first version that accepts more than `Honours.legacyCountMax` retained signatures.
     package static let largeRootVersion: UInt8 = 4
     /// Bytes before the handshake: magic, versions, epoch of the mesh secret, what the end offers.
     package static let preambleByteCount = 12

@@ -107,7 +107,7 @@ package final class TrustDirectory: Sendable {
         return logs
     }
 
-    /// A store whose readers call `revokedLogs` must call this before each transaction's first read.
+    /// A store whose readers call `revokedLogs` must call this before a transaction's first read.
     package func prepareForWriting(_ db: some TrustRows) throws {
         if known.withLock({ $0.isLoadedByWriter }) { return }
         let logs: RevokedLogs = try storedRevokedLogs(db)

@@ -3,7 +3,7 @@
 internal import MeshCore
 internal import MeshTrust
 
-/// Cuts the `root` message into frames on demand, so that all connections share one copy of the list.
+/// Cuts the `root` message into frames on demand, so all connections share one copy of the list.
 struct RootSender {
     static let frameByteCount: Int = 16 << 10
 

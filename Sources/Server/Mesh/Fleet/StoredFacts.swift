@@ -28,7 +28,7 @@ struct StoredFacts: Sendable {
         corruptRecords = try store.damageCount(in: nil)
         databaseBytes = try store.diskBytes()
         standbys = try store.leased?.standbys()
-        // There may be thousands of revocations, so they are read only when a known server has one more.
+        // There may be thousands of revocations, so only one of a known server rereads them.
         revokedCount = certificates.count { store.revocations.isRevoked($0) }
         revocations =
             revokedCount == last.revokedCount ? last.revocations : try store.revocations.all()

@@ -15,7 +15,7 @@ struct OverlayPolicy {
         """
 
     private static let commitsPerCheck: Int = 32
-    /// An overlay of more logs is merged and begun again, which bounds the rows that a merge writes.
+    /// An overlay of more logs is merged and begun again, which bounds the size of a merge.
     private static let logsMax: Int = 16_384
 
     private(set) var isActive: Bool = false
