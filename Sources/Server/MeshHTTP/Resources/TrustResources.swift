@@ -168,8 +168,8 @@ struct RootResource: Sendable {
 
 extension RootResource {
     private static let prefer: Parameter = .header(
-        "Prefer", "Leave the retained-signature list in the response empty.",
-        schema: .string(matching: "return=minimal"))
+        "Prefer", "With `return=minimal`, the response has no retained signatures.",
+        schema: .anyText)
 
     static let routes: [Route] = [
         Route(
