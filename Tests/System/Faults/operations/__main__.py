@@ -45,7 +45,7 @@ def parse_options() -> tuple[argparse.Namespace, dict[str, Plan]]:
     add("--operations", action="store_true", help=argparse.SUPPRESS)
     add("--seed", type=int, metavar="N", help="the first sequence's seed; each further one adds 1 (default: random)")
     add("--sequences", type=positive, metavar="N", help="default: 1")
-    add("--length", type=positive, metavar="N", help="operations in each sequence (default 30)")
+    add("--length", type=positive, metavar="N", help="operations before the final starts (default 30)")
     add("--skip", action="append", choices=SIGNATURES, metavar="KIND", help=f"leave out one of {', '.join(SIGNATURES)}")
     add("--replay", type=Path, nargs="+", metavar="FILE", help="run these written sequences instead")
     add("--postgres", action="store_true", help="replay with the centre on PostgreSQL, whatever the files say")
