@@ -193,8 +193,8 @@ extension WriteResource {
             parameters: [
                 .site, .ack, .wait, idempotencyKey, origin,
                 .header(
-                    "Prefer", "Omit the per-write results from the response.",
-                    schema: .string(matching: "return=minimal")),
+                    "Prefer", "With `return=minimal`, the response has no per-write results.",
+                    schema: .anyText),
             ],
             body: .json(RecordSchemas.batch, limit: .batch),
             responses: [
