@@ -1,11 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """The exceptions in Guarantees.md that follow from writing on both sides of a partition."""
 
+import os
 import unittest
+from pathlib import Path
 
 from harness import Mesh, Sandbox, eventually
 
 PATCH = {"Content-Type": "application/merge-patch+json"}
+OLD = os.environ.get("HOLDFAST_OLD_BIN")
+# A cell lists its last 64 increments, and these push an earlier one out.
+LATER = 66
 
 
 class BothSides(unittest.TestCase):
@@ -79,3 +84,83 @@ class BothSides(unittest.TestCase):
 
     def test_only_the_centre_takes_a_definition(self):
         self.assertEqual(self.servers[1].admin("PUT", "/v1/schemas/people", {}).status, 403)
+
+
+class Retries(unittest.TestCase):
+    """Two servers of a site apply the same request, each while it runs alone."""
+
+    def create_site(self, programs=None):
+        mesh = Mesh(self.enterContext(Sandbox()))
+        self.centre, self.site = mesh.join("centre"), [mesh.join(name, "s1") for name in ("one", "two")]
+        self.centre.start()
+        mesh.namespace(self.centre, "carts", "register", "site", "site")
+        mesh.namespace(self.centre, "stock", "counter", "site", "site")
+        for server in self.site:
+            server.programs = programs or server.programs
+            self.start(server)
+            eventually(lambda s=server: s.http("GET", "/v1/records/stock").status == 200, "the namespace")
+            server.wait_until_caught_up()
+        for server in (self.centre, *self.site):
+            server.stop()
+
+    def start(self, server):
+        peers = [other.address for other in (self.centre, *self.site) if other is not server]
+        server.start("--mesh-seeds", ",".join(peers))
+
+    def add(self, server, key, by, item="tea", query=""):
+        path = f"/v1/records/stock/{item}/increment{query}"
+        response = server.http("POST", path, {"by": by}, {"Idempotency-Key": key})
+        self.assertEqual(response.status, 200, response.body)
+
+    def value(self, server):
+        return server.http("GET", "/v1/records/stock/tea?site=s1").json().get("value")
+
+    def expect(self, value, *servers):
+        eventually(lambda: all(self.value(server) == value for server in servers), f"the value {value}")
+
+    def count_twice_through_the_centre(self):
+        for server in self.site:
+            self.start(server)
+            self.add(server, "retried", 1000)
+            for number in range(LATER):
+                self.add(server, f"{server.name} {number}", 1)
+            server.stop()
+        self.start(self.centre)
+        for server, cells in zip((*self.site, self.site[0]), (1, 2, 2), strict=True):
+            self.start(server)
+            self.expect(cells * (1000 + LATER), server, self.centre)
+            server.stop()
+
+    def meet(self):
+        """Link the two servers, and leave them several exchanges for a correction."""
+        for server in self.site:
+            self.start(server)
+        for number, server in enumerate(self.site * 3):
+            self.add(server, f"marker {number}", 1, "marker", "?ack=site:2&wait=30s")
+            server.ctl("sync")
+
+    def test_an_increment_counts_twice_until_the_servers_meet(self):
+        self.create_site()
+        self.count_twice_through_the_centre()
+        self.meet()
+        self.expect(1000 + 2 * LATER, *self.site)
+
+    def test_a_late_attempt_shows_a_deleted_value_until_the_servers_meet(self):
+        self.create_site()
+        (first, late), path = self.site, "/v1/records/carts/1"
+        self.start(first)
+        self.assertEqual(first.http("PUT", path, b"open", {"Idempotency-Key": "a"}).status, 201)
+        self.assertEqual(first.http("DELETE", path).status, 200)
+        first.stop()
+        self.start(late)
+        late.http("PUT", path, b"open", {"Idempotency-Key": "a"})
+        self.assertEqual(late.http("GET", path).body, b"open")
+        self.start(first)
+        eventually(lambda: all(server.http("GET", path).status == 404 for server in self.site), "the deletion")
+
+    @unittest.skipUnless(OLD, "set HOLDFAST_OLD_BIN to the programs of release 2662e05 or b074268e")
+    def test_older_servers_keep_the_double_count(self):
+        self.create_site(Path(OLD))
+        self.count_twice_through_the_centre()
+        self.meet()
+        self.assertEqual([self.value(server) for server in self.site], [2000 + 2 * LATER] * 2)

@@ -157,6 +157,77 @@ class Restore(Fleet):
         self.await_status(shop, token, 401)
 
 
+class Limits(Fleet):
+    """Each test loses a permanent record in a way that the manual admits."""
+
+    def test_a_restore_undoes_removals_that_reached_no_second_server(self):
+        shop = self.server("a", "s1")
+        self.mesh.namespace(self.centre, "old", "register", "site")
+        self.mesh.namespace(self.centre, "guests", "register", "group:north", "central")
+        self.centre.ctl("group", "add", "north", "s1", self.keys)
+        put(self.centre, "orders/alice")
+        token = self.token(self.centre, "pos")
+        eventually(lambda: get(shop, "guests") == 200, "the group")
+        backup = self.sandbox.path / "centre.backup"
+        self.centre.ctl("backup", backup)
+        shop.stop()
+
+        def removals():
+            return [
+                put(self.centre, "orders/1", token=token) == 401,
+                is_dropped(self.centre, "old"),
+                get(self.centre, "orders/alice") != 200,
+                "yes" not in self.centre.ctl("group", "list", check=False).stdout.split(),
+            ]
+
+        self.centre.ctl("token", "revoke", "pos")
+        self.drop("old")
+        self.centre.ctl("erase", "orders", "alice", "--yes", self.keys)
+        self.centre.ctl("group", "remove", "north", "s1", self.keys)
+        eventually(lambda: all(removals()), "the removals")
+
+        self.restore(backup)
+        shop.start("--mesh-seeds", self.centre.address)
+        self.centre.wait_until_caught_up()
+
+        self.await_status(self.centre, token, 200, 201)
+        self.assertEqual(removals(), [False] * 4)
+
+    def test_revoking_the_only_centre_undoes_its_token_revocation_for_an_offline_site(self):
+        witness, shop = self.server("a", "s1"), self.server("b", "s2")
+        token = self.token(shop, "pos")
+        eventually(lambda: "pos" in self.centre.ctl("token", "list", "--site=s2").stdout, "the token")
+        shop.stop()
+        self.centre.ctl("token", "revoke", "pos", "--site=s2")
+        eventually(lambda: copies(witness), "the backup copy")
+        self.revoke(self.centre, "hq", witness)
+        witness.stop()
+
+        successor = self.mesh.join("successor")
+        successor.start()
+        witness.start("--mesh-seeds", successor.address)
+        eventually(lambda: get(successor, "orders") == 200, "the policy at the successor")
+        shop.start("--mesh-seeds", successor.address)
+
+        eventually(lambda: "pos" in successor.ctl("token", "list", "--site=s2", check=False).stdout, "the token")
+        eventually(lambda: put(shop, "orders/1?ack=central", token=token) in (200, 201), "a write with the token")
+
+    @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of an older release")
+    def test_an_old_centre_restores_a_revoked_policy_only_after_its_upgrade(self):
+        old = self.server("second", "hq", programs=Path(os.environ["HOLDFAST_OLD_BIN"]))
+        shop = self.server("a", "s1", old)
+        self.assertEqual(put(shop, "orders/1"), 201)
+
+        self.revoke(self.centre, "hq", shop)
+
+        eventually(lambda: copies(shop) and get(old, "orders") == 404, "the site's copy of the lost policy")
+        self.assertEqual(get(shop, "orders/1"), 404)
+        old.stop()
+        old.programs = self.sandbox.programs
+        old.start("--mesh-seeds", shop.address)
+        eventually(lambda: get(shop, "orders/1") == 200, "the order")
+
+
 class Erasure(Fleet):
     def erase(self, *arguments, check=True):
         return self.centre.ctl("erase", *arguments, "--yes", self.keys, check=check)
