@@ -242,6 +242,8 @@ public struct RootView: Codable, Sendable {
     public var document: String
     /// Whether the node did not have it yet; nil where nothing was brought.
     public var isNew: Bool?
+    /// True if the change that was brought is stored in a database that has a standby.
+    public var reachesStandby: Bool?
 
     /// Fills in the answer.
     public init(
@@ -267,6 +269,8 @@ public struct SecretView: Codable, Sendable {
     public var epoch: UInt32
     /// Whether the node did not have it yet.
     public var isNew: Bool
+    /// True if the change that was brought is stored in a database that has a standby.
+    public var reachesStandby: Bool?
 
     /// Fills in the answer.
     public init(epoch: UInt32, isNew: Bool) {

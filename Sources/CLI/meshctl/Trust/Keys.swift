@@ -118,7 +118,10 @@ extension NodeClient {
         guard answer.isNew == true else {
             return Console.complain("the server already has version \(root.version)")
         }
-        try await wait("the server accepted version \(root.version)", seconds: seconds) {
+        try await wait(
+            "the server accepted version \(root.version)", seconds: seconds,
+            reachesStandby: answer.reachesStandby == true
+        ) {
             $0.version >= root.version
         }
         Console.complain(
@@ -136,9 +139,12 @@ extension NodeClient {
         for change in secrets.changes where change.secret.epoch > epoch {
             let next: UInt32 = change.secret.epoch
             // A server that has a change from a peer reports the old epoch until it restarts.
-            if try await bring(secret: change.encoded).isNew {
-                try await wait("the server accepted the secret of epoch \(next)", seconds: seconds)
-                {
+            let response: SecretView = try await bring(secret: change.encoded)
+            if response.isNew {
+                try await wait(
+                    "the server accepted the secret of epoch \(next)", seconds: seconds,
+                    reachesStandby: response.reachesStandby == true
+                ) {
                     $0.secretEpoch >= next
                 }
                 accepted.append(change)
@@ -158,13 +164,25 @@ extension NodeClient {
     }
 
     /// Polls a restarting server until it uses what it has accepted.
-    private func wait(_ done: String, seconds: Int, _ holds: (RootView) -> Bool) async throws {
+    ///
+    /// A standby may take over during the restart. This host then becomes the standby and opens
+    /// no port, so the copy in their database has to serve as the confirmation.
+    private func wait(
+        _ done: String, seconds: Int, reachesStandby: Bool, _ holds: (RootView) -> Bool
+    ) async throws {
         let deadline: ContinuousClock.Instant = .now + .seconds(seconds)
+        var view: RootView?
         while ContinuousClock.now < deadline {
             try await Task.sleep(for: .milliseconds(200))
-            if let view = try? await minimalRoot(), holds(view) { return }
+            view = try? await minimalRoot()
+            if let view, holds(view) { return }
         }
-        throw Failure("\(done) but has not confirmed that it is in use; check the server's log")
+        guard reachesStandby, view == nil else {
+            throw Failure("\(done) but has not confirmed that it is in use; check the server's log")
+        }
+        Console.complain(
+            "! \(done) and stored it in PostgreSQL, so it applies on whichever host holds the lease. This host no longer responds, as after a takeover; check with 'meshctl keys status' on the standby's host"
+        )
     }
 }
 

@@ -9,6 +9,12 @@ internal import MeshTrust
 ///
 /// Only a new process uses them, because everything that was verified has to be verified again.
 struct IdentityUpdater: Sendable {
+    /// A change that was new here, and is saved.
+    struct Adoption {
+        /// Whether the store has a standby, which would use the change if it took over.
+        let reachesStandby: Bool
+    }
+
     let directory: DataDirectory
     let storage: any NodeStorage
     let files: FileLane
@@ -18,23 +24,29 @@ struct IdentityUpdater: Sendable {
 
     private var identity: DataDirectory.Identity { storage.store.identity }
 
-    /// - Returns: whether the document is new here, and continues the current one.
-    func adopt(_ root: RootDocument) throws -> Bool {
-        guard try change(restart: .now, { try directory.adopt(root) }) else { return false }
+    /// - Returns: nil unless the document is new here, and continues the current one.
+    func adopt(_ root: RootDocument) throws -> Adoption? {
+        guard let adoption = try change(restart: .now, { try directory.adopt(root) }) else {
+            return nil
+        }
         logger.log(
             .rootChanged, "The mesh's keys changed; restarting",
             metadata: ["root.version": "\(root.version)"])
-        return true
+        return adoption
     }
 
-    /// - Returns: whether the secret is new here, and follows the latest one.
-    func adopt(_ secret: SecretDocument, restart urgency: Lifecycle.Urgency = .now) throws -> Bool {
-        guard try change(restart: urgency, { try directory.adopt(secret, root: identity.root) })
-        else { return false }
+    /// - Returns: nil unless the secret is new here, and follows the latest one.
+    func adopt(_ secret: SecretDocument, restart urgency: Lifecycle.Urgency = .now) throws
+        -> Adoption?
+    {
+        guard
+            let adoption = try change(
+                restart: urgency, { try directory.adopt(secret, root: identity.root) })
+        else { return nil }
         logger.log(
             .secretChanged, "The mesh secret changed; restarting",
             metadata: ["secret.epoch": "\(secret.secret.epoch)"])
-        return true
+        return adoption
     }
 
     /// Takes a root document from a peer's handshake.
@@ -49,7 +61,9 @@ struct IdentityUpdater: Sendable {
         write {
             do {
                 let secret = try SecretDocument(decoding: bytes, root: identity.root)
-                if try !adopt(secret, restart: .afterMinimumUptime) { counters.count(.secretKnown) }
+                if try adopt(secret, restart: .afterMinimumUptime) == nil {
+                    counters.count(.secretKnown)
+                }
             } catch let error as TrustError {
                 counters.count(.secretRefused)
                 logger.log(.secretRefused, "Rejected a new mesh secret: \(error)")
@@ -64,10 +78,10 @@ struct IdentityUpdater: Sendable {
         write {
             do {
                 let approved = try Certificate(decoding: bytes, root: identity.root)
-                let isAdopted: Bool = try change(restart: .now) {
+                let adoption: Adoption? = try change(restart: .now) {
                     try directory.adopt(approved, instead: identity.certificate)
                 }
-                guard isAdopted else { return counters.count(.approvalRefused) }
+                guard adoption != nil else { return counters.count(.approvalRefused) }
                 logger.log(.approved, "An operator approved this server; restarting")
             } catch let error as TrustError {
                 counters.count(.approvalRefused)
@@ -93,14 +107,32 @@ struct IdentityUpdater: Sendable {
     }
 
     private func change(restart urgency: Lifecycle.Urgency, _ write: () throws -> Bool) throws
-        -> Bool
+        -> Adoption?
     {
+        var adoption: Adoption?
         do {
-            return try lifecycle.restart(urgency) {
+            _ = try lifecycle.restart(urgency) {
                 guard try write() else { return false }
+                let before: Set<[UInt8]>? = identityForStandbys()
                 storage.identityChanged()
+                let after: Set<[UInt8]>? = identityForStandbys()
+                adoption = Adoption(
+                    reachesStandby: before != nil && after != nil && before != after)
                 return true
             }
         } catch let error as DirectoryError { throw StoreError(error) }
+        return adoption
+    }
+
+    /// Reads what a standby would start with; nil if there is no standby or the read fails.
+    private func identityForStandbys() -> Set<[UInt8]>? {
+        let store: Store = storage.store
+        guard let leased = store.leased,
+            let count = store.attempt("count the standbys", { try leased.standbys() }),
+            max(count.running, count.expected) > 0
+        else { return nil }
+        return store.attempt("read the shared identity") {
+            Set(try store.notes.all(.identity).map(\.value))
+        }
     }
 }

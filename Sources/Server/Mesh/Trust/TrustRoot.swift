@@ -37,7 +37,8 @@ package struct TrustRoot: Sendable {
         }
         // The restart closes the connection, so the response is prepared first.
         var response: RootView = try view(of: next, isNew: nil, isMinimal: isMinimal)
-        response.isNew = try updater.adopt(next)
+        let adoption: IdentityUpdater.Adoption? = try updater.adopt(next)
+        (response.isNew, response.reachesStandby) = (adoption != nil, adoption?.reachesStandby)
         return (response, false)
     }
 
@@ -47,8 +48,12 @@ package struct TrustRoot: Sendable {
         do throws(TrustError) { change = try SecretDocument(decoding: encoded, root: root) } catch {
             throw MeshError(.secretRefused, "\(error)")
         }
-        let isNew = try updater.adopt(change)
-        return SecretView(epoch: max(secretEpoch, isNew ? change.secret.epoch : 0), isNew: isNew)
+        guard let adoption = try updater.adopt(change) else {
+            return SecretView(epoch: secretEpoch, isNew: false)
+        }
+        var response = SecretView(epoch: max(secretEpoch, change.secret.epoch), isNew: true)
+        response.reachesStandby = adoption.reachesStandby
+        return response
     }
 
     private func view(of root: RootDocument, isNew: Bool?, isMinimal: Bool) throws -> RootView {
