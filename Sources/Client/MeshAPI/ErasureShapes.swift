@@ -78,7 +78,10 @@ public struct ErasureView: Codable, Sendable {
         /// `SITE/NAME`.
         public var name: String
         /// `done`, `rows_deleted`, `pending`, `too_old`, `backup_remains`, `unknown` or `former`.
+        /// `meshctl` adds `unseen` for a server that is known only by its ticket.
         public var state: String
+        /// The name of its ticket, which tells servers of one name apart; nil before 0.3.0.
+        public var ticket: String?
 
         /// Creates an entry.
         public init(name: String, state: String) { (self.name, self.state) = (name, state) }
@@ -102,6 +105,8 @@ public struct ErasureView: Codable, Sendable {
     public var confirmed = 0
     /// The state of each server. A list of erasures omits it.
     public var servers: [Server]?
+    /// Whether `meshctl` has compared the holders with all issued tickets. A server cannot do that.
+    public var ticketsChecked: Bool?
 
     /// Whether every current holder has confirmed it.
     public var isComplete: Bool { confirmed == holders }

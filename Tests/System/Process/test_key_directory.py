@@ -103,6 +103,7 @@ class OutdatedCopy(Keys):
             "content publish": "signs missing",
             "content rollback": "signs 1.2",
             "content rotate": "signs",
+            "erasures": "",
             "keys send": "",
             "keys status": "",
             "revoke": "hq/centre --dry-run",

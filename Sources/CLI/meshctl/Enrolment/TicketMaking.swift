@@ -36,6 +36,7 @@ extension KeyFolder {
         }
         try note(files.map { IssuedTicket($0.ticket) })
         try TicketSeeds(folder: self).record(files)
+        try TicketBodies(folder: self).record(files.map(\.ticket))
         return files
     }
 

@@ -140,7 +140,7 @@ struct TicketCommand: AsyncParsableCommand {
                 try Console.demand(
                     "cancel", given: nil, to: "cancel the listed tickets (\(chosen.count))")
             }
-            for revocation in try folder.cancel(chosen) {
+            for revocation in try folder.cancel(chosen, reason: "unused tickets cancelled") {
                 _ = try await client.revoke(revocation.encoded)
             }
             Console.complain("tickets cancelled: \(chosen.count)")
@@ -267,14 +267,14 @@ extension KeyFolder {
     }
 
     /// Signs that nobody is a member by some tickets: documents of as many as one can name.
-    func cancel(_ tickets: [IssuedTicket]) throws -> [Revocation] {
+    func cancel(_ tickets: [IssuedTicket], reason: String) throws -> [Revocation] {
         let (key, mesh) = try revokeKey()
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
         let most = Revocation.serialsMax
         return stride(from: 0, to: tickets.count, by: most).map { start in
             let some = tickets[start..<min(start + most, tickets.count)]
             return Revocation(
-                of: .zero, created: now, reason: "unused tickets cancelled", cuts: [],
+                of: .zero, created: now, reason: reason, cuts: [],
                 serials: some.map(\.serial), key: key, mesh: mesh)
         }
     }

@@ -168,7 +168,7 @@ struct Replace: AsyncParsableCommand {
             """)
 
     @OptionGroup var connection: Connection
-    @Argument(help: "The server's name, or SITE/NAME.") var old: String
+    @Argument(help: "The server: NAME, SITE/NAME or the name of its ticket.") var old: String
     @OptionGroup var keys: KeysOption
     @Option(help: "A seed (HOST:PORT). Repeatable. Default: the fleet's and the old ticket's.")
     var seed: [String] = []
@@ -181,14 +181,13 @@ struct Replace: AsyncParsableCommand {
         try Sodium.start()
         let folder = try keys.folder(for: connection)
         let client = try connection.client()
-        let certificate = try await folder.certificates(of: old, from: client).newest
-        let known = certificate.ticket
-        Console.line("The new ticket will replace:")
-        Console.show(certificate)
+        let known: Ticket = try await showOldTicket(in: folder, client)
         // A token that may read certificates need not be allowed to read fleet changes.
         let fleet =
             (try? await FleetOverview.state(at: client, root: folder.root())) ?? FleetState()
-        let groups = fleet.current(certificate).groups
+        let changes: [String: Bool] = known.isCentral ? [:] : fleet.groups(of: known.site)
+        let groups: [String] = Set(known.groups + changes.keys).filter { changes[$0] ?? true }
+            .sorted()
         if groups != known.groups {
             Console.line(
                 "groups after fleet changes: \(groups.isEmpty ? "none" : groups.joined(separator: ", "))"
@@ -214,5 +213,25 @@ struct Replace: AsyncParsableCommand {
             known.node, given: confirm, to: "create the ticket", allowsNoInput: isExplicit)
         try SigningClock(.ticket, in: folder).advance(to: IssuedTicket(known).created)
         try folder.makeTicket(order, to: out)
+    }
+
+    private func showOldTicket(in folder: KeyFolder, _ client: NodeClient) async throws -> Ticket {
+        switch try await ServerLookup(folder: folder, client: client).find(old) {
+        case .known(let certificate, _):
+            Console.line("The new ticket will replace:")
+            Console.show(certificate)
+            return certificate.ticket
+        case .unseen(let tickets):
+            guard let newest = tickets.max(by: { $0.created < $1.created }),
+                let ticket = try TicketBodies(folder: folder).bySerial()[newest.serial]
+            else {
+                throw Failure(
+                    "no server '\(old)' is known here, and \(folder.path) lacks its role and groups; run 'meshctl ticket create' with its site and name instead",
+                    code: 4)
+            }
+            Console.line("The new ticket will replace a server that is known only by its ticket:")
+            Console.show(ticket)
+            return ticket
+        }
     }
 }

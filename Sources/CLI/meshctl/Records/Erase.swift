@@ -70,23 +70,26 @@ struct Erase: AsyncParsableCommand {
             _ = try await client.erase(erasure.encoded)
             Console.line("erasure \(erasure.id) accepted for \(erasure.scope)")
         }
-        await warnOfUnknownServers(in: folder, client)
         guard waiting.wait != nil else {
             return Console.complain("to see which servers have erased, run: meshctl erasures")
         }
         let ids = erasures.map(\.id)
-        let open = try await waiting.incomplete(of: ids, client)
+        var reports = try await ErasureReports(
+            connection, keys: keys, isKnownOnly: waiting.knownOnly)
+        let open = try await waiting.incomplete(of: ids, &reports)
         guard open.isEmpty else {
             for view in open { Erasures.show(view, noHeaders: false) }
             throw Failure("some servers have not erased yet; they will when they can", code: 2)
         }
         var former: Set<String> = []
         for id in ids {
-            let servers = try await client.erasure(id).servers ?? []
+            let servers = try await reports.erasure(id).servers ?? []
             former.formUnion(servers.filter { $0.state == "former" }.map(\.name))
         }
-        guard !former.isEmpty else { return Console.line("all servers have erased") }
-        Console.line("all current servers have erased")
+        let servers: String = former.isEmpty ? "servers" : "current servers"
+        let limit: String = reports.areTicketsChecked ? "" : " that the centre knows"
+        Console.line("all \(servers)\(limit) have erased")
+        if former.isEmpty { return }
         Console.complain(
             "the erasure cannot reach these former servers, so wipe their disks: \(former.sorted().joined(separator: ", "))"
         )
@@ -117,21 +120,6 @@ struct Erase: AsyncParsableCommand {
         }
         show(drafts.map(\.matches), unmatched: unmatched)
         return drafts
-    }
-
-    /// A restored or new centre may not know an offline server. Only its ticket then tells of it.
-    private func warnOfUnknownServers(in folder: KeyFolder, _ client: NodeClient) async {
-        do {
-            let tickets = try await IssuedTickets(folder, client)
-            let names: [String] = tickets.all.filter { tickets.state(of: $0) == .unused }
-                .map { "\($0.site)/\($0.node)" }
-            if names.isEmpty { return }
-            Console.complain(
-                "! these servers have a ticket but are unknown to the centre, so they are not counted: \(some(names, of: names.count)); any that holds the keys erases them when it connects"
-            )
-        } catch {
-            Console.complain("! cannot tell whether the centre knows every server: \(error)")
-        }
     }
 
     private func some(_ names: [String], of count: Int) -> String {

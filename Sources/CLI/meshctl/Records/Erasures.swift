@@ -12,21 +12,29 @@ struct Erasures: AsyncParsableCommand {
         discussion: """
             Lists the erasures, or with an ID the state of each server. Exits with 2 while a server \
             has not confirmed. Run it against a central server, which receives all receipts.
+
+            A restored or new centre does not know a server that has been offline since. So a \
+            ticket in the key directory that the centre has not seen counts as an unconfirmed \
+            server. If the tickets cannot be checked, the command warns, and with --keys it also \
+            exits with 2.
             """)
 
     @OptionGroup var connection: Connection
     @Argument(help: "The ID of one erasure.") var id: String?
+    @OptionGroup var keys: KeysOption
     @OptionGroup var waiting: ErasureWait
     @OptionGroup var output: Output
 
     func run() async throws {
-        let client = try connection.client()
+        var reports = try await ErasureReports(
+            connection, keys: keys, isKnownOnly: waiting.knownOnly)
         if waiting.wait != nil {
-            _ = try await waiting.incomplete(of: id.map { [$0] }, client)
+            _ = try await waiting.incomplete(of: id.map { [$0] }, &reports)
         }
         try await output.show {
-            guard let id else { return try show(try await client.erasures()) }
-            let view = try await client.erasure(id)
+            if output.watch { try await reports.refresh() }
+            guard let id else { return try show(try await reports.list()) }
+            let view = try await reports.erasure(id)
             switch output.output {
             case .table, .wide: Self.show(view, noHeaders: output.noHeaders)
             case .json, .ndjson: try Console.json(view)
@@ -34,6 +42,8 @@ struct Erasures: AsyncParsableCommand {
             }
             return view.isComplete ? .success : ExitCode(2)
         }
+        // Scripts from before --keys run without a key directory, and rely on their exit code.
+        if keys.keys != nil, !waiting.knownOnly, !reports.areTicketsChecked { throw ExitCode(2) }
     }
 
     private func show(_ list: ErasuresView) throws -> ExitCode {
@@ -59,9 +69,16 @@ struct Erasures: AsyncParsableCommand {
 
     static func show(_ view: ErasureView, noHeaders: Bool) {
         let rows = (view.servers ?? []).map {
-            [view.scope, $0.name, $0.state, notes[$0.state] ?? ""]
+            [view.scope, $0.name, $0.state, note(on: $0)]
         }
         Console.table(["SCOPE", "SERVER", "STATE", "NOTE"], rows, noHeaders: noHeaders)
+    }
+
+    private static func note(on server: ErasureView.Server) -> String {
+        guard server.state == "unseen", let ticket = server.ticket else {
+            return notes[server.state] ?? ""
+        }
+        return "only its ticket is known; connect it, or run: meshctl revoke \(ticket)"
     }
 
     private static let notes = [
@@ -80,21 +97,26 @@ struct ErasureWait: ParsableArguments {
             "Wait up to this long for all servers to confirm, or exit with 2.", valueName: "seconds"
         ))
     var wait: UInt32?
+    @Flag(help: "Count only the servers that the centre knows, and no unused tickets.")
+    var knownOnly: Bool = false
 
     /// Polls until the erasures are complete or the time is up.
     ///
     /// - Parameter ids: Nil for all erasures.
-    func incomplete(of ids: [String]?, _ client: NodeClient) async throws -> [ErasureView] {
+    func incomplete(of ids: [String]?, _ reports: inout ErasureReports) async throws
+        -> [ErasureView]
+    {
         let deadline = ContinuousClock.now + .seconds(wait ?? 0)
         var (remaining, pause) = (ids, Duration.milliseconds(250))
         while true {
-            var open = remaining == nil ? try await client.erasures().erasures : []
-            for id in remaining ?? [] { open.append(try await client.erasure(id)) }
+            var open = remaining == nil ? try await reports.list().erasures : []
+            for id in remaining ?? [] { open.append(try await reports.erasure(id)) }
             open.removeAll(where: \.isComplete)
             if open.isEmpty || .now >= deadline { return open }
             if remaining != nil { remaining = open.map(\.id) }
             try await Task.sleep(until: min(deadline, .now + pause))
             pause = min(pause * 1.25, .seconds(5))
+            try await reports.refresh()
         }
     }
 }

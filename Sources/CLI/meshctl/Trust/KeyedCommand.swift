@@ -32,6 +32,10 @@ extension Erase: KeyedCommand {
     var keyUse: KeyUse? { dryRun ? nil : .signature(by: .enrol) }
 }
 
+extension Erasures: KeyedCommand {
+    var keyUse: KeyUse? { waiting.knownOnly ? nil : .verification }
+}
+
 extension Approve: KeyedCommand {
     var keyUse: KeyUse? { fingerprint == nil ? .verification : .signature(by: .enrol) }
 }

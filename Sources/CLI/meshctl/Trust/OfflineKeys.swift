@@ -60,7 +60,11 @@ extension KeyFolder {
 extension Console {
     /// Says who a server is, by its certificate.
     static func show(_ certificate: Certificate) {
-        let ticket = certificate.ticket
+        show(certificate.ticket)
+        Console.line("identity:  \(certificate.node)")
+    }
+
+    static func show(_ ticket: Ticket) {
         Console.line("server:    \(ticket.site)/\(ticket.node)")
         Console.line(
             "role:      \(ticket.isCentral ? "central (can write policies and content)" : "edge")"
@@ -69,7 +73,6 @@ extension Console {
         if !ticket.groups.isEmpty {
             Console.line("groups:    \(ticket.groups.joined(separator: ", "))")
         }
-        Console.line("identity:  \(certificate.node)")
     }
 
     /// Has the operator type a server's name: what keys sign can't be taken back.

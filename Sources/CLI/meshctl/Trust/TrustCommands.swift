@@ -6,6 +6,7 @@ import MeshClient
 import MeshCore
 import MeshCrypto
 import MeshReplication
+import MeshSetup
 import MeshTrust
 
 /// Takes a server out of the mesh, whether it agrees or not.
@@ -31,12 +32,15 @@ struct Revoke: AsyncParsableCommand {
             with a copy of one. If you are revoking the copy, use --keep-ticket to keep your own \
             server, or better, replace that server as well.
 
+            If a restored or new centre does not know the server, only its ticket is cancelled. \
+            That removes it, but discards no writes, so --since then exits with 2.
+
             Example:
               meshctl revoke shop1/server1 --reason stolen --dry-run
             """)
 
     @OptionGroup var connection: Connection
-    @Argument(help: "The server: NAME, SITE/NAME or its node ID.")
+    @Argument(help: "The server: NAME, SITE/NAME, its node ID or the name of its ticket.")
     var node: String
     @OptionGroup var keys: KeysOption
     @Option(help: "The reason, which 'meshctl why' shows.") var reason = ""
@@ -70,9 +74,15 @@ struct Revoke: AsyncParsableCommand {
         let folder = try keys.folder(for: connection)
         let signer = RevocationSigner(
             folder: folder, reason: reason, keepsTicket: keepTicket, erases: erase)
-        let (victim, certificates) = try await folder.certificates(of: node, from: client)
+        let victim: Certificate
+        let certificates: [Certificate]
+        switch try await ServerLookup(folder: folder, client: client).find(node) {
+        case .known(let newest, let all): (victim, certificates) = (newest, all)
+        case .unseen(let tickets): return try await cancel(tickets, in: folder, at: client)
+        }
         let time = since.flatMap(Self.milliseconds)
         Console.show(victim)
+        try warnOfLaterTicket(than: IssuedTicket(victim.ticket), in: folder)
         var cuts: [Revocation.Cut]
         var isSelf: Bool
         while true {
@@ -101,6 +111,47 @@ struct Revoke: AsyncParsableCommand {
             documents, of: "\(victim.ticket.site)/\(name)", to: client)
         Console.complain(
             isNew ? "\(name) is revoked" : "\(name) was already revoked with the same cutoff")
+    }
+
+    /// A cutoff needs the node ID, which only the certificate has.
+    private func cancel(_ tickets: [IssuedTicket], in folder: KeyFolder, at client: NodeClient)
+        async throws
+    {
+        let unknown: String = "no server '\(node)' is known here"
+        guard !keepTicket, try await client.status().role == "central" else {
+            throw Failure(unknown, code: 4)
+        }
+        guard tickets.count == 1, let ticket = tickets.first else {
+            let names: [String] = tickets.map { "\($0.name) (\(Console.date($0.created)))" }
+            throw Failure(
+                "\(unknown); give one of its tickets: \(names.joined(separator: ", "))", code: 4)
+        }
+        Console.line("server:    \(ticket.server)")
+        Console.line("ticket:    \(ticket.name), issued \(Console.date(ticket.created))")
+        warn(
+            "! the centre has not seen this server, so its ticket will be cancelled: its unsent writes are lost, and those that other servers hold are kept"
+        )
+        if dryRun { return }
+        try Console.demand(ticket.node, given: confirm, to: "revoke it")
+        for revocation in try folder.cancel([ticket], reason: reason) {
+            _ = try await client.revoke(revocation.encoded)
+        }
+        Console.complain("\(ticket.node) is revoked")
+        guard since == nil else {
+            throw Failure(
+                "--since was not applied; repeat the command when the servers that hold writes of \(ticket.node) have reconnected",
+                code: 2)
+        }
+    }
+
+    /// A restored centre may know only the predecessor of the server that is meant.
+    private func warnOfLaterTicket(than own: IssuedTicket, in folder: KeyFolder) throws {
+        for later in try folder.issuedTickets()
+        where later.server == own.server && later.created > own.created {
+            warn(
+                "! this does not affect the later ticket for \(own.server) of \(Console.date(later.created)); for that host, run: meshctl revoke \(later.name)"
+            )
+        }
     }
 
     /// The server says what it likes: a sum ends with the range.

@@ -28,6 +28,12 @@ struct ErasureHolders {
         }
 
         var name: String { "\(certificate.ticket.site)/\(certificate.ticket.node)" }
+
+        func view(in state: State) -> ErasureView.Server {
+            var view = ErasureView.Server(name: name, state: state.rawValue)
+            view.ticket = Hex.encode(certificate.ticket.serial.suffix(6))
+            return view
+        }
     }
 
     enum State: String {
@@ -66,7 +72,7 @@ struct ErasureHolders {
             for entry in entries {
                 let state =
                     entry.confirmed.contains(id) ? entry.stateIfConfirmed : entry.stateOtherwise
-                view.servers?.append(.init(name: entry.server.name, state: state.rawValue))
+                view.servers?.append(entry.server.view(in: state))
                 guard entry.server.isMember else { continue }
                 view.holders += 1
                 if state == .done || state == .rowsDeleted { view.confirmed += 1 }

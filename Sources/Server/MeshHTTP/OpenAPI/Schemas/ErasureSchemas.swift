@@ -33,9 +33,10 @@ enum ErasureSchemas {
     }()
 
     static let erasure: Schema = {
-        let server: Schema = .object(required: [
-            "name": .text("SITE/NAME."), "state": .text("How far it has come; see Erasure.md."),
-        ])
+        let server: Schema = .object(
+            required: [
+                "name": .text("SITE/NAME."), "state": .text("How far it has come; see Erasure.md."),
+            ], optional: ["ticket": .text("The name of its ticket.")])
         return .named(
             "Erasure",
             .versioned(

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshCore
+import MeshTrust
+
+/// The public part of issued tickets, which describes a server whose certificate is out of reach.
+///
+/// It has a file of its own because older releases refuse a further column in `tickets`.
+struct TicketBodies {
+    /// Each line is the signed body of one ticket, in hexadecimal.
+    private static let file: String = "ticket-bodies"
+
+    let folder: KeyFolder
+
+    func record(_ tickets: [Ticket]) throws {
+        let added: String = tickets.map { Hex.encode($0.body) + "\n" }.joined()
+        try folder.write(try contents() + added.utf8, Self.file)
+    }
+
+    /// Tickets from an older release or from another copy of the directory are missing.
+    func bySerial() throws -> [[UInt8]: Ticket] {
+        var tickets: [[UInt8]: Ticket] = [:]
+        for (index, line) in try contents().split(separator: UInt8(ascii: "\n")).enumerated() {
+            guard let body = Hex.decode(String(decoding: line, as: UTF8.self)),
+                let ticket = try? Ticket(decodingBody: body)
+            else {
+                throw Failure(
+                    "\(folder.path)/\(Self.file):\(index + 1): malformed ticket; restore the file from a backup, or delete the line"
+                )
+            }
+            tickets[ticket.serial] = ticket
+        }
+        return tickets
+    }
+
+    private func contents() throws -> [UInt8] {
+        FileManager.default.fileExists(atPath: "\(folder.path)/\(Self.file)")
+            ? try folder.read(Self.file) : []
+    }
+}

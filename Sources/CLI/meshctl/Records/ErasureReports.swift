@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshClient
+import MeshCore
+import MeshCrypto
+import MeshSetup
+import MeshTrust
+
+/// Fetches the centre's reports on erasures, and completes them from the key directory.
+struct ErasureReports {
+    private struct Issued {
+        let root: RootDocument
+        let tickets: [IssuedTicket]
+        let bodies: [[UInt8]: Ticket]
+    }
+
+    private let client: NodeClient
+    private var issued: Issued?
+    private var unseen = UnseenServers()
+    /// False if a server that the centre does not know could be missing from the reports.
+    private(set) var areTicketsChecked: Bool = false
+
+    /// Warns if the tickets cannot be checked, because a report needs no key directory.
+    init(_ connection: Connection, keys: KeysOption, isKnownOnly: Bool) async throws {
+        client = try connection.client()
+        if isKnownOnly { return }
+        try Sodium.start()
+        do {
+            let folder: KeyFolder = try keys.folder(for: connection)
+            issued = Issued(
+                root: try folder.root(), tickets: try folder.issuedTickets(),
+                bodies: try TicketBodies(folder: folder).bySerial())
+        } catch { warn(Failure(of: error)?.message ?? "\(error)") }
+        guard let issued else { return }
+        do {
+            if try await client.minimalRoot().meshId == issued.root.meshID.description {
+                try await compare(issued)
+            } else {
+                warn("the key directory belongs to another mesh")
+            }
+        } catch let problem as Problem where [401, 403].contains(problem.status) {
+            warn(problem.detail)
+        }
+    }
+
+    /// Notices the unseen servers that have connected or were removed in the meantime.
+    mutating func refresh() async throws {
+        if let issued, unseen.hasMembers { try await compare(issued) }
+    }
+
+    func erasure(_ id: String) async throws -> ErasureView {
+        var view: ErasureView = try await client.erasure(id)
+        unseen.add(to: &view)
+        view.ticketsChecked = areTicketsChecked
+        return view
+    }
+
+    func list() async throws -> ErasuresView {
+        var list: ErasuresView = try await client.erasures()
+        // The erasures of one scope have the same holders.
+        var holders: [String: Int] = [:]
+        for (index, view) in list.erasures.enumerated() {
+            if holders[view.scope] == nil, unseen.hasMembers(holding: view.scope) {
+                holders[view.scope] = try await erasure(view.id).holders
+            }
+            list.erasures[index].holders = max(view.holders, holders[view.scope] ?? 0)
+            list.erasures[index].ticketsChecked = areTicketsChecked
+        }
+        list.erasures = list.erasures.filter { !$0.isComplete } + list.erasures.filter(\.isComplete)
+        return list
+    }
+
+    private mutating func compare(_ issued: Issued) async throws {
+        let clients: [NodeClient] = try await PartitionClients(client).all
+        let views: [PartitionView] =
+            clients.count > 1 ? try await client.partitions().partitions : []
+        let recorded: Set<[UInt8]> = Set(issued.tickets.map(\.serial))
+        var partitions: [UnseenServers.Partition] = []
+        areTicketsChecked = true
+        for one in clients {
+            let texts: [String] = try await one.allCertificates().certificates
+            let certificates: [Certificate] = texts.compactMap { Hex.decode($0) }
+                .compactMap { try? Certificate(decoding: $0, root: issued.root, mayLack: .goodKey) }
+            if certificates.count < texts.count
+                || certificates.contains(where: {
+                    $0.stands && !recorded.contains($0.ticket.serial)
+                })
+            {
+                warn("the key directory lacks some tickets (run: meshctl keys refresh)")
+            }
+            let view: PartitionView? = views.first { $0.partition == one.partition }
+            let range: SiteRange = view.flatMap { SiteRange($0.range) } ?? .all
+            partitions.append(.init(range: range, certificates: certificates))
+        }
+        let revocations: [Revocation] = try await client.revocations().revocations
+            .compactMap { Hex.decode($0.document) }
+            .compactMap { try? Revocation(decoding: $0, root: issued.root) }
+        unseen = UnseenServers(
+            issued: issued.tickets, bodies: issued.bodies,
+            cancelled: Set(revocations.filter(\.stands).flatMap(\.serials)), partitions: partitions)
+    }
+
+    private mutating func warn(_ reason: String) {
+        areTicketsChecked = false
+        Console.notice("! cannot tell whether the centre knows every server: \(reason)")
+    }
+}

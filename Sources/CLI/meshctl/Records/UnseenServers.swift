@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshCore
+import MeshSetup
+import MeshTrust
+
+/// The issued tickets for which the centre lacks a valid certificate.
+///
+/// Such a ticket may be unused. Its server may also have joined at an offline site, or have been
+/// offline since the centre was rebuilt, so an erasure has to count it.
+struct UnseenServers {
+    /// The certificates at one partition of the centre.
+    struct Partition {
+        let range: SiteRange
+        let certificates: [Certificate]
+    }
+
+    private struct Entry {
+        let issued: IssuedTicket
+        let body: Ticket?
+        let isFormer: Bool
+
+        /// Any site may have been added to a group since its tickets were issued.
+        func mayHold(_ scope: Scope) -> Bool {
+            if case .group = scope.audience { return true }
+            return body?.grants.contains { $0.covers(.read, scope) } ?? true
+        }
+    }
+
+    private var entries: [Entry] = []
+
+    init() {}
+
+    /// The keys of `bodies` and the members of `cancelled` are serials.
+    init(
+        issued: [IssuedTicket], bodies: [[UInt8]: Ticket], cancelled: Set<[UInt8]>,
+        partitions: [Partition]
+    ) {
+        let all: [Certificate] = partitions.flatMap(\.certificates)
+        let bySerial: [[UInt8]: [Certificate]] = Dictionary(grouping: all, by: \.ticket.serial)
+        let byName: [String: [Certificate]] = Dictionary(grouping: all.filter(\.stands)) {
+            "\($0.ticket.site)/\($0.ticket.node)"
+        }
+        let valid: [Set<[UInt8]>] = partitions.map {
+            Set($0.certificates.filter(\.stands).map(\.ticket.serial))
+        }
+        for ticket in issued {
+            let certificate: Certificate? = bySerial[ticket.serial]?.first
+            let body: Ticket? = certificate?.ticket ?? bodies[ticket.serial]
+            let isMissing: Bool = zip(partitions, valid).contains { partition, serials in
+                !serials.contains(ticket.serial)
+                    && (body?.isCentral == true || partition.range.contains(site: ticket.site))
+            }
+            guard isMissing else { continue }
+            let isReplaced: Bool = byName[ticket.server, default: []].contains {
+                ticket.serial.lexicographicallyPrecedes($0.ticket.serial)
+            }
+            let isRemoved: Bool = cancelled.contains(ticket.serial) || certificate?.stands == false
+            entries.append(Entry(issued: ticket, body: body, isFormer: isReplaced || isRemoved))
+        }
+    }
+
+    /// Whether any of them may still connect.
+    var hasMembers: Bool { entries.contains { !$0.isFormer } }
+
+    func hasMembers(holding scope: String) -> Bool { holders(of: scope).contains { !$0.isFormer } }
+
+    /// Adds those that may hold the scope and are missing from the view's list of servers.
+    func add(to view: inout ErasureView) {
+        // A centre before 0.3.0 reports no tickets.
+        let listed: Set<String> = Set((view.servers ?? []).map { $0.ticket ?? $0.name })
+        for entry in holders(of: view.scope)
+        where listed.isDisjoint(with: [entry.issued.name, entry.issued.server]) {
+            var server = ErasureView.Server(
+                name: entry.issued.server, state: entry.isFormer ? "former" : "unseen")
+            server.ticket = entry.issued.name
+            view.servers?.append(server)
+            if !entry.isFormer { view.holders &+= 1 }
+        }
+    }
+
+    private func holders(of text: String) -> [Entry] {
+        guard let scope = Scope(text) else { return entries }
+        return entries.filter { $0.mayHold(scope) }
+    }
+}
