@@ -1,16 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
 """The model of `cluster/chaos --operations` states the manual's promises, and its checker reports each broken one."""
 
+import io
+import signal
 import subprocess
 import sys
 import unittest
 from collections import Counter
+from contextlib import redirect_stdout
 
 from harness import TOP
 from operations.checker import Observation, Report, View, check
 from operations.generator import generate
 from operations.language import NAMESPACES, SIGNATURES, parse, render
 from operations.model import Expect, Model, Scope
+from operations.workers import failures
 
 OPERATIONS = TOP / "Tests/System/Faults/operations"
 MENU, OFFERS = Scope("menu", None), Scope("offers", None)
@@ -244,17 +248,19 @@ class Erasures(unittest.TestCase):
             scene.report("offer0", {}, complete=True, extra=[("shop2/b1", "former")] * entries)
             self.assertEqual(scene.rules(), rules, entries)
 
-    def test_a_rebuilt_centre_must_name_the_servers_whose_writes_it_has(self):
+    def test_a_rebuilt_centre_must_name_every_server_and_know_those_whose_writes_it_has(self):
         for before, rebuild, rules in (
-            ("backup c1", "restore c1", {"unreported"}),
-            ("put b1 menu k", "replace a1 c1", {"unreported"}),
-            ("", "replace a1 c1; start c2", {"unreported"}),
+            ("backup c1", "restore c1", {"forgotten"}),
+            ("put b1 menu k", "replace a1 c1", {"forgotten"}),
+            ("", "replace a1 c1; start c2", {"forgotten"}),
             ("", "replace a1 c1", set()),
         ):
             scene = self.with_residue(f"{before}; stop b1; stop c2; {rebuild}; erase c1 offer0", "b1")
             self.assertEqual(scene.rules(), {"unreported"}, "a false confirmation is never excused")
             for view in scene.views.values():
                 view.reports["offer0"].states.remove(("shop2/b1", "done"))
+            self.assertEqual(scene.rules(), {"unreported"}, "nor is an omission")
+            scene.report("offer0", {"shop2/b1": "unseen"}, complete=False)
             self.assertEqual(scene.rules(), rules, (before, rebuild))
 
     def test_a_split_leaves_no_rows_of_the_old_partition(self):
@@ -269,6 +275,14 @@ class Erasures(unittest.TestCase):
         scene = Scene("erase c1 offer0")
         scene.views["c2"].reports.clear()
         self.assertEqual(scene.rules(), {"forgotten"})
+
+
+class Workers(unittest.TestCase):
+    def test_a_killed_worker_fails_its_task_and_the_others_still_run(self):
+        tasks = {"killed": lambda: signal.raise_signal(signal.SIGKILL), "good": lambda: True, "bad": lambda: False}
+        with redirect_stdout(io.StringIO()) as output:
+            self.assertEqual(failures(tasks, 2), ["killed", "bad"])
+        self.assertRegex(output.getvalue(), "^killed: FAILED .* killed by signal 9$")
 
 
 class Sequences(unittest.TestCase):
@@ -306,7 +320,7 @@ class Sequences(unittest.TestCase):
             ("split c1 2; stop c1", "no such server"),
             ("stop c2; split c1 2", "cannot leave"),
             ("takeover c1 crash", "not on PostgreSQL"),
-            ("stop b1; stop c2; replace a1 c1; revoke c1 b1", "may not know the target"),
+            ("replace c1 b1; stop b1; revoke c1 c2; replace a1 c1; revoke c1 b1; split c1 2", "never saw"),
             ("stop b1; revoke c1 c2; backup c1; restore c1; split c1 2", "version of every server"),
             ("restore c1", "no backup"),
             ("revoke-since c1 a1", "not stolen"),

@@ -5,7 +5,6 @@ A seed fixes a sequence, and an even one puts the centre on PostgreSQL. Timing d
 """
 
 import argparse
-import multiprocessing
 import os
 import signal
 import sys
@@ -19,6 +18,7 @@ from .generator import generate
 from .job import Job
 from .language import SIGNATURES, Plan, parse, render
 from .model import Model
+from .workers import failures
 
 
 def positive(text: str) -> int:
@@ -87,10 +87,7 @@ def main() -> int:
         Job(name, plan, options.programs, options.patience, options.keep and options.keep / str(number))
         for number, (name, plan) in enumerate(sequences.items(), 1)
     ]
-    with multiprocessing.get_context("fork").Pool(min(options.jobs, len(jobs)), maxtasksperchild=1) as pool:
-        failed = [job.name for job, passed in zip(jobs, pool.imap(Job.run, jobs), strict=True) if not passed]
-        pool.close()
-        pool.join()
+    failed = failures({job.name: job.run for job in jobs}, options.jobs)
     verdict = f"FAILED: {', '.join(failed)}" if failed else "ok"
     print(f"operations: {verdict}; {len(sequences) - len(failed)} of {len(sequences)} sequences passed")
     return 1 if failed else 0

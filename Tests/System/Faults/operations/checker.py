@@ -137,14 +137,15 @@ def check_report(
     unconfirmed = Counter(name for name, state in report.states if state not in CONFIRMED)
     for disk, keys in residue.items():
         name, member = f"{disk.site}/{disk.name}", not disk.revoked and disk not in model.former
-        is_named = sum(one == name for one, _ in report.states) >= sum(one.name == disk.name for one in residue)
-        if key in keys and (is_named or model.knows(centre, disk)):
+        if key in keys:
             unconfirmed[name] -= 1
             if unconfirmed[name] < 0:
                 whose = name if member else f"the former {name}"
                 yield Violation("unreported", f"the files of {whose} contain the bytes, but {subject} omits that")
             elif member and report.complete:
                 yield Violation("unreported", f"the files of {name} contain the bytes, but {subject} is complete")
+            elif member and (name, "unseen") in report.states and model.knows(centre, disk):
+                yield Violation("forgotten", f"{subject} has only the ticket of {name}, whose writes the centre holds")
 
 
 def check_digests(model: Model, digests: Mapping[Disk, Mapping[str, str]]) -> Iterator[Violation]:

@@ -2,6 +2,7 @@
 """Performs operations on real servers, as an operator and a client would."""
 
 import itertools
+import json
 import signal
 import time
 from collections.abc import Iterator
@@ -22,7 +23,7 @@ PERIODS = {"short": f"{SHORT_PERIOD_SECONDS}s", "forever": "forever"}
 WITHOUT_NETWORK = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
 # A server restarts to apply a rotation, in the case of the mesh secret up to a minute later.
 CONNECTION_ERRORS = (OSError, HTTPException)
-NO_SERVER_RESPONDS = 69
+INCOMPLETE, NO_SERVER_RESPONDS = 2, 69
 
 
 class Failure(Exception):
@@ -142,7 +143,7 @@ class Fleet:
                 self._rotate(name, operation["ROLE"])
 
     def _perform_on_target(self, operation: Operation, name: str) -> None:
-        node, qualified = self.nodes[name], f"{SERVERS[name]}/{name}"
+        node = self.nodes[name]
         match operation.kind:
             case "stop":
                 node.stop()
@@ -159,11 +160,12 @@ class Fleet:
                 if not node.running:
                     self._start(name)
             case "replace":
+                subject = self._subject(operation["SERVER"], name)
                 node.stop(signal.SIGKILL)
                 self.former[self.model.servers[name]] = node
                 for new, old in zip(self._add_node(name).hosts, node.hosts, strict=True):
                     new.address = old.address
-                self._ctl(operation["SERVER"], "replace", qualified, f"--confirm={name}", f"--out={name}.ticket")
+                self._ctl(operation["SERVER"], "replace", subject, f"--confirm={name}", f"--out={name}.ticket")
                 self._join(name)
             case "steal":
                 # --since takes whole seconds, and no write of the target may share that second with the theft.
@@ -171,9 +173,23 @@ class Fleet:
                 eventually(lambda: time.time() > second, "the next second")
                 self._thefts[name] = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
             case "revoke" | "revoke-since":
-                since = [f"--since={self._thefts[name]}"] if operation.kind == "revoke-since" else []
-                self._ctl(operation["SERVER"], "revoke", qualified, f"--confirm={name}", "--erase", *since)
+                self._revoke(operation["SERVER"], name, since=operation.kind == "revoke-since")
                 node.stop(signal.SIGKILL)
+
+    def _subject(self, name: str, target: str) -> str:
+        """Name the target by its ticket if its name could select a server that it has replaced."""
+        server, disk = self.model.servers[name], self.model.servers[target]
+        is_reused = any(old.name == target for old in self.model.former)
+        if is_reused and (disk.revoked or not self.model.knows(server, disk)):
+            tickets = json.loads(self._ctl(name, "ticket", "list", "--output=json"))
+            return str([one["ticket"] for one in tickets if one["node"] == target][-1])
+        return f"{disk.site}/{target}"
+
+    def _revoke(self, name: str, target: str, since: bool) -> None:
+        options = [f"--confirm={target}", "--erase", *([f"--since={self._thefts[target]}"] if since else [])]
+        is_known = self.model.knows(self.model.servers[name], self.model.servers[target])
+        partial = None if is_known else "--since was not applied"
+        self._ctl(name, "revoke", self._subject(name, target), *options, partial_if=partial)
 
     def _rotate(self, name: str, role: str) -> None:
         def generation() -> int:
@@ -181,13 +197,8 @@ class Fleet:
             return int(root.get("secret_epoch" if role == "secret" else "version", 0))
 
         kept = self._keep_unknown_servers(name) if role == "enrol" else []
-        before, holder = eventually(generation, f"the keys of {name}", self.patience), self.nodes[name].active
-        try:
-            self._ctl(name, "keys", "rotate", role, "--confirm=test", *kept)
-        except Failure as failure:
-            # If the holder takes over 2 s to restart, its standby takes over, and meshctl cannot ask that host.
-            if "has not confirmed" not in str(failure) or self.nodes[name].active is holder:
-                raise
+        before = eventually(generation, f"the keys of {name}", self.patience)
+        self._ctl(name, "keys", "rotate", role, "--confirm=test", *kept)
         eventually(lambda: generation() > before, f"{name} to use the new key", self.patience)
 
     def _keep_unknown_servers(self, name: str) -> list[str]:
@@ -247,8 +258,11 @@ class Fleet:
         rules = [f"--audience={policy.audience}", "--writers=any", f"--merge={policy.merge}"]
         self._ctl(name, "namespace", "create", namespace, *rules, *options)
 
-    def _ctl(self, name: str, *arguments: str, again_if: str | None = None) -> str:
-        """Repeat the command while no server responds, or while its error contains `again_if`."""
+    def _ctl(self, name: str, *arguments: str, again_if: str | None = None, partial_if: str | None = None) -> str:
+        """Repeat the command while no server responds, or while its error contains `again_if`.
+
+        It must succeed, or else report an incomplete result with the message `partial_if`.
+        """
         deadline = time.monotonic() + self.patience
         while (result := self.nodes[name].active.ctl(*arguments, check=False)).returncode != 0:
             is_early = result.returncode == NO_SERVER_RESPONDS or (again_if and again_if in result.stderr)
@@ -258,7 +272,8 @@ class Fleet:
         output = f"meshctl {' '.join(arguments)} at {name} exits {result.returncode}\n{result.stdout}{result.stderr}"
         with (self.sandbox.path / "meshctl.log").open("a") as log:
             log.write(output)
-        if result.returncode != 0:
+        is_partial = result.returncode == INCOMPLETE and partial_if and partial_if in result.stderr
+        if result.returncode != 0 and not is_partial:
             raise Failure(Violation("refused", output.strip()))
         return result.stdout
 

@@ -78,6 +78,8 @@ class Disk:
     name: str
     online: bool = True
     revoked: bool = False
+    revoked_by_ticket: bool = False
+    """Whether the centre may have revoked the server without knowing it, which cuts off no writes."""
     stolen: bool = False
     handed_over: bool = False
     """Whether the server has left the mesh in a split."""
@@ -243,8 +245,6 @@ class Model:
         is_needed = target.central and not any(disk.site == target.site for disk in others)
         if target.revoked and kind != "replace":
             return "the target is revoked"
-        if server and server.central and not self.knows(server, target):
-            return "the server may not know the target"
         match kind:
             case "stop" if not target.online or is_needed:
                 return "the target is offline, or is the last central server online in its partition"
@@ -287,6 +287,12 @@ class Model:
                 not disk.has_reported and not disk.revoked for disk in self.servers.values()
             ):
                 return "the first split needs the version of every server"
+            case "split" if any(
+                disk.revoked_by_ticket and disk.name == old.name
+                for disk in self.servers.values()
+                for old in self.former
+            ):
+                return "the centre may wait for a replaced server, because it never saw the replacement"
             case "split" if int(operation["PARTS"]) > len(self.unused_partitions):
                 return "too few names of partitions are left"
             case "partition-add" if server.site == CENTRE or f"{server.site}b" in self.servers:
@@ -403,9 +409,10 @@ class Model:
             case "steal":
                 target.stolen = True
             case "revoke" | "revoke-since":
+                target.revoked_by_ticket = not self.knows(self.servers[operation["SERVER"]], target)
                 target.online, target.revoked = False, True
                 server = self.responder(self.servers[operation["SERVER"]], target.site)
-                self._revoke(server, target, since=operation.kind == "revoke-since")
+                self._revoke(server, target, since=operation.kind == "revoke-since" and not target.revoked_by_ticket)
 
     def _revoke(self, server: Disk, target: Disk, since: bool) -> None:
         def fate(write: Write) -> Expect:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Collects what the checker judges: the responses of the online servers, and the bytes on every disk."""
 
+import json
 import uuid
 from collections.abc import Callable, Collection
 from typing import Any
@@ -9,7 +10,7 @@ from urllib.parse import quote
 from harness import Server
 
 from .checker import Observation, Report, View, Violation
-from .fleet import FIELD, Failure, Fleet, describe, records_path, stored_key, stored_value
+from .fleet import FIELD, INCOMPLETE, Failure, Fleet, describe, records_path, stored_key, stored_value
 from .language import INDEXED_NAMESPACES, NAMESPACES, TILL_NAMESPACE
 from .model import Disk, Scope
 
@@ -40,6 +41,10 @@ def observe(fleet: Fleet, views: dict[Disk, View]) -> Observation:
     nodes = {disk: fleet.nodes[name] for name, disk in model.servers.items()} | fleet.former
     rows = {disk: residue(node.search_rows, model.erased) for disk, node in nodes.items()}
     anywhere = {disk: residue(node.search_files, model.erased) | rows[disk] for disk, node in nodes.items()}
+    # Only meshctl has the tickets of the servers that the centre does not know. It is too slow to poll.
+    for disk, view in views.items():
+        for key in view.reports.keys() & set().union(*anywhere.values()):
+            view.reports[key] = operator_report(nodes[disk].active, fleet.erasures[key])
     return Observation(views, anywhere, rows)
 
 
@@ -83,6 +88,15 @@ def listing(server: Server, scope: Scope, options: str) -> list[str] | int:
 def report(server: Server, erasure: str) -> Report:
     view = fetch(server, f"/v1/erasures/{erasure}")
     return Report([(one["name"], one["state"]) for one in view["servers"]], view["confirmed"] == view["holders"])
+
+
+def operator_report(server: Server, erasure: str) -> Report:
+    result = server.ctl("erasures", erasure, "--output=json", check=False)
+    if result.returncode not in (0, INCOMPLETE):
+        raise Failure(Violation("unavailable", f"meshctl erasures at {server.name}: {result.stderr}"))
+    view = json.loads(result.stdout)
+    claims_completion = result.returncode == 0 or view["confirmed"] == view["holders"]
+    return Report([(one["name"], one["state"]) for one in view["servers"]], claims_completion)
 
 
 def residue(search: Callable[[Collection[bytes]], set[bytes]], keys: list[str]) -> set[str]:
