@@ -9,7 +9,7 @@ struct MemberTable: Sendable {
     private let isCentral: Bool
     private(set) var members: [NodeID: Member] = [:]
     private(set) var linked: Set<NodeID> = []
-    /// The members that have a timer running.
+    /// The members that have a timer running. An away member of another site has none.
     private(set) var suspectOrAway: Set<NodeID> = []
     /// This node and the alive and suspect members of its site.
     private(set) var overlay: Overlay
@@ -94,7 +94,7 @@ struct MemberTable: Sendable {
         guard byShortID[id] == nil, id != own.short else { return false }
         members[member.node] = member
         byShortID[id] = member.node
-        suspectOrAway.insert(member.node)
+        if isSameSite(member) { suspectOrAway.insert(member.node) }
         return true
     }
 
@@ -109,7 +109,7 @@ struct MemberTable: Sendable {
         (member.state, member.since, member.silentSince) = (state, now, nil)
         if state == .revoked { member.isRetired = true }
         members[node] = member
-        if state == .suspect || state == .away {
+        if state == .suspect || (state == .away && isSameSite(member)) {
             suspectOrAway.insert(node)
         } else {
             suspectOrAway.remove(node)

@@ -152,6 +152,31 @@ import Testing
         #expect(refusals.withLock { $0 } == 3)
     }
 
+    @Test func `share one read of the certificates until a server is added`() async throws {
+        let centre = try await mesh.centre([:])
+        defer { centre.close() }
+        try centre.certificates.add(mesh.identity("a", site: "a").certificate)
+        // A pass takes 64 scopes.
+        for site in 0..<130 {
+            let scope = Scope(namespace: "orders", audience: .site("s\(site)"))
+            let record = try erasure(of: scope, by: mesh.enrol)
+            _ = try await centre.write(
+                WriteRequest(scope: record.name.scope, writes: [record.write]))
+        }
+        let republisher = Republisher(store: centre)
+        func copiesAfterPass() throws -> [Int] {
+            republisher.nextPass(now: Instant(nanoseconds: 0))?()
+            centre.settle()
+            return try ["a", "b", "c"].map { try copies(at: centre, site: $0) }
+        }
+        #expect(try copiesAfterPass() == [64, 0, 0])
+        // Only a new read of the table would find this certificate.
+        try centre.records.keep(mesh.identity("b", site: "b").certificate)
+        #expect(try copiesAfterPass() == [128, 0, 0])
+        try centre.certificates.add(mesh.identity("c", site: "c").certificate)
+        #expect(try copiesAfterPass() == [130, 2, 2])
+    }
+
     @Test func `are copied to three other open sites`() async throws {
         let centre = try await mesh.centre([:])
         defer { centre.close() }

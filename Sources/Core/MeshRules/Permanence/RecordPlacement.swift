@@ -5,7 +5,7 @@ internal import MeshReplication
 package import MeshTrust
 
 /// Decides where one server must make sure that a permanent record is stored.
-package struct RecordPlacement {
+package struct RecordPlacement: Sendable {
     package enum Target: Hashable, Sendable {
         /// The record's own scope, which lacks it.
         case original
@@ -84,7 +84,8 @@ package struct RecordPlacement {
     private func backups(besides site: String?) -> [Target] {
         let rank: Int = site.flatMap { ranks[$0] } ?? 0
         var chosen: [Target] = []
-        for step in sitesByAge.indices where chosen.count < Self.backupSiteCount {
+        for step in sitesByAge.indices {
+            if chosen.count == Self.backupSiteCount { break }
             let candidate: String = sitesByAge[step < rank ? rank - 1 - step : step]
             if candidate != site, members[candidate] != nil {
                 chosen.append(.backup(site: candidate))

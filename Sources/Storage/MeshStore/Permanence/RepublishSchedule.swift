@@ -17,11 +17,15 @@ struct RepublishSchedule {
     var verified: [Scope: [RecordPlacement.Target: Int]] = [:]
     private var generation: Int = 0
     private var due: [Scope: Instant] = [:]
+    /// The scopes that were due at the last sort, in order, so that a backlog is sorted only once.
+    private var queue: ArraySlice<Scope> = []
     private var lostSince: [Scope: Instant] = [:]
     private var firstPass: Instant?
     private var nextPeriod: Instant?
     private var isRunning: Bool = false
     private var pendingWrites: Int = 0
+
+    var hasScheduledScopes: Bool { !due.isEmpty }
 
     /// Whether a new period starts, in which case the caller adds every scope.
     mutating func startsPeriod(at now: Instant) -> Bool {
@@ -45,9 +49,13 @@ struct RepublishSchedule {
     mutating func begin(at now: Instant, generation: Int) -> [Scope]? {
         guard !isRunning, pendingWrites == 0 else { return nil }
         if generation != self.generation { (self.generation, verified) = (generation, [:]) }
-        let ready: [Scope] = due.filter { $0.value <= now }
-            .sorted { ($0.value, $0.key) < ($1.value, $1.key) }
-            .prefix(Self.scopesPerPass).map(\.key)
+        if queue.count < Self.scopesPerPass {
+            let sorted: [Scope] = due.filter { $0.value <= now }
+                .sorted { ($0.value, $0.key) < ($1.value, $1.key) }.map(\.key)
+            queue = sorted[...]
+        }
+        let ready: [Scope] = Array(queue.prefix(Self.scopesPerPass))
+        queue.removeFirst(ready.count)
         guard !ready.isEmpty else { return nil }
         for scope in ready { due[scope] = nil }
         (isRunning, firstPass) = (true, firstPass ?? now)

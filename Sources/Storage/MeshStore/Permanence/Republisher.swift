@@ -17,10 +17,22 @@ package final class Republisher: Sendable {
         var budget: Int = 256
     }
 
+    /// This changes whenever an input of the placement does.
+    private struct PlacementVersion: Equatable {
+        /// Every revocation and every new period raises the permanent set's generation.
+        let generation: Int
+        let certificates: Int
+        let fleetChanges: Int
+        let departed: Set<NodeID>
+    }
+
     private static let failureRetry: Duration = .seconds(30)
 
     private let store: Store
     private let schedule: Mutex<RepublishSchedule> = Mutex(RepublishSchedule())
+    /// Building a placement reads every certificate, so the passes of one backlog share it.
+    private let cached: Mutex<(version: PlacementVersion, placement: RecordPlacement?)?> =
+        Mutex(nil)
 
     package init(store: Store) { self.store = store }
 
@@ -45,6 +57,7 @@ package final class Republisher: Sendable {
         let writes: [(source: Scope, request: WriteRequest)]? = store.attempt(
             "find lost permanent records"
         ) { try missingWrites(for: scopes, now: now) }
+        if !schedule.withLock({ $0.hasScheduledScopes }) { cached.withLock { $0 = nil } }
         let later: Instant = now.advanced(by: Self.failureRetry)
         schedule.withLock {
             if saved == nil || writes == nil { $0.startOver(scopes, at: later) }
@@ -87,12 +100,26 @@ package final class Republisher: Sendable {
         let own: Certificate = store.identity.certificate
         guard !store.revocations.isRevoked(own) else { return nil }
         // Policies and fleet changes are held everywhere, so they need no directory of the sites.
-        let needsSites: Bool = own.ticket.isCentral && scopes.contains { $0.audience != .all }
-        let departures: [NodeID: [UInt8]] = needsSites ? try store.peers.departures() : [:]
+        if own.ticket.isCentral, scopes.contains(where: { $0.audience != .all }) {
+            return try placementAmongSites()
+        }
         return RecordPlacement(
-            own: store.certificates.own, fleet: store.fleet.state,
-            known: needsSites ? try store.certificates.all() : []
-        ) { departures[$0.node] != nil || store.revocations.isRevoked($0) }
+            own: store.certificates.own, fleet: store.fleet.state, known: [], isGone: { _ in false }
+        )
+    }
+
+    private func placementAmongSites() throws -> RecordPlacement? {
+        let fleet: FleetState = store.fleet.state
+        let version = PlacementVersion(
+            generation: store.permanentSet.withLock { $0.generation },
+            certificates: store.certificates.version, fleetChanges: fleet.changes.count,
+            departed: Set(try store.peers.departures().keys))
+        if let last = cached.withLock({ $0 }), last.version == version { return last.placement }
+        let placement: RecordPlacement? = RecordPlacement(
+            own: store.certificates.own, fleet: fleet, known: try store.certificates.all()
+        ) { version.departed.contains($0.node) || store.revocations.isRevoked($0) }
+        cached.withLock { $0 = (version, placement) }
+        return placement
     }
 
     private func check(_ scope: Scope, _ pass: inout Pass) throws {

@@ -18,6 +18,7 @@ package struct CertificateDirectory: Sendable {
         fileprivate let deferred = Mutex<[Certificate]>([])
         /// Every certificate, and the newest of each node in name order.
         fileprivate let roll = Mutex<(all: [Certificate], sorted: [Certificate])>(([], []))
+        fileprivate let version: Atomic<Int> = Atomic(0)
 
         init(own: Certificate) { self.own = Mutex([own]) }
     }
@@ -26,6 +27,9 @@ package struct CertificateDirectory: Sendable {
 
     /// This node's certificates, the newest first.
     var own: [Certificate] { cache.own.withLock { $0 } }
+
+    /// This grows after this process has stored a certificate.
+    var version: Int { cache.version.load(ordering: .acquiring) }
 
     func reloadOwn() throws {
         let current = store.identity.certificate
@@ -59,6 +63,7 @@ package struct CertificateDirectory: Sendable {
         store.attempt("record the use of a ticket") { try store.peers.recordTicketUse(certificate) }
         if try stored(of: certificate.node).contains(certificate) { return }
         try store.records.keep(certificate)
+        defer { cache.version.add(1, ordering: .releasing) }
         // `repairCopies` adds a copy that cannot be stored now.
         let bytes = certificate.encoded
         store.attempt("store the copy of a certificate") {
@@ -141,6 +146,7 @@ package struct CertificateDirectory: Sendable {
                 continue
             }
             store.attempt("restore a certificate") { try store.records.keep(one) }
+            cache.version.add(1, ordering: .releasing)
         }
         let missing = held.filter { copies[$0.key] == nil }
         if !missing.isEmpty {
