@@ -30,9 +30,8 @@ package final class TrustDirectory: Sendable {
         var revokedLogs: RevokedLogs?
         /// Whether the writer has loaded `revokedLogs`. A reader's snapshot may be outdated.
         var isLoadedByWriter: Bool = false
-        /// The revocations whose signatures were checked, by the hash of their bytes. Only an
-        /// operator's key can add one.
-        var revocations: [Digest: Revocation] = [:]
+        /// The revocations whose signatures were checked, by the hash of their bytes.
+        var revocations: RevocationCache = RevocationCache()
         /// Certificates whose signatures were checked, by the hash of their bytes.
         var verified: [Digest: Certificate] = [:]
     }
@@ -151,7 +150,7 @@ package final class TrustDirectory: Sendable {
     package func add(_ revocation: Revocation) {
         let hash: Digest = Blake2b.hash(revocation.encoded)
         known.withLock {
-            $0.revocations[hash] = revocation
+            $0.revocations.insert(revocation, hash: hash)
             $0.revokedLogs?.add(revocation)
         }
     }
@@ -175,7 +174,7 @@ package final class TrustDirectory: Sendable {
             let hash: Digest = Blake2b.hash(bytes)
             if let revocation = known.withLock({ $0.revocations[hash] }) { return revocation }
             guard let revocation = try? Revocation(decoding: bytes, root: root) else { return nil }
-            known.withLock { $0.revocations[hash] = revocation }
+            known.withLock { $0.revocations.insert(revocation, hash: hash) }
             return revocation
         }
     }

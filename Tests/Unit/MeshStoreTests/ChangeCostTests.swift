@@ -99,6 +99,17 @@ private struct RevocationRows: TrustRows {
         #expect(sizes.withLock { $0 } == [5, 1])
     }
 
+    @Test func `is bounded in the cache of verified revocations`() {
+        let revocation = Revocation(
+            of: TestMesh.bytes(1, 1), created: 1, reason: "", cuts: [], key: mesh.revoke,
+            mesh: mesh.root.meshID)
+        let hashes: [Digest] = ["a", "a", "b", "c"].map { Blake2b.hash(Array($0.utf8)) }
+        var cache = RevocationCache(byteLimit: 2 * revocation.encoded.count)
+        for hash in hashes { cache.insert(revocation, hash: hash) }
+        let isCached: [Bool] = hashes.map { cache[$0] != nil }
+        #expect(isCached == [true, true, true, false])
+    }
+
     @Test func `includes no read of earlier revocations`() async throws {
         let identity = mesh.identity("a")
         let store = try mesh.store(identity)
