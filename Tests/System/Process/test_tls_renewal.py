@@ -118,7 +118,11 @@ class OneCentre(Case):
         self.assertEqual(result.returncode, 2)
         for reason in ("s1: the revoked server s1/b", "s2: .* another site", "s3: .* another authority"):
             self.assertRegex(result.stderr, reason)
-        self.assertRegex(self.renew("--within=1").stdout, "s1 +exposed")
+        exposed = self.renew("s1", "--within=1")
+        self.assertRegex(exposed.stdout, "s1 +exposed")
+        self.assertIn("s1: the revoked server s1/b", exposed.stderr)
+        self.assertEqual(exposed.returncode, 2)
+        self.assertEqual(self.renew("s1", "--within=1", "--ignore-revocations").returncode, 0)
         sites = self.centre.admin("GET", "/v1/tls-certificates").json()["sites"]
         self.assertEqual([site["renewals"] for site in sites], [[]] * 4)
 

@@ -16,7 +16,8 @@ struct RenewCertificates: AsyncParsableCommand {
 
             Run this daily from a timer. It needs the admin socket of a central server, and \
             tls.crt and tls.key in the key directory. It exits 2 if a certificate \
-            cannot be renewed, or if a partition does not respond.
+            cannot be renewed, if a revoked server may have its key, or if a partition does not \
+            respond.
 
             Examples:
               meshctl site renew-certificates

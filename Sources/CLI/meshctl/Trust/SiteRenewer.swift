@@ -43,9 +43,18 @@ struct SiteRenewer {
         let latest: X509Certificate = policy.latest(of: original, at: site)
         switch policy.decide(installed, latest: latest, at: site) {
         case .keep:
-            return (
-                policy.revokedHolder(of: original, at: site) == nil ? "valid" : "exposed", latest
-            )
+            // A renewal that starts after the revocation shows that an operator trusts the key.
+            guard policy.revokedHolder(of: original, at: site) != nil,
+                let holder = policy.revokedHolder(of: latest, at: site)
+            else {
+                return ("valid", latest)
+            }
+            if !policy.ignoresRevocations {
+                failures.append(
+                    "\(site.site): the revoked server \(holder) may have the certificate's key; issue a new one with 'meshctl site certificate \(site.site)'"
+                )
+            }
+            return ("exposed", latest)
         case .refuse(let reason):
             failures.append("\(site.site): \(reason)")
             return ("refused", latest)
