@@ -33,6 +33,8 @@ package struct ServerFacts: Sendable {
     package var clockOffset: Duration?
     /// Whether it was heard recently although another server has taken its place.
     package var runsAfterReplacement = false
+    /// Why its release could not link here recently, as a sentence that names the server.
+    package var incompatibility: String?
     /// The reason that its revocation gives.
     package var revocationReason: String?
     /// Whether it was revoked in the last weeks, other than by closing its site.

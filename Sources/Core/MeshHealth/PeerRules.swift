@@ -40,7 +40,10 @@ struct PeerRules: Sendable {
             isAble: standing.state != .away && !reported.contains { $0.code.stopsWrites },
             upFor: standing.inStateFor, now: facts.now)
         var issues: [HealthIssue] = []
-        if incompatible.contains(server.id), !server.isLinked {
+        if let reason = server.incompatibility, standing.state == .away {
+            issues.append(
+                HealthIssue(.versionIncompatible, server.name, with: [.reason: .text(reason)]))
+        } else if incompatible.contains(server.id), !server.isLinked {
             issues.append(HealthIssue(.versionIncompatible, server.name))
         }
         issues += locks

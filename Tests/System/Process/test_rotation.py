@@ -65,11 +65,15 @@ class LargeRotation(Keys):
         self.assertRegex(refused.stdout + refused.stderr, r"(?s)cannot link.*s1/a  0\.[12]\.0.*nothing was done")
         self.centre.ctl(*self.rotation_of(16_385), "--force")
         eventually(lambda: "s1/a runs 0." in self.centre.ctl("status", check=False).stdout, "the cause")
+        self.assertIn("s1/a runs 0.", self.centre.ctl("why", "s1/a", check=False).stdout)
+        self.assertIn("link,version", self.centre.ctl("peers", check=False).stdout)
+        self.assertEqual(self.centre.log.read_text().count("s1/a runs 0."), 1)
         self.assertEqual(self.shop.http("PUT", "/v1/records/orders/3", b"tea").status, 201)
         self.shop.stop()
         self.shop.programs = self.centre.programs
         self.link(self.shop)
         eventually(lambda: keys(self.centre, "orders") == ["1", "2", "3"], "the last order")
+        self.assertNotIn("s1/a runs 0.", self.centre.ctl("status", check=False).stdout)
 
 
 class FalseAnswers(Keys):

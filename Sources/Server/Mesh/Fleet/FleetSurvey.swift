@@ -119,6 +119,8 @@ struct FleetSurvey {
         var facts = ServerFacts(id: id, standing: standing)
         facts.isCentral = ticket.isCentral
         facts.isOfOtherPartition = ticket.isCentral && !ticket.serves(site: store.site)
+        facts.incompatibility = snapshot.discovery.outdated.reason(
+            for: "\(ticket.site)/\(ticket.node)", at: now)
         facts.syncAge = exchange?.inStep.map { now.since($0) }
         (facts.clockOffset, facts.port) = (link?.clockOffset, member?.presence?.port)
         facts.keyRequests = snapshot.locked.filter { $0.certificate.node == id }

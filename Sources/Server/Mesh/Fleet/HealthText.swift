@@ -53,7 +53,8 @@ struct HealthText {
             "the TLS certificate of \(subject) expires\(issue.number(.seconds) == nil ? " soon" : age(" in "))"
         case .certificateExpired:
             "the TLS certificate of \(subject) has expired, so clients reject it"
-        case .versionIncompatible: "\(subject) shares no protocol version with this server"
+        case .versionIncompatible:
+            issue.text(.reason) ?? "\(subject) shares no protocol version with this server"
         case .notObserved: "\(subject) belongs to another site, whose health is not known here"
         case .diskFull: "the disk of \(subject) is full, so it refuses writes\(space)"
         case .diskLow: "the disk of \(subject) is nearly full\(space)"

@@ -64,6 +64,13 @@ final class Discovery: Sendable {
         history.withLock { $0.refuse(host ?? "?", code, reason: reason, at: clock.now) }
     }
 
+    /// - Returns: whether the server was not known to be outdated.
+    func markOutdated(_ name: String, reason: String) -> Bool {
+        history.withLock { $0.outdated.insert(name, reason: reason, at: clock.now) }
+    }
+
+    func clearOutdated(_ name: String) { history.withLock { $0.outdated.remove(name) } }
+
     func received(_ arrival: BeaconPort.Arrival) {
         do { try verify(arrival) } catch { counters.count(error) }
     }

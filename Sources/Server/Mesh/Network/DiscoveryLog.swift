@@ -59,6 +59,7 @@ package struct DiscoveryLog: Sendable {
     package var began: Instant?
     /// Configured interfaces that are not up on this host.
     package var missingInterfaces: [String] = []
+    var outdated: OutdatedPeers = OutdatedPeers()
 
     mutating func hear(on interface: String, isOwn: Bool, at now: Instant) {
         var entry = heard[interface, default: Interface(name: interface)]

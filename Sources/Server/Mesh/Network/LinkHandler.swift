@@ -69,7 +69,7 @@ final class LinkHandler: Sendable {
     }
 
     func dialFailed(_ address: Address, _ error: DialError) {
-        if let code = error.linkError?.code { counters.count(code) }
+        if let linkError = error.linkError { record(linkError) }
         let cause: DialFailure.Cause =
             if case .lookup = error.stage { .dnsFailed } else {
                 error.linkError?.cause ?? .unreachable
@@ -81,6 +81,7 @@ final class LinkHandler: Sendable {
         guard store.availability.isExclusive else { return connection.close() }
         let (link, own) = (LinkID(connection.number), store.fleet.certificate)
         connections.add(connection, as: link)
+        discovery.clearOutdated("\(peer.certificate.ticket.site)/\(peer.certificate.ticket.node)")
         if own.isApproved, peer.certificate.isApproved,
             !store.revocations.isRevoked(peer.certificate)
         {
@@ -134,7 +135,7 @@ final class LinkHandler: Sendable {
         let wasUp: Bool = connections.remove(link)
         if wasUp { content.linkDown(link.number) }
         partitions.relay.linkDown(link)
-        if let error { counters.count(error.code) }
+        if let error { record(error) }
         if wasUp {
             engine.post(.linkDown(link, reason: .transport(reason)))
         } else if let address = connection.dialled {
@@ -143,6 +144,16 @@ final class LinkHandler: Sendable {
         } else {
             handshakeFailed(with: connection, error: error, reason: reason)
         }
+    }
+
+    private func record(_ error: LinkError) {
+        counters.count(error.code)
+        guard case .rootTooLarge(let name, _) = error,
+            discovery.markOutdated(name, reason: error.description)
+        else { return }
+        logger.log(
+            .peerOutdated, "A server cannot link until it is upgraded",
+            metadata: ["reason": "\(error)"])
     }
 
     private func handshakeFailed(with connection: LinkConnection, error: LinkError?, reason: String)

@@ -12,6 +12,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case linkEnded = "link_ended"
     case connectionFailed = "connection_failed"
     case dialFailed = "dial_failed"
+    case peerOutdated = "peer_outdated"
     case addressCacheFailed = "address_cache_failed"
     case keepAliveShortened = "keepalive_shortened"
     case seedWrong = "seed_wrong"
@@ -111,7 +112,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .locked, .keyHanded, .unlockCodeIssued, .unlockCodeUsed, .keySlotNotKept:
             .trust
         case .gatewayBypassed, .gatewayRestored: .links
-        case .addressCacheFailed, .keepAliveShortened: .links
+        case .addressCacheFailed, .keepAliveShortened, .peerOutdated: .links
         case .fleetChanged, .fleetNotSaved: .trust
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .diskStalled, .diskReadOnly, .diskFull, .diskRecovered: .records
@@ -153,7 +154,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .databaseRebuilt, .retryUnverified, .retentionFailed, .housekeepingFailed: .warning
         case .gatewayBypassed, .storeOperationFailed, .notesCorrupt: .warning
         case .gatewayRestored: .notice
-        case .addressCacheFailed: .warning
+        case .addressCacheFailed, .peerOutdated: .warning
         case .keepAliveShortened: .notice
         case .releaseEarly: .warning
         case .releaseRemoved: .notice
