@@ -89,7 +89,7 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
         if let policy = try? NamespacePolicy(decoding: bytes) { check(policy.encoded, bytes) }
         if let list = try? PurgeList(decoding: bytes) { check(list.encoded, bytes) }
         if let claim = try? PurgeClaim(decoding: bytes) { check(claim.encoded, bytes) }
-        if let record = try? PermanentRecord(decoding: bytes) { check(record.encoded, bytes) }
+        if let copy = try? RecordCopy(decoding: bytes) { check(copy.encoded, bytes) }
         if let document = try? PolicyDocument(verified: bytes) { check(document.encoded, bytes) }
     },
     "erasure": { fuzzErasure($0) },

@@ -123,10 +123,18 @@ def write_record_extensions() -> None:
         write("record", f"{name}-ignored-ok", f"{fault} The record is valid, and the extension counts as absent.", data)
 
 
+def read(name: str) -> bytes:
+    return bytes.fromhex((VECTORS / f"{name}.txt").read_text().split("bytes:")[1])
+
+
+def mesh_id() -> bytes:
+    root = read("root-ok")
+    return digest(signing_input("MESH1 root", bytes(32), root[2 : 2 + int.from_bytes(root[:2], "little")]))
+
+
 def write_policy_extensions() -> None:
     # The mesh of `root-ok` and its enrol key, whose seed is public: see TestMesh.swift.
-    root = bytes.fromhex((VECTORS / "root-ok.txt").read_text().split("bytes:")[1])
-    mesh = digest(signing_input("MESH1 root", bytes(32), root[2 : 2 + int.from_bytes(root[:2], "little")]))
+    mesh = mesh_id()
     key = SigningKey(digest(bytes([200, 0])))
 
     def document(name: str, comment: str, fields: dict[int, bytes], refusal: str | None = None) -> None:
@@ -181,16 +189,32 @@ def write_permanent_records() -> None:
     def encode(scope: bytes, key: bytes, body: bytes = b"") -> bytes:
         return b"\1" + scope + bytes16(key) + bytes16(body)
 
+    def endorse(data: bytes, server: str) -> bytes:
+        # TestMesh.swift derives each node key from a serial number.
+        certificate = read(f"certificate-given-{server}-ok")
+        keys = (SigningKey(digest(bytes([1, number, 0]))) for number in range(256))
+        signer = next(one for one in keys if bytes(one.verify_key) == certificate[2:34])
+        return bytes16(certificate) + signer.sign(signing_input("MESH1 endorse", mesh_id(), data)).signature
+
     kind, refusal = "permanent-record", 'invalid("permanent record")'
     tokens, key = bytes8(b"_tokens") + b"\1" + bytes8(b"hq"), b"revoked/" + b"ab" * 16
     plain = encode(tokens, key)
-    write(kind, "ok", "The revocation of a token of the site hq.", plain)
+    endorsed = plain + endorse(plain, "centre")
+    write(kind, "ok", "The revocation of a token of the site hq, endorsed by a central server.", endorsed)
+    other = encode(bytes8(b"_tokens") + b"\1" + bytes8(b"s1"), key)
+    for name, comment, data in (
+        ("unendorsed", "A token revocation without an endorsement.", plain),
+        ("signature", "The endorsement of another record.", plain + endorse(other, "centre")),
+        ("other-site", "Endorsed by a server of another site.", plain + endorse(plain, "till")),
+        ("own-site", "Endorsed by a server of the token's site.", other + endorse(other, "till")),
+    ):
+        write(kind, name, comment, data, 'invalid("endorsement")')
     write(kind, "body", "A token revocation with a body.", encode(tokens, key, b"x"), refusal)
     write(kind, "key", "A token, which is not permanent.", encode(tokens, b"token/" + b"ab" * 16), refusal)
     write(kind, "scope", "An application's scope.", encode(ORDERS, key), refusal)
     write(kind, "audience", "_tokens has no scope for all.", encode(bytes8(b"_tokens") + b"\0", key), refusal)
     write(kind, "version", "Version 2.", b"\2" + plain[1:], 'invalid("permanent record version")')
-    write(kind, "trailing", "A byte follows the record.", plain + b"\0", "trailing(1)")
+    write(kind, "trailing", "A byte follows the endorsement.", endorsed + b"\0", "trailing(1)")
 
 
 def base36(number: int) -> str:

@@ -27,6 +27,7 @@ package enum SigningContext: String, CaseIterable, Sendable {
     case holding = "MESH1 holding"
     case erasure = "MESH1 erase"
     case erasedKey = "MESH1 erased key"
+    case endorsement = "MESH1 endorse"
 
     /// The label, padded with zeros to 32 bytes.
     package var label: [UInt8] {

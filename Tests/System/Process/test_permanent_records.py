@@ -109,6 +109,25 @@ class Revocation(Fleet):
         shop.start()
         self.assertEqual(put(shop, "orders/1", token=token), 401)
 
+    def test_of_the_only_centre_keeps_its_token_revocation_for_an_offline_site(self):
+        witness, shop = self.server("a", "s1"), self.server("b", "s2")
+        token = self.token(shop, "pos")
+        eventually(lambda: "pos" in self.centre.ctl("token", "list", "--site=s2").stdout, "the token")
+        self.await_status(shop, token, 200, 201)
+        shop.stop()
+        self.centre.ctl("token", "revoke", "pos", "--site=s2")
+        eventually(lambda: copies(witness), "the backup copy")
+        self.revoke(self.centre, "hq", witness)
+        witness.stop()
+
+        successor = self.mesh.join("successor")
+        successor.start()
+        witness.start("--mesh-seeds", successor.address)
+        eventually(lambda: get(successor, "orders") == 200, "the policy at the successor")
+        shop.start("--mesh-seeds", successor.address)
+
+        self.await_status(shop, token, 401)
+
     def test_of_the_only_centre_leaves_its_policies_with_the_sites(self):
         shop = self.server("a", "s1")
         self.mesh.namespace(self.centre, "old", "register", "site")
@@ -192,25 +211,6 @@ class Limits(Fleet):
 
         self.await_status(self.centre, token, 200, 201)
         self.assertEqual(removals(), [False] * 4)
-
-    def test_revoking_the_only_centre_undoes_its_token_revocation_for_an_offline_site(self):
-        witness, shop = self.server("a", "s1"), self.server("b", "s2")
-        token = self.token(shop, "pos")
-        eventually(lambda: "pos" in self.centre.ctl("token", "list", "--site=s2").stdout, "the token")
-        shop.stop()
-        self.centre.ctl("token", "revoke", "pos", "--site=s2")
-        eventually(lambda: copies(witness), "the backup copy")
-        self.revoke(self.centre, "hq", witness)
-        witness.stop()
-
-        successor = self.mesh.join("successor")
-        successor.start()
-        witness.start("--mesh-seeds", successor.address)
-        eventually(lambda: get(successor, "orders") == 200, "the policy at the successor")
-        shop.start("--mesh-seeds", successor.address)
-
-        eventually(lambda: "pos" in successor.ctl("token", "list", "--site=s2", check=False).stdout, "the token")
-        eventually(lambda: put(shop, "orders/1?ack=central", token=token) in (200, 201), "a write with the token")
 
     @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of an older release")
     def test_an_old_centre_restores_a_revoked_policy_only_after_its_upgrade(self):

@@ -141,7 +141,7 @@ import Testing
             try erasure(of: orders, by: thief.identity.nodeKey),
         ]
         let status = CopyCodec.scope(at: "s1")
-        let writes = try forged.map { try CopyCodec.write(of: $0) }
+        let writes = try forged.map { try CopyCodec.write(of: RecordCopy($0)) }
         _ = try await thief.write(WriteRequest(scope: status, writes: writes))
         let own = "copy/\(centre.identity.certificate.node)/00"
         try await write(own, forged[0].encoded, in: status, at: thief)
@@ -150,6 +150,62 @@ import Testing
 
         #expect(centre.permanentSet.withLock { $0.scopes.isEmpty })
         #expect(refusals.withLock { $0 } == 3)
+    }
+
+    @Test func `keep one endorsed copy, which a restarted site returns to a successor`()
+        async throws
+    {
+        let centres = try ["c1", "c2", "c3"].map {
+            try mesh.store(mesh.identity($0, site: "hq", central: true))
+        }
+        defer { for centre in centres { centre.close() } }
+        let (first, second, successor) = (centres[0], centres[1], centres[2])
+        let (identity, pos) = (mesh.identity("w", site: "s2"), token("pos"))
+        var witness = try mesh.store(identity)
+        for centre in centres { try centre.certificates.add(identity.certificate) }
+        try await write(pos.key, pos.encoded, in: tokens, at: first)
+        try await write(pos.revocationKey, in: tokens, at: first)
+        republish(Republisher(store: first), first)
+        for peer in [second, witness] {
+            _ = try await peer.reconcile(with: first)
+            let (position, republisher) = (peer.lastPosition, Republisher(store: peer))
+            for time: Int64 in [0, 10] { republish(republisher, peer, atSecond: time) }
+            #expect(peer.lastPosition == position)
+        }
+        for peer in [witness, successor] { try await revoke(first, at: peer) }
+        #expect(try copies(at: witness, site: "s2") == 0)
+        witness.close()
+
+        witness = try mesh.store(identity)
+        defer { witness.close() }
+        witness.permanent.recover()
+        let republisher = Republisher(store: witness)
+        for time: Int64 in [0, 10] { republish(republisher, witness, atSecond: time) }
+        _ = try await successor.reconcile(with: witness)
+        republish(Republisher(store: successor), successor)
+        #expect(try successor.text(tokens, pos.revocationKey) == "")
+    }
+
+    @Test func `share one limit if they are endorsed, whatever their sites`() throws {
+        let centre = mesh.identity("c", site: "hq", central: true)
+        func revocation(_ number: Int) throws -> PermanentRecord {
+            let scope = Scope(namespace: AppToken.namespace, audience: .site("s\(number % 7)"))
+            let name = KeyName(scope: scope, key: try RecordKey("revoked/\(number)"))
+            return try #require(PermanentRecord(name, body: []))
+        }
+        let copy = RecordCopy(
+            endorsing: try revocation(0), as: centre.certificate, key: centre.nodeKey,
+            mesh: mesh.root.meshID)
+        var set = PermanentSet()
+        for number in 1...PermanentSet.tokenRevocationsMax {
+            let entry = PermanentSet.Entry(
+                record: try revocation(number), arrival: nil, endorsement: copy.endorsement)
+            _ = set.insert(entry, isSaved: true)
+        }
+        var extra = PermanentSet.Entry(record: copy.record, arrival: nil)
+        #expect(set.hasRoom(for: extra))
+        extra.endorsement = copy.endorsement
+        #expect(!set.hasRoom(for: extra))
     }
 
     @Test func `share one read of the certificates until a server is added`() async throws {

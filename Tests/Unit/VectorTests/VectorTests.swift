@@ -115,7 +115,10 @@ extension Vector {
         case "feed-cursor": return try FeedVectors.reencodeCursor(bytes)
         case "feed-progress": return try FeedVectors.reencodeProgress(bytes)
         case "purge-list": return try PurgeList(decoding: bytes).encoded
-        case "permanent-record": return try PermanentRecord(decoding: bytes).encoded
+        case "permanent-record":
+            let copy = try RecordCopy(decoding: bytes)
+            _ = try copy.verify(under: mesh.root)
+            return copy.encoded
         case "purge-claim": return try PurgeClaim(decoding: bytes).encoded
         default: throw WireError.invalid("format")
         }

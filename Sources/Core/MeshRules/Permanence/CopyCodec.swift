@@ -22,9 +22,10 @@ package enum CopyCodec {
     /// The prefix of the copies' keys; nil if the scope holds no copies.
     package static func keyPrefix(in scope: Scope) -> [UInt8]? { isStatus(scope) ? prefix : nil }
 
-    /// The same record always gives the same write, so a server can check that a copy is intact.
-    package static func write(of record: PermanentRecord) throws(KeyError) -> Write {
-        let key = try RecordKey(validating: prefix + Hex.encode(record.id.array.prefix(16)).utf8)
-        return Write(.put, key, contentType: contentType, body: record.encoded)
+    /// All copies of a record have the same key, whoever has endorsed them.
+    package static func write(of copy: RecordCopy) throws(KeyError) -> Write {
+        let id: String = Hex.encode(copy.record.id.array.prefix(16))
+        let key = try RecordKey(validating: prefix + id.utf8)
+        return Write(.put, key, contentType: contentType, body: copy.encoded)
     }
 }

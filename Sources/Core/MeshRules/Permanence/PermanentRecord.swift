@@ -56,14 +56,11 @@ package struct PermanentRecord: Hashable, Sendable {
         (self.kind, self.name, self.body) = (kind, name, kind == .tokenRevocation ? [] : body)
     }
 
-    /// Decodes a record. The caller must `verify` one that came from a peer.
-    package init(decoding bytes: [UInt8]) throws(WireError) {
-        var reader = WireReader(bytes)
+    init(from reader: inout WireReader) throws(WireError) {
         guard try reader.u8() == 1 else { throw .invalid("permanent record version") }
         let scope: Scope = try reader.scope()
         let keyBytes: [UInt8] = try reader.medium("key", limit: RecordKey.byteCountMax)
         let body: [UInt8] = try reader.medium("body", limit: Record.bodyBytesMax)
-        try reader.finish()
         guard let key = try? RecordKey(validating: keyBytes),
             BuiltIn.policy(of: scope.namespace)?.has(scope) == true,
             let record = Self(KeyName(scope: scope, key: key), body: body), record.body == body
@@ -105,17 +102,5 @@ package struct PermanentRecord: Hashable, Sendable {
         case .erasure: (try? Erasure(verified: body))?.stands(under: root) == true
         case .fleetChange: (try? FleetChange(verified: body))?.isValid(under: root) == true
         }
-    }
-
-    /// Checks a copy by the operator's signature. A token revocation has none, so the author of
-    /// the copy must be allowed to write the original.
-    package func verify(under root: RootDocument, author: [Certificate]) throws(WireError) {
-        guard kind != .tokenRevocation else {
-            if NamespacePolicy.tokens.admits(author, to: name.scope) { return }
-            throw .invalid("author")
-        }
-        do throws(Refusal) {
-            try DocumentAdmission.judge(.put, name.key, body: body, in: name.scope, root: root)
-        } catch { throw .invalid("signature") }
     }
 }

@@ -59,11 +59,7 @@ package struct RecordPlacement: Sendable {
     package func targetIfLost(in scope: Scope) -> Target? {
         let mayWrite: Bool = BuiltIn.policy(of: scope.namespace)?.admits(writers, to: scope) == true
         if mayWrite, own.allows(.read, scope) { return .original }
-        // A copy of a token revocation would prove nothing to its reader.
-        guard !own.ticket.isCentral, PermanentRecord.Kind(scope) != .tokenRevocation else {
-            return nil
-        }
-        return .upstream(site: own.ticket.site)
+        return own.ticket.isCentral ? nil : .upstream(site: own.ticket.site)
     }
 
     /// The copies that every permanent record of a scope needs.

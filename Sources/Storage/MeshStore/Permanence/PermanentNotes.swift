@@ -47,7 +47,7 @@ struct PermanentNotes {
     private func encode(_ entry: PermanentSet.Entry) -> [UInt8] {
         var writer = WireWriter()
         writer.short((entry.arrival?.description ?? "").utf8)
-        writer.append(entry.record.encoded)
+        writer.append(entry.copy.encoded)
         return seal?.seal(writer.bytes) ?? writer.bytes
     }
 
@@ -55,7 +55,8 @@ struct PermanentNotes {
         // A note may be older than the seal. Its name is a hash, which rejects a corrupt one.
         var reader = WireReader(seal?.open(value) ?? value)
         let arrival = FeedPosition(String(decoding: try reader.short(), as: UTF8.self))
-        let record = try PermanentRecord(decoding: try reader.take(reader.left))
-        return PermanentSet.Entry(record: record, arrival: arrival)
+        let copy = try RecordCopy(decoding: try reader.take(reader.left))
+        return PermanentSet.Entry(
+            record: copy.record, arrival: arrival, endorsement: copy.endorsement)
     }
 }

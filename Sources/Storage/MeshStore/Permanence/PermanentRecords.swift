@@ -90,9 +90,7 @@ package struct PermanentRecords: Sendable {
         let names: [KeyName] = touched.permanent.sorted { ($0.scope, $0.key) < ($1.scope, $1.key) }
         let added: [Entry] = try store.records.read { snapshot in
             try names.flatMap { name in
-                insert(
-                    entries(
-                        of: try snapshot.state(of: name)?.versions ?? [], in: name.scope, snapshot))
+                insert(entries(of: try snapshot.state(of: name)?.versions ?? [], in: name.scope))
             }
         }
         enforce(added)
@@ -116,55 +114,57 @@ package struct PermanentRecords: Sendable {
                     page = try snapshot.list(
                         scope, prefix: prefix, after: page.last?.key, limit: Self.keysPerPage
                     ) { _ in false }
-                    added += insert(entries(of: page.flatMap(\.versions), in: scope, snapshot))
+                    added += insert(entries(of: page.flatMap(\.versions), in: scope))
                 } while page.count == Self.keysPerPage
             }
         }
     }
 
-    private func entries(
-        of versions: [StoredVersion], in scope: Scope, _ snapshot: any RecordSnapshot
-    ) -> [Entry] {
+    private func entries(of versions: [StoredVersion], in scope: Scope) -> [Entry] {
         versions.filter { $0.record.kind == .put }.compactMap { version -> Entry? in
             guard CopyCodec.keyPrefix(in: scope) != nil else {
                 let name = KeyName(scope: scope, key: version.record.key)
                 return PermanentRecord(name, body: version.record.body)
                     .map { Entry(record: $0, arrival: version.position) }
             }
-            let record: PermanentRecord?? = store.attempt("accept the copy of a permanent record") {
-                try original(of: version, snapshot)
-            }
-            return record?.map { Entry(record: $0, arrival: nil) }
+            return store.attempt("accept the copy of a permanent record") {
+                try entry(for: RecordCopy(decoding: version.record.body))
+            }.flatMap { $0 }
         }
     }
 
     /// Any server of the site can write a copy, so each one is verified.
-    private func original(
-        of copy: StoredVersion, _ snapshot: any RecordSnapshot
-    ) throws -> PermanentRecord? {
-        let record = try PermanentRecord(decoding: copy.record.body)
-        guard store.permanentSet.withLock({ $0[record] == nil }) else { return nil }
-        // Only a central server can do anything with another site's token revocation.
-        if record.kind == .tokenRevocation, !store.identity.certificate.ticket.isCentral {
-            return nil
+    private func entry(for copy: RecordCopy) throws -> Entry? {
+        guard store.permanentSet.withLock({ $0[copy.record] == nil }) else { return nil }
+        let endorser: Certificate? = try copy.verify(under: store.identity.root)
+        var entry = Entry(record: copy.record, arrival: nil, endorsement: copy.endorsement)
+        guard isValid(entry) else { return nil }
+        // A central server signs its own copies, and may recover those of a whole fleet. It keeps
+        // only the endorsements of revoked servers, which then count towards the set's limit.
+        if store.identity.certificate.ticket.isCentral, let endorser,
+            !store.revocations.isRevoked(endorser)
+        {
+            entry.endorsement = nil
         }
-        let node: NodeID = copy.dot.author.node
-        let author: [Certificate] =
-            try snapshot.facts(.certificates(of: node)).certificates[node] ?? []
-        // A site could fill the set for good with copies of its own junk.
-        try record.verify(under: store.identity.root, author: author.filter(\.ticket.isCentral))
-        return record
+        return entry
+    }
+
+    /// A record that a log has held does not depend on its endorsement.
+    private func isValid(_ entry: Entry) -> Bool {
+        let root: RootDocument = store.identity.root
+        return entry.record.stands(under: root)
+            && (entry.arrival != nil || entry.endorsement?.isRetired(under: root) != true)
     }
 
     // MARK: Enforcing
 
     /// - Returns: the entries that are new, which the caller must `enforce`.
     private func insert(_ entries: [Entry], isSaved: Bool = false) -> [Entry] {
-        let valid: [Entry] = entries.filter { $0.record.stands(under: store.identity.root) }
+        let valid: [Entry] = entries.filter(isValid)
         var (added, isFull): ([Entry], Bool) = ([], false)
         store.permanentSet.withLock { set in
             for entry in valid {
-                guard set.hasRoom(for: entry.record) else {
+                guard set.hasRoom(for: entry) else {
                     isFull = true
                     continue
                 }
@@ -173,7 +173,7 @@ package struct PermanentRecords: Sendable {
         }
         if isFull {
             store.reportTruncation(
-                of: "token revocations of a site", at: PermanentSet.tokenRevocationsMax)
+                of: "permanent token revocations", at: PermanentSet.tokenRevocationsMax)
         }
         return added
     }

@@ -9,9 +9,14 @@ struct PermanentSet {
         let record: PermanentRecord
         /// Where the record first arrived in this server's feed; nil if only a copy has.
         let arrival: FeedPosition?
+        var endorsement: RecordCopy.Endorsement?
+
+        var copy: RecordCopy { RecordCopy(record, endorsement: endorsement) }
     }
 
     /// Any server of a site can write token revocations. All other kinds need an operator's key.
+    /// The limit applies to each site. It also applies to all endorsed entries together, because a
+    /// stolen central server can invent sites.
     static let tokenRevocationsMax: Int = 65_536
     /// Each deletion of a note is a transaction.
     private static let deletionsPerSave: Int = 64
@@ -24,6 +29,7 @@ struct PermanentSet {
     /// The changes that the notes lack. A nil value is a deletion.
     private var unsaved: [Digest: Entry?] = [:]
     private var changed: Set<Scope> = []
+    private var endorsed: Set<Digest> = []
 
     var scopes: [Scope] { Array(entries.keys) }
 
@@ -44,9 +50,10 @@ struct PermanentSet {
 
     func count(in scope: Scope) -> Int { entries[scope]?.count ?? 0 }
 
-    func hasRoom(for record: PermanentRecord) -> Bool {
-        record.kind != .tokenRevocation || self[record] != nil
-            || entries[record.name.scope]?.count ?? 0 < Self.tokenRevocationsMax
+    func hasRoom(for entry: Entry) -> Bool {
+        guard entry.record.kind == .tokenRevocation, self[entry.record] == nil else { return true }
+        return count(in: entry.record.name.scope) < Self.tokenRevocationsMax
+            && (entry.endorsement == nil || endorsed.count < Self.tokenRevocationsMax)
     }
 
     /// Adds a record, or lowers its arrival.
@@ -57,14 +64,18 @@ struct PermanentSet {
         let (scope, id): (Scope, Digest) = (entry.record.name.scope, entry.record.id)
         let known: Entry? = entries[scope]?[id]
         let arrival: FeedPosition? = [known?.arrival, entry.arrival].compactMap { $0 }.min()
-        if known == nil || known?.arrival != arrival {
-            let merged = Entry(record: entry.record, arrival: arrival)
+        let endorsement: RecordCopy.Endorsement? = known?.endorsement ?? entry.endorsement
+        if endorsement != nil { endorsed.insert(id) }
+        if known == nil || known?.arrival != arrival || known?.endorsement != endorsement {
+            let merged = Entry(record: entry.record, arrival: arrival, endorsement: endorsement)
             entries[scope, default: [:]][id] = merged
             unsaved.updateValue(merged, forKey: id)
             changed.insert(scope)
         }
         if known == nil { order[scope, default: []].append(id) }
-        if isSaved, entry.arrival == arrival { unsaved.removeValue(forKey: id) }
+        if isSaved, entry.arrival == arrival, entry.endorsement == endorsement {
+            unsaved.removeValue(forKey: id)
+        }
         return known == nil
     }
 
@@ -75,6 +86,7 @@ struct PermanentSet {
             entries[scope]?[id] = nil
             unsaved.updateValue(nil, forKey: id)
         }
+        endorsed.subtract(ids)
         order[scope]?.removeAll(where: ids.contains)
         changed.insert(scope)
         generation += 1

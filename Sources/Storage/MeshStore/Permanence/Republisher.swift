@@ -185,20 +185,36 @@ package final class Republisher: Sendable {
         }
     }
 
-    /// - Returns: false for a copy that is stored already.
+    /// - Returns: false for a copy that is stored already, or that no reader would accept.
     private func add(
         _ record: PermanentRecord, at target: RecordPlacement.Target, to pass: inout Pass
     ) throws -> Bool {
         var (scope, write): (Scope, Write) = (record.name.scope, record.write)
         if let site = target.site {
             scope = CopyCodec.scope(at: site)
-            write = try CopyCodec.write(of: record)
+            guard let copy = verifiableCopy(of: record) else { return false }
+            write = try CopyCodec.write(of: copy)
             let name = KeyName(scope: scope, key: write.key)
             let stored: [HeldVersion] = try store.read { try $0.versions(of: name).map(\.held) }
-            if stored.contains(where: { $0.record.body == write.body }) { return false }
+            let root: RootDocument = store.identity.root
+            if stored.contains(where: { copy.isCovered(by: $0.record.body, under: root) }) {
+                return false
+            }
         }
         pass.writes.append((record.name.scope, WriteRequest(scope: scope, writes: [write])))
         return true
+    }
+
+    private func verifiableCopy(of record: PermanentRecord) -> RecordCopy? {
+        guard record.kind == .tokenRevocation else { return RecordCopy(record) }
+        let own: Certificate = store.identity.certificate
+        if RecordCopy.mayEndorse(record, as: own) {
+            return RecordCopy(
+                endorsing: record, as: own, key: store.identity.nodeKey,
+                mesh: store.identity.root.meshID)
+        }
+        let received: RecordCopy? = store.permanentSet.withLock { $0[record]?.copy }
+        return received?.endorsement == nil ? nil : received
     }
 }
 
