@@ -119,7 +119,7 @@ package struct Engine {
         case .compared(let id, let session, let result): compared(session, result, on: id, now: now)
         case .chunk(let id, let chunk, let rest):
             if let link = links[id] { replicator.send(chunk: chunk, rest: rest, to: link, &out) }
-        case .syncNow: for id in links.ids { replicator.requestRound(id) }
+        case .syncNow: replicator.syncNow()
         case .keepsLosers(let authors): replicator.restoreLosers(of: authors)
         case .acknowledge(let want): acknowledger.wait(for: want, links: links, now: now, &out)
         case .commitFound(nil, let log, let end): acknowledger.measured(log, end: end)
@@ -250,6 +250,8 @@ package struct Engine {
             dialler.dialWhileRevoked(entropy: &entropy, now: now, &out)
             return membership.tick(now)
         }
+        // The store counts as failed for the whole back-off, although nothing tests it meanwhile.
+        if replicator.pollStoreBackOff(now: now) { gateway.storeFailed(now: now) }
         maintainTopology(now)
         if let counter = beacons.due(siteSize: membership.siteSize, tuning, &entropy, now: now) {
             out.emit(.beacon(counter: counter))
@@ -309,7 +311,6 @@ package struct Engine {
             credentials: &credentials, now: now, &out)
         guard isSettled else { return }
         if outcome.isForged { links.punish(id, for: .forgery(.records), now: now, &out) }
-        if outcome.isStoreFailure { gateway.storeFailed(now: now) }
         if let link { follow(replicator.finishRound(id, &out), on: link, now) }
     }
 

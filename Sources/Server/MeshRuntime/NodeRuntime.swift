@@ -5,6 +5,7 @@ package import MeshEngine
 internal import MeshMembership
 package import MeshStore
 internal import MeshTrust
+internal import Synchronization
 
 /// Joins a store and an engine into a node. The server and the simulator both run this.
 ///
@@ -31,6 +32,7 @@ package final class NodeRuntime: Sendable {
     private let scheduler: any RuntimeScheduler
     private let requests: StoreRequestQueue
     private let republisher: Republisher
+    private let wasDiskFailing = Atomic<Bool>(false)
 
     package init(store: Store, scheduler: any RuntimeScheduler) {
         (self.store, self.scheduler) = (store, scheduler)
@@ -95,10 +97,20 @@ package final class NodeRuntime: Sendable {
     @discardableResult
     package func tick(wall: UInt64) -> Bool {
         store.beat(at: wall)
+        syncIfDiskRecovered()
         if let pass = republisher.nextPass(now: scheduler.now) {
             scheduler.runStoreWork(mayBlock: true, pass)
         }
         return scheduler.post(.tick(wall: wall))
+    }
+
+    /// Ends the engine's back-off, which could otherwise last for minutes after the fault.
+    private func syncIfDiskRecovered() {
+        let isFailing: Bool =
+            store.statistics.isDiskFull.load(ordering: .relaxed) || store.suspension != nil
+        if wasDiskFailing.exchange(isFailing, ordering: .relaxed), !isFailing {
+            scheduler.post(.syncNow)
+        }
     }
 
     /// Responds to every waiting write, and drops the store requests that have not begun.

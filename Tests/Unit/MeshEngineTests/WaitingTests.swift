@@ -96,6 +96,58 @@ import Testing
         #expect(!bench.wait(0.8).sent.contains { $0.message == .syncPlease })
     }
 
+    @Test func `backs off while the store fails, and asks at once when it works again`() throws {
+        var bench = Bench(own)
+        let (id, _) = bench.link(peer, dialled: false)
+        let message = try mesh.message(peer)
+        var failure = IngestOutcome()
+        failure.refusal = .unavailable
+        func asksForRound(within seconds: Double) -> Bool {
+            _ = bench.give(.message(id, LinkMessage.ping(1).encoded))
+            let sent: [LinkMessage] = bench.wait(seconds).sent.map(\.message)
+            for case .ping(let number) in sent {
+                _ = bench.give(.message(id, LinkMessage.pong(number).encoded))
+            }
+            return sent.contains(.syncPlease)
+        }
+        _ = bench.judge(id, message, failure)
+        var retries: [Int] = []
+        for second in 1...70 where asksForRound(within: 1) {
+            retries.append(second)
+            for _ in 0..<3 { _ = bench.judge(id, message, failure) }
+        }
+        #expect(retries == [1, 3, 7, 15, 31, 63])
+
+        // A system log does not wait with the others.
+        _ = bench.judge(id, try mesh.message(third, in: NamespacePolicy.scope), failure)
+        #expect(asksForRound(within: 1))
+        #expect(!asksForRound(within: 1))
+
+        _ = bench.give(.syncNow)
+        #expect(asksForRound(within: 0.2))
+        _ = bench.judge(id, message, failure)
+        #expect(asksForRound(within: 1))
+    }
+
+    @Test func `tells a peer not to send a log that the store has failed to write`() throws {
+        let full = try mesh.store(mesh.identity("full"))
+        defer { full.close() }
+        var bench = Bench(own)
+        let (id, _) = bench.link(peer, dialled: false)
+        let message = try mesh.message(peer)
+        var failure = IngestOutcome()
+        failure.refusal = .unavailable
+        _ = bench.judge(id, message, failure)
+
+        var session = try bench.beginRound(on: id)
+        let summary = SyncTurn([.summary([UInt8](repeating: 0, count: 16), .all)])
+        let parts: [SyncPart] = try full.answer(summary, in: &session).reply.parts
+        // An empty store lists a scope only to keep the peer from sending it whole.
+        var listed: [Scope] = []
+        for case .scopes(let entries) in parts { listed += entries.map(\.scope) }
+        #expect(listed == [message.scope])
+    }
+
     @Test func `forgets what waited for a certificate too long, and gives the room back`() throws {
         var bench = Bench(own)
         let (id, _) = bench.link(peer, dialled: false)

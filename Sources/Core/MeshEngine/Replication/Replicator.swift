@@ -24,6 +24,7 @@ struct Replicator {
     private(set) var sender: CommitSender
     private(set) var receiver: CommitReceiver
     private(set) var progress: PeerProgress = PeerProgress()
+    private var storeBackOff: StoreBackOff
     private var losers: ForkLosers
 
     init(limits: EngineLimits, tuning: EngineTuning) {
@@ -31,6 +32,7 @@ struct Replicator {
         antiEntropy = AntiEntropy(limits: limits, tuning: tuning)
         sender = CommitSender(limits: limits)
         receiver = CommitReceiver(limits: limits, tuning: tuning)
+        storeBackOff = StoreBackOff(limit: limits.logsHeld)
         losers = ForkLosers(limits: limits, tuning: tuning)
     }
 
@@ -199,12 +201,16 @@ struct Replicator {
             let source = Broadcast.Source(id: id, site: link?.site, authorSite: outcome.authorSite)
             push(message, from: source, links: links, isLargeSite: isLargeSite, &out)
         }
-        if outcome.isStoreFailure { antiEntropy.requestRound(id) }
+        if outcome.isStoreFailure, !storeBackOff.hold(message.log, now: now) {
+            out.count(.logsHeldOverLimit)
+        }
         guard outcome.refusal == nil, outcome.waits == nil else { return true }
         if outcome.hasGap {
             out.count(.commitsGap)
             // A log in back-off is requested when that ends.
-            if !receiver.waits.holds(message.log, now: now) { antiEntropy.requestRound(id) }
+            if !receiver.waits.holds(message.log, now: now), !storeBackOff.holds(message.log) {
+                antiEntropy.requestRound(id)
+            }
         } else {
             broadcast.markSeen(message, &out)
         }
@@ -222,6 +228,12 @@ struct Replicator {
 
     mutating func requestRound(_ id: LinkID) { antiEntropy.requestRound(id) }
 
+    /// Requests a round on every link, which includes the logs that the store has failed to write.
+    mutating func syncNow() {
+        storeBackOff.reset()
+        antiEntropy.requestRoundsEverywhere()
+    }
+
     /// A message that arrives slowly explains why a round is waiting.
     mutating func receivedBytes(on id: LinkID, now: Instant) {
         antiEntropy.peerIsActive(id, now: now)
@@ -232,7 +244,7 @@ struct Replicator {
         on link: Link, answering turn: SyncTurn?, links: LinkTable, now: Instant,
         _ out: inout Output
     ) {
-        let skipped: Set<LogName> = receiver.waits.held(now: now)
+        let skipped: Set<LogName> = receiver.waits.held(now: now).union(storeBackOff.logs)
         antiEntropy.begin(
             on: link, answering: turn, skipping: skipped, links: links, now: now, &out)
     }
@@ -285,6 +297,15 @@ struct Replicator {
     }
 
     // MARK: Timers
+
+    /// Requests the logs that the store has failed to write, once their pause is over.
+    ///
+    /// - Returns: whether any were waiting.
+    mutating func pollStoreBackOff(now: Instant) -> Bool {
+        guard storeBackOff.isPaused else { return false }
+        if storeBackOff.expire(now: now) { antiEntropy.requestRoundsEverywhere() }
+        return true
+    }
 
     func isDue(_ id: LinkID, now: Instant) -> Bool {
         antiEntropy.isDue(id, now: now) || broadcast.isAwaiting(on: id) || receiver.hasParked(id)
