@@ -251,7 +251,8 @@ package struct Engine {
             return membership.tick(now)
         }
         // The store counts as failed for the whole back-off, although nothing tests it meanwhile.
-        if replicator.pollStoreBackOff(now: now) { gateway.storeFailed(now: now) }
+        let isPaused: Bool = replicator.pollStore(isDiskFailing: selfCheck.isDiskFailing, now: now)
+        if isPaused || selfCheck.isDiskFull { gateway.storeFailed(now: now) }
         maintainTopology(now)
         if let counter = beacons.due(siteSize: membership.siteSize, tuning, &entropy, now: now) {
             out.emit(.beacon(counter: counter))
@@ -607,7 +608,6 @@ package struct Engine {
     // MARK: Reports
 
     private mutating func counted(_ holdings: Holdings, _ now: Instant) {
-        if holdings.isDiskFull { gateway.storeFailed(now: now) }
         reportGossip.counted(holdings, now: now)
         if let request = takeUnsaved(now: now) { out.request(request) }
         selfCheck.counted(

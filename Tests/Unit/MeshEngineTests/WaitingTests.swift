@@ -3,6 +3,7 @@
 import MeshCore
 @testable import MeshEngine
 import MeshLink
+import MeshMembership
 import MeshReplication
 import MeshStore
 import MeshTesting
@@ -96,8 +97,14 @@ import Testing
         #expect(!bench.wait(0.8).sent.contains { $0.message == .syncPlease })
     }
 
-    @Test func `backs off while the store fails, and asks at once when it works again`() throws {
+    @Test(arguments: [true, false])
+    func `backs off while the store fails, and asks at once when it works again`(isDisk: Bool)
+        throws
+    {
         var bench = Bench(own)
+        var host = HostState()
+        host.diskCondition = isDisk ? .readOnly : .working
+        _ = bench.give(.host(host))
         let (id, _) = bench.link(peer, dialled: false)
         let message = try mesh.message(peer)
         var failure = IngestOutcome()
@@ -116,7 +123,8 @@ import Testing
             retries.append(second)
             for _ in 0..<3 { _ = bench.judge(id, message, failure) }
         }
-        #expect(retries == [1, 3, 7, 15, 31, 63])
+        let later: [Int] = isDisk ? [31, 63] : [25, 35, 45, 55, 65]
+        #expect(retries == [1, 3, 7, 15] + later)
 
         // A system log does not wait with the others.
         _ = bench.judge(id, try mesh.message(third, in: NamespacePolicy.scope), failure)

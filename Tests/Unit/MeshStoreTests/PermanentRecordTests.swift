@@ -182,11 +182,15 @@ import Testing
         let republisher = Republisher(store: witness)
         for time: Int64 in [0, 10] { republish(republisher, witness, atSecond: time) }
         _ = try await successor.reconcile(with: witness)
-        republish(Republisher(store: successor), successor)
+        let atSuccessor = Republisher(store: successor)
+        republish(atSuccessor, successor)
+        #expect(try successor.text(tokens, pos.revocationKey) == nil)
+        try await write(pos.key, pos.encoded, in: tokens, at: successor)
+        republish(atSuccessor, successor)
         #expect(try successor.text(tokens, pos.revocationKey) == "")
     }
 
-    @Test func `share one limit if they are endorsed, whatever their sites`() throws {
+    @Test func `share one limit for each endorser, whatever their sites`() throws {
         let centre = mesh.identity("c", site: "hq", central: true)
         func revocation(_ number: Int) throws -> PermanentRecord {
             let scope = Scope(namespace: AppToken.namespace, audience: .site("s\(number % 7)"))
@@ -197,15 +201,16 @@ import Testing
             endorsing: try revocation(0), as: centre.certificate, key: centre.nodeKey,
             mesh: mesh.root.meshID)
         var set = PermanentSet()
-        for number in 1...PermanentSet.tokenRevocationsMax {
+        for number in 1...PermanentSet.endorsedAtSiteMax {
             let entry = PermanentSet.Entry(
                 record: try revocation(number), arrival: nil, endorsement: copy.endorsement)
             _ = set.insert(entry, isSaved: true)
         }
         var extra = PermanentSet.Entry(record: copy.record, arrival: nil)
-        #expect(set.hasRoom(for: extra))
+        #expect(set.hasRoom(for: extra, isCentral: false))
         extra.endorsement = copy.endorsement
-        #expect(!set.hasRoom(for: extra))
+        #expect(!set.hasRoom(for: extra, isCentral: false))
+        #expect(set.hasRoom(for: extra, isCentral: true))
     }
 
     @Test func `share one read of the certificates until a server is added`() async throws {

@@ -41,6 +41,10 @@ struct SelfCheck {
         lastDuplicateBeacon.map { now.since($0) < Self.duplicateMemory } ?? false
     }
 
+    var isDiskFull: Bool { store?.holdings.isDiskFull == true }
+
+    var isDiskFailing: Bool { isDiskFull || host.diskCondition != .working }
+
     mutating func receiveDuplicateBeacon(now: Instant) { lastDuplicateBeacon = now }
 
     mutating func note(_ fact: MaintenanceFact) {
@@ -129,7 +133,7 @@ struct SelfCheck {
         case .stalled: troubles.append(.diskStalled)
         case .readOnly: troubles.append(.diskReadOnly)
         }
-        if store?.holdings.isDiskFull == true {
+        if isDiskFull {
             troubles.append(.diskFull)
         } else if let disk = host.disk, disk.free < disk.total / Self.lowDiskDivisor {
             troubles.append(.diskLow)

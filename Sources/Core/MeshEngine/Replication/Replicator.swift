@@ -201,7 +201,8 @@ struct Replicator {
             let source = Broadcast.Source(id: id, site: link?.site, authorSite: outcome.authorSite)
             push(message, from: source, links: links, isLargeSite: isLargeSite, &out)
         }
-        if outcome.isStoreFailure, !storeBackOff.hold(message.log, now: now) {
+        if outcome.isNews { storeBackOff.stored(message.log) }
+        if outcome.isStoreFailure, !storeBackOff.hold(message.log, from: id, now: now) {
             out.count(.logsHeldOverLimit)
         }
         guard outcome.refusal == nil, outcome.waits == nil else { return true }
@@ -301,9 +302,9 @@ struct Replicator {
     /// Requests the logs that the store has failed to write, once their pause is over.
     ///
     /// - Returns: whether any were waiting.
-    mutating func pollStoreBackOff(now: Instant) -> Bool {
+    mutating func pollStore(isDiskFailing: Bool, now: Instant) -> Bool {
         guard storeBackOff.isPaused else { return false }
-        if storeBackOff.expire(now: now) { antiEntropy.requestRoundsEverywhere() }
+        for id in storeBackOff.expire(isDiskFailing: isDiskFailing, now: now) { requestRound(id) }
         return true
     }
 

@@ -11,7 +11,7 @@ package struct RecordCopy: Sendable {
     ///
     /// It stays valid when that server is revoked, because that is when the copy is needed.
     package struct Endorsement: Equatable, Sendable {
-        fileprivate let certificate: [UInt8]
+        package let certificate: [UInt8]
         fileprivate let signature: Signature
 
         /// Whether a key rotation has expelled the signer.

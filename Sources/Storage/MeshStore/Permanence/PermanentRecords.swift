@@ -14,6 +14,8 @@ package struct PermanentRecords: Sendable {
 
     let store: Store
 
+    private var isCentral: Bool { store.identity.certificate.ticket.isCentral }
+
     private var notes: PermanentNotes { PermanentNotes(notes: store.notes, seal: store.seal) }
 
     /// Whether a token was revoked, even if no log holds that revocation any more.
@@ -85,6 +87,8 @@ package struct PermanentRecords: Sendable {
             let affectsCopies: Bool = touched.scopes.contains(FleetChange.scope)
             set.markChanged(affectsCopies ? set.scopes.filter(\.isOfGroup) : [])
             set.markChanged(touched.wholeScopes)
+            // A token revocation may be waiting for its token.
+            set.markChanged(touched.scopes.filter { $0.namespace == AppToken.namespace })
         }
         guard !touched.permanent.isEmpty else { return }
         let names: [KeyName] = touched.permanent.sorted { ($0.scope, $0.key) < ($1.scope, $1.key) }
@@ -139,9 +143,16 @@ package struct PermanentRecords: Sendable {
         let endorser: Certificate? = try copy.verify(under: store.identity.root)
         var entry = Entry(record: copy.record, arrival: nil, endorsement: copy.endorsement)
         guard isValid(entry) else { return nil }
+        // No honest server sends a site a copy of its own token revocation.
+        if endorser != nil, !isCentral,
+            copy.record.name.scope.audience == .site(store.identity.certificate.ticket.site)
+        {
+            return nil
+        }
         // A central server signs its own copies, and may recover those of a whole fleet. It keeps
-        // only the endorsements of revoked servers, which then count towards the set's limit.
-        if store.identity.certificate.ticket.isCentral, let endorser,
+        // only the endorsements of revoked servers, which then count towards the set's limit
+        // and wait for their tokens.
+        if isCentral, let endorser,
             !store.revocations.isRevoked(endorser)
         {
             entry.endorsement = nil
@@ -164,7 +175,7 @@ package struct PermanentRecords: Sendable {
         var (added, isFull): ([Entry], Bool) = ([], false)
         store.permanentSet.withLock { set in
             for entry in valid {
-                guard set.hasRoom(for: entry) else {
+                guard set.hasRoom(for: entry, isCentral: isCentral) else {
                     isFull = true
                     continue
                 }
@@ -172,8 +183,10 @@ package struct PermanentRecords: Sendable {
             }
         }
         if isFull {
+            let isSiteShare: Bool = !isCentral && valid.contains { $0.endorsement != nil }
             store.reportTruncation(
-                of: "permanent token revocations", at: PermanentSet.tokenRevocationsMax)
+                of: "permanent token revocations",
+                at: isSiteShare ? PermanentSet.endorsedAtSiteMax : PermanentSet.tokenRevocationsMax)
         }
         return added
     }

@@ -18,6 +18,8 @@ struct PermanentSet {
     /// The limit applies to each site. It also applies to all endorsed entries together, because a
     /// stolen central server can invent sites.
     static let tokenRevocationsMax: Int = 65_536
+    /// A site keeps this many from one central server, so a stolen one leaves room for others.
+    static let endorsedAtSiteMax: Int = 4096
     /// Each deletion of a note is a transaction.
     private static let deletionsPerSave: Int = 64
 
@@ -29,7 +31,8 @@ struct PermanentSet {
     /// The changes that the notes lack. A nil value is a deletion.
     private var unsaved: [Digest: Entry?] = [:]
     private var changed: Set<Scope> = []
-    private var endorsed: Set<Digest> = []
+    /// The ids of the endorsed entries, by the certificate of their endorser.
+    private var endorsed: [[UInt8]: Set<Digest>] = [:]
 
     var scopes: [Scope] { Array(entries.keys) }
 
@@ -50,10 +53,13 @@ struct PermanentSet {
 
     func count(in scope: Scope) -> Int { entries[scope]?.count ?? 0 }
 
-    func hasRoom(for entry: Entry) -> Bool {
+    func hasRoom(for entry: Entry, isCentral: Bool) -> Bool {
         guard entry.record.kind == .tokenRevocation, self[entry.record] == nil else { return true }
-        return count(in: entry.record.name.scope) < Self.tokenRevocationsMax
-            && (entry.endorsement == nil || endorsed.count < Self.tokenRevocationsMax)
+        guard count(in: entry.record.name.scope) < Self.tokenRevocationsMax else { return false }
+        guard let endorser = entry.endorsement?.certificate else { return true }
+        let total: Int = endorsed.values.reduce(0) { $0 + $1.count }
+        let share: Int = endorsed[endorser]?.count ?? 0
+        return total < Self.tokenRevocationsMax && (isCentral || share < Self.endorsedAtSiteMax)
     }
 
     /// Adds a record, or lowers its arrival.
@@ -65,7 +71,7 @@ struct PermanentSet {
         let known: Entry? = entries[scope]?[id]
         let arrival: FeedPosition? = [known?.arrival, entry.arrival].compactMap { $0 }.min()
         let endorsement: RecordCopy.Endorsement? = known?.endorsement ?? entry.endorsement
-        if endorsement != nil { endorsed.insert(id) }
+        if let endorsement { endorsed[endorsement.certificate, default: []].insert(id) }
         if known == nil || known?.arrival != arrival || known?.endorsement != endorsement {
             let merged = Entry(record: entry.record, arrival: arrival, endorsement: endorsement)
             entries[scope, default: [:]][id] = merged
@@ -86,7 +92,7 @@ struct PermanentSet {
             entries[scope]?[id] = nil
             unsaved.updateValue(nil, forKey: id)
         }
-        endorsed.subtract(ids)
+        endorsed = endorsed.mapValues { $0.subtracting(ids) }
         order[scope]?.removeAll(where: ids.contains)
         changed.insert(scope)
         generation += 1

@@ -158,13 +158,19 @@ package final class Republisher: Sendable {
             schedule.withLock { $0.verified[scope, default: [:]][target] = verified + next.count }
         }
         guard !isCatchingUp else { return }
-        store.permanentSet.withLock { $0.remove(missing.filter(orphans.contains), from: scope) }
+        store.permanentSet.withLock { set in
+            let junk: [PermanentRecord] = missing.filter {
+                orphans.contains($0) && set[$0]?.arrival != nil
+            }
+            set.remove(junk, from: scope)
+        }
     }
 
     /// Finds the records that no log holds, and the revocations of tokens that no log holds.
     ///
     /// The second kind is not spread, so revoking a stolen server removes the junk that it wrote.
-    /// One from a backup copy is exempt: its token may be at an offline site.
+    /// One from a backup copy is exempt: its token may be at an offline site. If its endorser is
+    /// revoked, a central server waits for the token all the same.
     private func inspect(
         _ entries: [PermanentSet.Entry]
     ) throws -> (missing: [PermanentRecord], orphans: Set<PermanentRecord>) {
@@ -175,7 +181,9 @@ package final class Republisher: Sendable {
                 if !record.isAmong(try snapshot.versions(of: record.name).map(\.held)) {
                     missing.append(record)
                 }
-                if entry.arrival != nil, let token = record.revokedToken,
+                let isSuspect: Bool =
+                    entry.endorsement != nil && store.identity.certificate.ticket.isCentral
+                if entry.arrival != nil || isSuspect, let token = record.revokedToken,
                     try snapshot.versions(of: token).isEmpty
                 {
                     orphans.insert(record)

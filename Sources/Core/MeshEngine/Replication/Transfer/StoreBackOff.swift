@@ -11,28 +11,28 @@ struct StoreBackOff {
         let shortest: Duration
         let longest: Duration
         var logs: Set<LogName> = []
+        var links: Set<LinkID> = []
         var pause: Duration = .zero
-        var end: Instant?
+        var start: Instant?
 
-        mutating func hold(_ log: LogName, now: Instant) {
-            if logs.isEmpty {
-                let isRelapse: Bool =
-                    end.map { now.since($0) < StoreBackOff.relapseWindow } ?? false
-                pause = isRelapse ? min(pause * 2, longest) : shortest
-                end = now.advanced(by: pause)
-            }
+        mutating func hold(_ log: LogName, from link: LinkID, now: Instant) {
+            if start == nil { (start, pause) = (now, min(max(pause * 2, shortest), longest)) }
             logs.insert(log)
+            links.insert(link)
         }
 
-        mutating func expire(now: Instant) -> Bool {
-            guard !logs.isEmpty, let end, end <= now else { return false }
-            logs = []
-            return true
+        mutating func stored() { if start == nil { pause = .zero } }
+
+        mutating func expire(isDiskFailing: Bool, now: Instant) -> Set<LinkID> {
+            let wait: Duration = isDiskFailing ? pause : min(pause, StoreBackOff.pollInterval)
+            guard let began = start, now.since(began) >= wait else { return [] }
+            (logs, start) = ([], nil)
+            return exchange(&links, with: [])
         }
     }
 
-    /// A failure this soon after a pause belongs to the same outage, and doubles the pause.
-    private static let relapseWindow: Duration = .seconds(30)
+    /// The host reports when a disk recovers. Only a retry shows the end of any other fault.
+    private static let pollInterval: Duration = .seconds(10)
 
     private let limit: Int
     private var application = Group(shortest: .seconds(1), longest: .seconds(300))
@@ -54,20 +54,25 @@ struct StoreBackOff {
     /// Adds a log that the store has failed to write, and starts a pause unless one is running.
     ///
     /// - Returns: false if there is no room for the log, which every round then fetches.
-    mutating func hold(_ log: LogName, now: Instant) -> Bool {
+    mutating func hold(_ log: LogName, from link: LinkID, now: Instant) -> Bool {
         guard application.logs.count + system.logs.count < limit else { return holds(log) }
         if log.scope.isOfMesh {
-            system.hold(log, now: now)
+            system.hold(log, from: link, now: now)
         } else {
-            application.hold(log, now: now)
+            application.hold(log, from: link, now: now)
         }
         return true
     }
 
-    /// Ends the pauses whose time is up, and returns whether there were any.
-    mutating func expire(now: Instant) -> Bool {
-        let hasEnded: Bool = application.expire(now: now)
-        return system.expire(now: now) || hasEnded
+    /// Each pause is twice as long as the last, until the store writes something between two.
+    mutating func stored(_ log: LogName) {
+        if log.scope.isOfMesh { system.stored() } else { application.stored() }
+    }
+
+    /// Ends the pauses whose time is up, and returns the links on which to retry.
+    mutating func expire(isDiskFailing: Bool, now: Instant) -> Set<LinkID> {
+        let links: Set<LinkID> = application.expire(isDiskFailing: isDiskFailing, now: now)
+        return links.union(system.expire(isDiskFailing: isDiskFailing, now: now))
     }
 
     mutating func reset() { self = Self(limit: limit) }
