@@ -240,7 +240,8 @@ targets += [
     unit.tests("MeshLinkTests", list(fixtures, ["MeshLink"]), exclude: ["Vectors"]),
     unit.tests("MeshStoreTests", list(fixtures, ["MeshSQLite", "MeshContentStore"])),
     unit.tests(
-        "MeshRulesTests", list(fixtures, ["MeshSQLite", "MeshOracle"], postgres),
+        "MeshRulesTests",
+        list(fixtures, ["MeshSQLite", "MeshOracle", "MeshIndex", "MeshQuery"], postgres),
         with: postgresDefine),
     unit.tests("MeshEngineTests", list(fixtures, protocols, ["MeshEngine", "MeshHealth"])),
     unit.tests("MeshRuntimeTests", list(fixtures, protocols, ["MeshEngine", "MeshRuntime"])),

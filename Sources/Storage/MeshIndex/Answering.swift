@@ -55,8 +55,9 @@ extension FieldIndex {
                 throw IndexIncomplete(namespace: namespace, count: 0)
             case .SQLITE_ERROR where limits.contains(where: message.hasPrefix):
                 throw QueryRefusal("the query is too complex (\(message)); use fewer conditions")
-            // The definition was replaced after the tables were chosen.
-            case .SQLITE_ERROR where message.hasPrefix("no such table"):
+            // The definition was replaced, or the index discarded, after the tables were chosen.
+            case .SQLITE_ERROR where message.hasPrefix("no such table"),
+                .SQLITE_MISUSE where message == "Connection is closed":
                 throw IndexIncomplete(namespace: namespace, count: 0)
             default: throw error
             }

@@ -15,7 +15,7 @@ package final class FieldIndex: Sendable {
     /// - Parameter path: nil keeps the index in memory.
     package init(of store: Store, path: String?) {
         self.store = store
-        follower = IndexFollower(of: store, path: path)
+        follower = IndexFollower(of: store, path: path) { store.purging.hasOutrun($0) }
     }
 
     /// The indexed fields of a namespace; nil if it has no definition.

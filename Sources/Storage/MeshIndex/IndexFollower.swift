@@ -45,14 +45,20 @@ package final class IndexFollower: Sendable {
     let store: any IndexSource
     /// Where it lies; nil keeps it in memory, where records are not to lie in the clear.
     let path: String?
+    /// Whether the feed has forgotten removals after a position. A standby's feed throws instead.
+    private let hasMissedPurge: @Sendable (FeedPosition) -> Bool
     /// Does all that changes the index, one thing after the other.
     private let work = DispatchQueue(label: "mesh.index")
     private let state = Mutex(State())
     /// Told when an index has become whole, or was given up.
     private let progress = NSCondition()
 
-    /// Prepares an index; nothing is opened before the first question.
-    init(of store: any IndexSource, path: String?) {
+    /// Nothing is opened before the first query.
+    init(
+        of store: any IndexSource, path: String?,
+        hasMissedPurge: @escaping @Sendable (FeedPosition) -> Bool = { _ in false }
+    ) {
+        self.hasMissedPurge = hasMissedPurge
         self.store = store
         self.path = path
     }
@@ -202,10 +208,11 @@ package final class IndexFollower: Sendable {
         let target = store.lastPosition
         while true {
             let (position, epoch, indexes) = state.withLock { ($0.position, $0.epoch, $0.indexes) }
-            guard position < target else { return }
+            guard position < target, !indexes.isEmpty else { return }
             let page = try store.changes(after: position, limit: Self.pageCount) {
                 indexes[$0.namespace] != nil
             }
+            if hasMissedPurge(position) { return deleteDatabase() }
             let reached = page.changes.isEmpty ? target : page.position
             let changed = page.changes.filter { indexes[$0.scope.namespace] != nil }
             try database.write { db in
@@ -344,12 +351,13 @@ package final class IndexFollower: Sendable {
 
     /// Gives up all that is there: it has rotted, or the store shows what no feed tells. The next
     /// question begins anew.
-    func discard() {
-        work.sync {
-            closeDatabase()
-            guard let path else { return }
-            for end in ["", "-wal", "-shm"] { unlink(path + end) }
-        }
+    func discard() { work.sync { deleteDatabase() } }
+
+    private func deleteDatabase() {
+        closeDatabase()
+        defer { tellProgress() }
+        guard let path else { return }
+        for end in ["", "-wal", "-shm"] { unlink(path + end) }
     }
 
     /// Stops any build, and leaves the files for another follower.

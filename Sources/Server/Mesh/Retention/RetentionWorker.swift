@@ -30,10 +30,12 @@ struct RetentionWorker: Sendable {
             }
             if erasures.begin(outcome: files.outcome, now: clock.now) { await erase(&erasures) }
             guard purger.isDue, !Task.isCancelled else { continue }
-            // The index has to read the removals that the purger makes the feed forget.
-            store.attempt("update the query index") { try index.catchUp() }
             do {
-                try purger.run(await engine.purgeEvidence()) { try Task.checkCancellation() }
+                try purger.run(await engine.purgeEvidence()) {
+                    try Task.checkCancellation()
+                    // An index is rebuilt if it misses the removals that the feed forgets.
+                    store.attempt("update the query index") { try index.catchUp() }
+                }
                 lastFailure = nil
             } catch {
                 guard !Task.isCancelled, lastFailure != "\(error)" else { continue }

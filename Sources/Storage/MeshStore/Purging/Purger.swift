@@ -74,6 +74,7 @@ package struct Purger: Sendable {
             wait = min(wait, timers[scope]?.remaining(at: now) ?? wait)
         }
         try store.purging.barriers.save(in: store)
+        try pause()
         try forgetOldNotices(at: now)
         next = Timer(start: now, wait: wait)
         if let failure { throw failure }

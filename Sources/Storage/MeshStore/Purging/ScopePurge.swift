@@ -157,6 +157,8 @@ struct ScopePurge {
             }
             // A consumer from another server may have missed tombstones that never came here.
             if let period = rule.retention.period {
+                // The query index catches up in a pause, and so stays ahead of the horizon.
+                try pause()
                 try store.purges.raiseHorizon(to: newest.position.earlier(by: period.duration))
             }
         }
