@@ -2,6 +2,8 @@
 
 import MeshCore
 import MeshCrypto
+import MeshIndex
+import MeshQuery
 import MeshReplication
 import MeshRules
 import MeshStore
@@ -190,6 +192,42 @@ import Testing
         _ = try await stale.write(WriteRequest(scope: CopyCodec.scope(at: "s1"), writes: writes))
         for _ in 0..<2 { try await settle(after: 60, second, shop, stale) }
         try expectValue("x", in: carts)
+    }
+
+    @Test func `are written again although another claim overflows its list`() async throws {
+        try await collect()
+        try await revokeFirst(at: second, shop)
+        try await settle(second, shop)
+        try await settle(after: 60, shop)
+        _ = try await shop.reconcile(with: second)
+        #expect(try claims() == 2)
+
+        // Other generations of the same server fill the list.
+        var (full, count) = (PurgeList(), UInt64(0))
+        while case let room = (Record.bodyBytesMax - full.encoded.count) / 11, room > 0 {
+            for _ in 0..<max(1, room / 2) {
+                count += 1
+                full.add(SequenceSet([1...1]), of: Life(shop.author.life.value ^ (count << 16)))
+            }
+        }
+        let key = PurgeList.key(of: LogName(scope: carts, author: shop.author), holding: 1)
+        let write = Write(.put, key, contentType: PurgeList.contentType, body: full.encoded)
+        _ = try await second.write(
+            WriteRequest(scope: PurgeList.scope(for: carts), writes: [write]))
+        await #expect(throws: ScopeLists.Overflow.self) { try await self.settle(self.second) }
+        let open = try second.list(CopyCodec.scope(at: "s1"), prefix: [], after: nil, limit: .max)
+        #expect(try open.map(\.key) == [PurgeClaim.key(of: carts, by: shop.author.node)])
+    }
+
+    @Test func `leave no row in an index that missed the removal`() async throws {
+        let index = FieldIndex(of: shop, path: nil)
+        var query = Query("carts", at: .all)
+        query.wantsTotal = true
+        _ = try await shop.put(carts, "k", "x")
+        #expect(try index.answer(query, patience: .seconds(600)).total == 1)
+        try await collect()
+        try await settle(after: 31 * day, first, shop)
+        #expect(try index.answer(query, patience: .seconds(600)).total == 0)
     }
 
     @Test func `are not the result of a longer period`() async throws {

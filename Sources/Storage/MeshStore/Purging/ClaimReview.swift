@@ -20,18 +20,27 @@ struct ClaimReview {
 
     /// - Parameter home: the site's `_status` scope.
     /// - Returns: when to look at the remaining claims again; nil if there are none.
+    /// - Throws: An overflow of one claim's list only after the other claims are answered.
     func run(in home: Scope) throws -> Duration? {
         let states: [KeyState] = try store.list(
             home, prefix: PurgeClaim.keyPrefix, after: nil, limit: Self.claimsPerRun)
+        var overflow: ScopeLists.Overflow?
         for state in states {
             try pause()
-            let puts: [StoredVersion] = state.versions.filter { $0.record.kind == .put }
-            guard try puts.allSatisfy({ try review($0) }) else { continue }
-            let answer = Write(.delete, state.key, condition: .matches([state.etag]))
-            try store.purges.write([WriteRequest(scope: home, writes: [answer])])
+            do { try answer(state, in: home) } catch let error as ScopeLists.Overflow {
+                overflow = error
+            }
         }
+        if let overflow { throw overflow }
         let newest: FeedPosition? = states.flatMap(\.versions).map(\.position).max()
         return newest.map { min(max($0.age(at: now) / 4, Self.retryMin), Self.retryMax) }
+    }
+
+    private func answer(_ claim: KeyState, in home: Scope) throws {
+        let puts: [StoredVersion] = claim.versions.filter { $0.record.kind == .put }
+        guard try puts.allSatisfy({ try review($0) }) else { return }
+        let answer = Write(.delete, claim.key, condition: .matches([claim.etag]))
+        try store.purges.write([WriteRequest(scope: home, writes: [answer])])
     }
 
     /// - Returns: false if this server cannot judge all of the claim yet.
