@@ -48,6 +48,7 @@ final class ContentLane: Sendable {
     private let suspects = Mutex<[Digest: Set<Int>]>([:])
     /// Keeps ticks from piling up behind a stalled disk.
     private let isTickQueued = Atomic<Bool>(false)
+    private let isReloadQueued: Atomic<Bool> = Atomic(false)
     private let probeCommand: String?
     private let around: Surroundings
     private let queue = DispatchQueue(label: "mesh.content")
@@ -265,9 +266,11 @@ final class ContentLane: Sendable {
         }
     }
 
-    /// A revocation removed records.
+    /// Rereads the records, of which a revocation may have removed some. A burst shares one read.
     func readAnew() {
+        if isReloadQueued.exchange(true, ordering: .sequentiallyConsistent) { return }
         perform { worker in
+            self.isReloadQueued.store(false, ordering: .sequentiallyConsistent)
             let records = worker.records.reload(at: self.around.now())
             worker.submit(.records(records))
         }

@@ -12,6 +12,11 @@ internal import MeshTrust
 /// Follows the change feed and decodes the records that affect content.
 struct ContentRecordReader {
     private static let pageSize = 500
+    /// These are the namespaces that `decode` reads. The others grow with the fleet.
+    private static let namespaces: Set<String> = [
+        ContentSpecification.namespace, ContentSpecification.statusNamespace,
+        ContentSpecification.freshNamespace, NamespacePolicy.meshNamespace,
+    ]
 
     private let store: Store
     private let logger: Logger
@@ -36,13 +41,13 @@ struct ContentRecordReader {
         return [.reset] + readAll(at: now)
     }
 
-    /// Reads every record of the mesh's own namespaces.
+    /// Reads every record that affects content.
     mutating func readAll(at now: Instant) -> [RolloutRecord] {
         let end = store.lastPosition
         var records: [RolloutRecord] = []
         hasGap = true
         do {
-            for scope in try store.scopes() where scope.isOfMesh {
+            for scope in try store.scopes() where Self.namespaces.contains(scope.namespace) {
                 var after: RecordKey?
                 while !isClosed() {
                     let page = try store.states(scope, after: after, limit: Self.pageSize)
