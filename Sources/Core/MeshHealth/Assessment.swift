@@ -72,6 +72,9 @@ package struct Assessment: Sendable {
         for peer in facts.peers where !peer.keyRequests.isEmpty && !facts.isNeighbour(peer) {
             issues += remote.health(of: peer).issues.filter { $0.code == .locked }
         }
+        for peer in facts.peers where peer.incompatibility != nil && !facts.isNeighbour(peer) {
+            issues += remote.health(of: peer).issues.filter { $0.code == .versionIncompatible }
+        }
         if case .doubtful(let id) = facts.centre, !facts.own.isCentral,
             let centre = facts.peer(id)
         {

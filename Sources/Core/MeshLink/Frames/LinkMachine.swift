@@ -270,7 +270,7 @@ package struct LinkMachine: ~Copyable {
         events.append(.settling)
         if givesRoot {
             phase = .closed
-            rootSender = RootSender(root, to: hello, wireVersion: wireVersion)
+            rootSender = RootSender(root, to: hello, provenKey: provenKey, wireVersion: wireVersion)
             events += try continueRoot()
         } else {
             phase = .waitingForRoot

@@ -12,7 +12,7 @@ struct RootSender {
     private var head: ArraySlice<UInt8>
     private var list: ArraySlice<UInt8>
 
-    init(_ root: RootDocument, to hello: LinkHello, wireVersion: UInt8) {
+    init(_ root: RootDocument, to hello: LinkHello, provenKey: Bytes32?, wireVersion: UInt8) {
         var writer = WireWriter()
         writer.long(root.encoded)
         writer.u32(UInt32(clamping: root.honours.encoded.count))
@@ -23,7 +23,8 @@ struct RootSender {
             (list, outcome) = (root.honours.encoded[...], .rootIsOlder(hello.rootVersion))
         } else {
             // The length alone makes the peer report the cause, and saves a download at each dial.
-            let ticket: Ticket? = try? Certificate(decoding: hello.certificate, root: root).ticket
+            let shown: Certificate? = try? Certificate(decoding: hello.certificate, root: root)
+            let ticket: Ticket? = shown?.linkKey == provenKey ? shown?.ticket : nil
             let name: String = ticket.map { "\($0.site)/\($0.node)" } ?? "the peer"
             (list, outcome) = ([], .rootTooLarge(peer: name, program: hello.version))
         }
