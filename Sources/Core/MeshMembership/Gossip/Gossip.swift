@@ -110,11 +110,12 @@ struct Gossip: Sendable {
         isPartitioned: Bool
     ) -> [MembershipEffect] {
         var rumours: [Rumour] = table.isVisible(nil, to: peer) ? [.presence(own, address: nil)] : []
-        for member in table.sorted {
+        let visible: [Member] = table.members.values.filter {
+            $0.node == peer.node || table.isVisible($0, to: peer)
+        }
+        for member in visible.sorted(by: { $0.node < $1.node }) {
             let isPeer: Bool = member.node == peer.node
-            guard isPeer || table.isVisible(member, to: peer), member.state != .revoked,
-                let presence = member.presence
-            else { continue }
+            guard member.state != .revoked, let presence = member.presence else { continue }
             // The last presence of a failed member would make it look alive.
             let isMisleading: Bool = member.state == .away && presence.status == .alive
             if isPeer
