@@ -18,6 +18,7 @@ struct ErasureReports {
     private let client: NodeClient
     private var issued: Issued?
     private var unseen = UnseenServers()
+    private var nextRefresh: ContinuousClock.Instant = .now
     /// False if a server that the centre does not know could be missing from the reports.
     private(set) var areTicketsChecked: Bool = false
 
@@ -45,8 +46,13 @@ struct ErasureReports {
     }
 
     /// Notices the unseen servers that have connected or were removed in the meantime.
+    ///
+    /// A comparison verifies every certificate, so it may take only a tenth of a poller's time.
     mutating func refresh() async throws {
-        if let issued, unseen.hasMembers { try await compare(issued) }
+        let start: ContinuousClock.Instant = .now
+        guard let issued, unseen.hasMembers, start >= nextRefresh else { return }
+        try await compare(issued)
+        nextRefresh = start + start.duration(to: .now) * 10
     }
 
     func erasure(_ id: String) async throws -> ErasureView {

@@ -82,7 +82,9 @@ struct Revoke: AsyncParsableCommand {
         }
         let time = since.flatMap(Self.milliseconds)
         Console.show(victim)
-        try warnOfLaterTicket(than: IssuedTicket(victim.ticket), in: folder)
+        do { try warnOfLaterTicket(than: IssuedTicket(victim.ticket), in: folder) } catch {
+            warn("! cannot check for a later ticket: \(Failure(of: error)?.message ?? "\(error)")")
+        }
         var cuts: [Revocation.Cut]
         var isSelf: Bool
         while true {
@@ -136,7 +138,10 @@ struct Revoke: AsyncParsableCommand {
         for revocation in try folder.cancel([ticket], reason: reason) {
             _ = try await client.revoke(revocation.encoded)
         }
-        Console.complain("\(ticket.node) is revoked")
+        Console.complain("the ticket of \(ticket.node) is cancelled")
+        warn(
+            "! if the server was stolen, repeat this command when \(ticket.site) has reconnected, and replace that site's TLS certificate"
+        )
         guard since == nil else {
             throw Failure(
                 "--since was not applied; repeat the command when the servers that hold writes of \(ticket.node) have reconnected",
