@@ -82,6 +82,7 @@ struct Erasures: AsyncParsableCommand {
     }
 
     private static let notes = [
+        "pending": "no receipt yet; check that it is linked and that any standby is running",
         "rows_deleted": "its database server may keep the bytes until it is vacuumed",
         "backup_remains": "remove mesh-schema4.sqlite from its data directory",
         "too_old": "upgrade it",
