@@ -241,6 +241,7 @@ class AbsentServers(Fleet):
         self.centre.start()
         [erasure] = self.submit("orders", "--prefix=frank/")
         self.await_states(erasure, {"hq/centre": "done", "s1/shop": "pending"})
+        self.assertRegex(self.centre.ctl("erasures", erasure, check=False).stdout, "pending +no receipt yet.*standby")
         waited = self.centre.ctl("erasures", "--wait=0", "-o", "json", check=False)
         self.assertEqual((waited.returncode, json.loads(waited.stdout)["erasures"][0]["confirmed"]), (2, 1))
 

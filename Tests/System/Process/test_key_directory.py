@@ -221,6 +221,15 @@ class Outage(Keys):
         self.reconnect()
         eventually(lambda: keys(self.shop, "orders") == [], "the neighbour to discard the order")
         eventually(lambda: self.new.http("PUT", "/v1/records/orders/1", b"soup").status == 403, "the expulsion")
+        for text in (
+            self.new.ctl("status", check=False).stdout,
+            self.new.ctl("check", check=False).stdout,
+            self.new.log.read_text(),
+            self.new.http("PUT", "/v1/records/orders/2", b"tea").json()["detail"],
+            self.new.http("GET", "/readyz").body.decode(),
+        ):
+            self.assertRegex(text, "(?s)left out of a key rotation.*keep its data directory.*enrol --include s1/m")
+        self.assertIn("orders@site/s1  1 record\n", self.new.ctl("status", check=False).stdout)
         self.rotate("enrol", "--include=s1/m")
         self.wait_for_the_order()
 

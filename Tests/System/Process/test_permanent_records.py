@@ -57,9 +57,10 @@ class Fleet(unittest.TestCase):
         """Discard everything that a server has written, and wait until the others know it."""
         thief.stop(signal.SIGKILL)
         flags = ["--since=2001-01-01T00:00:00Z", "--erase", f"--confirm={thief.name}", self.keys]
-        at.ctl("revoke", f"{site}/{thief.name}", *flags)
+        revoked = at.ctl("revoke", f"{site}/{thief.name}", *flags)
         for server in others:
             eventually(lambda server=server: thief.name in server.ctl("trust", "list").stdout, "the revocation")
+        return revoked.stdout
 
     def restore(self, backup):
         self.centre.stop(signal.SIGKILL)
@@ -85,7 +86,7 @@ class Revocation(Fleet):
         self.await_status(shop, token, 401)
         self.drop("old", second, shop)
 
-        self.revoke(self.centre, "hq", second, shop)
+        self.assertIn("earlier ones stay valid", self.revoke(self.centre, "hq", second, shop))
 
         self.assertEqual((put(shop, "orders/1", token=token), put(shop, "old/1")), (401, 403))
         # A new server has no memory of either, so it shows that both replicate again.

@@ -230,6 +230,9 @@ class Drop(Site):
         for kind in kinds:
             self.wait_for_rows(kind, [], self.centre, self.shop)
         self.assertEqual(self.shop.http("PUT", "/v1/records/log/new", b"1").status, 403)
+        refusal = self.shop.http("PUT", "/v1/records/log/new", b"1").json()
+        self.assertEqual(refusal["code"], "not_granted")
+        self.assertIn("'log' was dropped", refusal["detail"])
         self.assertIn("was dropped", self.create("log", "log", "--change", check=False).stderr)
 
         self.centre.stop()

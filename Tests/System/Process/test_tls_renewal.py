@@ -104,6 +104,14 @@ class OneCentre(Case):
         self.issue("s1", days_left=500)
         self.assertEqual(presented(a), file.read_text())
 
+        a.stop()
+        self.assertIn("PostgreSQL standby", a.ctl("check", check=False).stdout)
+        self.ctl("site", "certificate", "s1", "--host=s1.example", "--days=10")
+        self.serve(a, "s1")
+        eventually(lambda: "such as --days 180" in self.renew().stderr, "the reason for skipping it")
+        self.assertEqual(self.renew().returncode, 0)
+        self.assertIn("renewed", self.renew("--days=180").stdout)
+
     def test_no_renewal_for_a_stolen_key_another_site_or_another_authority(self):
         self.sandbox.run("meshctl", "mesh", "create", "other", "--name=test")
         self.issue("s1", days_left=100)

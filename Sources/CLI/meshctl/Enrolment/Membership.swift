@@ -89,7 +89,8 @@ struct Join: ParsableCommand {
             Encrypt records at rest with a key that is not stored on this disk. The site's other \
             servers and the central servers hold the key in escrow, and this server must reach one \
             of them before it first serves. After each start it stays locked until a server on its \
-            LAN supplies the key, or an operator runs 'meshctl unlock' on a central server.
+            LAN supplies the key, or an operator runs 'meshctl unlock' on a central server. If the \
+            site is offline, that command issues a one-time code to read out by phone.
             """)
     var sealed = false
 

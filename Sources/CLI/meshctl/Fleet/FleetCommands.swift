@@ -129,7 +129,9 @@ struct Check: AsyncParsableCommand {
             + (status.unsent.map {
                 " unsent=\($0) unsent_age=\(wholeSeconds(status.unsentSeconds))s"
             } ?? "")
-        if let reason = try await client.unreadiness() {
+        if let excerpt = try await client.unreadiness() {
+            // The client truncates a long reason, which the status may have in full.
+            let reason: String = status.trouble.first { $0.hasPrefix(excerpt) } ?? excerpt
             return (.critical, "\(status.site)/\(status.node): \(reason) | \(figures)")
         }
         guard let first = status.trouble.first else {

@@ -208,7 +208,7 @@ struct Status: AsyncParsableCommand {
         ]
         Console.table(["", ""], rows, noHeaders: true)
         for scope in view.scopes {
-            Console.line("scope    \(scope.scope)  \(scope.records) records")
+            Console.line("scope    \(scope.scope)  \(Console.count(scope.records, "record"))")
         }
         for address in view.addresses {
             let state = address.error.map { "failed \(address.failures) times: \($0)" } ?? "ok"

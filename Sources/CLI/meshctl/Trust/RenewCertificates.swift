@@ -66,7 +66,7 @@ struct RenewCertificates: AsyncParsableCommand {
         Console.table(SiteRenewer.header, renewer.rows, noHeaders: false)
         let failures: [String] =
             renewer.failures + unseen.sorted().map { "found no server of site '\($0)'" }
-        for failure in failures { Console.complain(failure) }
+        for message in renewer.notices + failures { Console.complain(message) }
         if !failures.isEmpty { throw ExitCode(2) }
     }
 

@@ -15,6 +15,8 @@ struct InstalledCertificate {
 struct RenewalPolicy {
     enum Decision {
         case keep
+        /// The certificate is due, but so new that the same validity period would not extend it.
+        case postpone
         case renew(ClosedRange<Int64>)
         /// The certificate is due, but the operator has to act.
         case refuse(reason: String)
@@ -65,7 +67,7 @@ struct RenewalPolicy {
         }
         // With an unchanged lifetime, the certificate was issued only hours ago.
         return days == nil
-            ? .keep : .refuse(reason: "--days is too short to extend the certificate")
+            ? .postpone : .refuse(reason: "--days is too short to extend the certificate")
     }
 
     /// A server that was revoked after the certificate's key was created, and so may have it.

@@ -14,6 +14,7 @@ struct SiteRenewer {
     let key: (pem: [UInt8], path: String)?
 
     private(set) var rows: [[String]] = []
+    private(set) var notices: [String] = []
     private(set) var failures: [String] = []
 
     mutating func renew(_ site: TLSCertificatesView.Site, isNamed: Bool) async throws {
@@ -42,6 +43,11 @@ struct SiteRenewer {
         let original: X509Certificate = installed.original
         let latest: X509Certificate = policy.latest(of: original, at: site)
         switch policy.decide(installed, latest: latest, at: site) {
+        case .postpone:
+            notices.append(
+                "\(site.site): the certificate is due, but was skipped because a renewal with the same validity period would not expire later; give a longer period, such as --days 180"
+            )
+            fallthrough
         case .keep:
             // A renewal that starts after the revocation shows that an operator trusts the key.
             guard policy.revokedHolder(of: original, at: site) != nil,

@@ -209,7 +209,7 @@ struct Revoke: AsyncParsableCommand {
             [AppToken.namespace, NamespacePolicy.meshNamespace].contains($0.namespace)
         }) {
             warn(
-                "! token revocations and namespace policies stay in force if any server of release 0.3.0 or later has received them; tokens that \(name) created are discarded"
+                "! token revocations and namespace policies stay in force if any server of release 0.3.0 or later has received them; tokens that \(name) created after the cutoff are discarded, but earlier ones stay valid (run: meshctl token list)"
             )
         }
         if cut.contains(where: { $0.namespace == PurgeList.namespace }) {

@@ -57,7 +57,9 @@ struct HealthSurvey: Sendable {
         (facts.now, facts.wallSeconds) = (snapshot.at, wall / 1000)
         if store.revocations.isRevoked(certificate) {
             facts.own.standing.state = .revoked
-            facts.own.revocationReason = stored.revocationReason(of: certificate)
+            facts.own.revocationReason =
+                stored.revocationReason(of: certificate)
+                ?? (RotationExpulsion.hasRetiredCertificate(store) ? RotationExpulsion.reason : nil)
         }
         facts.peers = fleet.servers.map(\.facts)
         facts.peers.removeAll { $0.id == certificate.node }

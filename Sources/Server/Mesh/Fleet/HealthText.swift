@@ -70,7 +70,8 @@ struct HealthText {
         case .clockWrong: "the clock of \(subject) is \(clockError)"
         case .unknownTrouble:
             "\(subject) reports\(text(.cause, " ")), which only a newer release knows"
-        case .revoked: "\(subject) was revoked and can no longer write or link\(reason)"
+        case .revoked:
+            expulsion?.message ?? "\(subject) was revoked and can no longer write or link\(reason)"
         case .locked: "\(subject) is locked and asks for its storage key\(text(.address, " from "))"
         case .replaced: "\(subject)\(text(.address, " at ")) was replaced but is still running"
         case .copied: "another server is running with the key of \(subject)"
@@ -140,7 +141,9 @@ struct HealthText {
         case .backupOverdue: "run 'meshctl backup' on it, or change backup.max.age"
         case .clockWrong: "run 'timedatectl' on it"
         case .unknownTrouble: "upgrade this server"
-        case .revoked: "to reuse the host, empty its data directory and join with a new ticket"
+        case .revoked:
+            expulsion?.advice
+                ?? "to reuse the host, empty its data directory and join with a new ticket"
         case .locked: "if the host is where it belongs, run: meshctl unlock \(subject)"
         case .replaced: "stop it" + text(.path, "; its data is in ")
         case .copied, .forked: "if a copy is running, stop it"
@@ -162,6 +165,10 @@ struct HealthText {
         case .policyUnknown: "at the centre, run: meshctl namespace list"
         case .databaseRebuilt, .hostRejected, .inSync, .relayed, .left: nil
         }
+    }
+
+    private var expulsion: RotationExpulsion? {
+        issue.text(.reason) == RotationExpulsion.reason ? RotationExpulsion(server: subject) : nil
     }
 
     private var dialAdvice: String {

@@ -35,9 +35,7 @@ struct StoredFacts: Sendable {
     }
 
     func revocationReason(of certificate: Certificate) -> String? {
-        revocations.first {
-            $0.node == certificate.node || $0.serials.contains(certificate.ticket.serial)
-        }?.reason
+        revocations.first { $0.applies(to: certificate) }?.reason
     }
 
     /// The servers that were revoked after a time, except at sites that have been closed.

@@ -36,6 +36,9 @@ struct NodeRunner: Sendable {
             if restarts { return }
             throw StoreError.unusable(error.description)
         }
+        if let expulsion = RotationExpulsion.find(in: store) {
+            logger.log(.revoked, "The server \(expulsion.description)")
+        }
         await parts.content.open()
         let network: NodeNetwork = try await listen()
         await withTaskGroup(of: Void.self) { tasks in

@@ -21,7 +21,11 @@ struct ReadinessCheck: Sendable {
     func obstacle() async -> String? {
         let store: Store = storage.store
         if store.revocations.isRevoked(store.fleet.certificate) {
-            return "this server was revoked and accepts no writes"
+            let expulsion = Task(executorPreference: store.readers) {
+                RotationExpulsion.find(in: store)
+            }
+            return await expulsion.value?.description
+                ?? "this server was revoked and accepts no writes"
         }
         if let suspension = store.suspension { return "\(suspension)" }
         if disk.lacksDescriptors { return "the server has no file descriptors left" }

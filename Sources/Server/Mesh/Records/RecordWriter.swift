@@ -7,6 +7,7 @@ internal import MeshReplication
 internal import MeshRules
 internal import MeshRuntime
 internal import MeshStore
+internal import MeshTrust
 
 /// A write or batch that has passed validation and authorization. Nothing is stored yet.
 package struct PreparedWrite: Sendable {
@@ -99,15 +100,39 @@ package struct RecordWriter: Sendable {
         _ write: PreparedWrite,
         done: @escaping @Sendable (Result<MeshWriteResult, MeshError>) -> Void
     ) {
-        writes.write(write.request, within: write.requirement.wait) { [acknowledger] result in
+        writes.write(write.request, within: write.requirement.wait) {
+            [acknowledger, store] result in
             switch result {
-            case .failure(let error): done(.failure(MeshError(error)))
+            case .failure(let error): Self.explain(error, in: store) { done(.failure($0)) }
             case .success(let receipts):
                 let ordered = write.order.map { $0.map { receipts[$0] } } ?? receipts
                 acknowledger.wait(
                     for: receipts, of: write.request, until: write.requirement
                 ) { done(.success(MeshWriteResult(receipts: ordered, acknowledgement: $0))) }
             }
+        }
+    }
+
+    /// Names the cause of a refusal that has several. It reads on the store's reader threads.
+    private static func explain(
+        _ error: any Error, in store: Store, done: @escaping @Sendable (MeshError) -> Void
+    ) {
+        let refusal = MeshError(error)
+        switch error as? StoreError {
+        case .revoked?:
+            Task(executorPreference: store.readers) {
+                let cause: String? = RotationExpulsion.find(in: store)?.description
+                done(MeshError(refusal.code, cause ?? refusal.description))
+            }
+        case .notGranted(let scope)?:
+            Task(executorPreference: store.readers) {
+                // If the policy is unreadable, the general refusal is still true.
+                let policy = try? store.policies.all(of: scope.namespace).first
+                guard policy?.document.retention == .dropped else { return done(refusal) }
+                let cause: String = "'\(scope.namespace)' was dropped and accepts no writes"
+                done(MeshError(refusal.code, "the namespace \(cause)"))
+            }
+        default: done(refusal)
         }
     }
 
