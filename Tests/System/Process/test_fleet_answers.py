@@ -43,8 +43,10 @@ class Partitioned(unittest.TestCase):
         cls.sandbox = cls.enterClassContext(Sandbox())
         fleet = cls.fleet = Fleet(cls.sandbox)
         hq = fleet.centres["hq"]
-        for name in ("sales", "tabs", "old", "late", "gone", "vacant"):
+        for name in ("sales", "tabs", "old", "late", "gone", "vacant", "spare", "guests"):
             fleet.mesh.namespace(hq, name, "register", "site", "site")
+        fleet.mesh.namespace(hq, "visits", "log", "site", "site")
+        hq.ctl("put", "visits", "own", "1")
         fleet.mesh.namespace(hq, "prices", "register", "all", "central")
         for name in ("sales", "prices"):
             hq.ctl("index", "create", name, "cents:number")
@@ -53,7 +55,7 @@ class Partitioned(unittest.TestCase):
         hq.ctl("put", "sales", "own", '{"cents":100}', "--type=application/json")
         cls.analyst = token(hq, "analyst", "_sql", "sales:r", "prices:r")
         cls.low, cls.high = (fleet.add_shop(site, hq) for site in (LOW, HIGH))
-        for name in ("sales", "old", "late", "gone"):
+        for name in ("sales", "old", "late", "gone", "visits"):
             put(cls.low, f"{name}/a", 1)
             put(cls.high, f"{name}/b", 10)
         put(cls.low, "tabs/a", 1)
@@ -78,11 +80,19 @@ class Partitioned(unittest.TestCase):
     def retire(self, name, *flags):
         return self.ctl("namespace", "retire", name, *flags, f"--confirm={name}", "--keys=keys")
 
+    def expect(self, code, text, command):
+        with self.subTest(command):
+            result = self.ctl(*command.split())
+            self.assertEqual(result.returncode, code, result.stderr)
+            self.assertIn(text, result.stdout + result.stderr)
+
     def keys(self, name):
         lists = [self.p2.http("GET", f"/v1/records/{name}?site={site}").json()["records"] for site in (LOW, HIGH)]
         return [record["key"] for records in lists for record in records]
 
     def test_a_change_that_would_hide_another_partitions_records_is_refused(self):
+        self.expect(1, "would strand 1 record ", "namespace set tabs --audience=all --writers=central --dry-run")
+        self.expect(0, "would have", "namespace set vacant --audience=all --writers=central --dry-run")
         refused = self.change("tabs")
         self.assertEqual(refused.returncode, 1)
         self.assertIn(f"would hide the records of tabs@site/{LOW}", refused.stderr)
@@ -116,6 +126,19 @@ class Partitioned(unittest.TestCase):
     def test_dropping_counts_every_partition(self):
         dropped = self.ctl("namespace", "drop", "gone", "--confirm=gone", "--keys=keys")
         self.assertIn("records and tombstones of 'gone': 2\n", dropped.stderr)
+
+    def test_a_shorter_retention_counts_each_record_of_the_fleet_once(self):
+        preview = ("namespace", "set", "visits", "--retain=1s", "--dry-run")
+        self.assertIn(" of 3 now", self.p2.ctl(*preview).stdout)
+        eventually(lambda: ": 3 of 3 now" in self.p2.ctl(*preview).stdout, "three old entries")
+
+    def test_a_restore_names_the_sites_that_the_backup_lacks(self):
+        self.p2.ctl("backup", "p2.tar")
+        restore = "restore p2.tar --yes --namespace"
+        for selection in ("sales --site=*", f"sales --site={LOW}", "tabs --site=*"):
+            self.expect(2, "lacks the sites in 0000-7fff", f"{restore} {selection}")
+        for selection in (f"sales --site={HIGH}", "sales", "prices --site=*"):
+            self.expect(0, "nothing to restore", f"{restore} {selection}")
 
     def test_an_export_has_every_site_once(self):
         def sites(*flags):
@@ -189,6 +212,8 @@ class Partitioned(unittest.TestCase):
         self.assertEqual((shared.json()["rows"], shared.headers["Mesh-Partial"]), ([[7]], None))
 
     def test_commands_fail_and_name_a_partition_that_is_down(self):
+        self.p2.ctl("erase", "prices", "none", "--yes")
+        shared = self.ctl("erasures", "--output=name").stdout.strip()
         self.p1.stop(signal.SIGKILL)
         try:
             for result in (
@@ -196,6 +221,7 @@ class Partitioned(unittest.TestCase):
                 self.ctl("namespace", "schema", "sales", "schema.json", "--dry-run"),
                 self.retire("sales", "--delete"),
                 self.change("tabs"),
+                self.ctl("erase", "sales", "b", "--yes"),
                 self.ctl("keys", "rotate", "root", "--keys=keys", "--dry-run"),
                 self.ctl("keys", "rotate", "enrol", "--keys=keys", "--dry-run"),
             ):
@@ -208,6 +234,7 @@ class Partitioned(unittest.TestCase):
             rotated = self.ctl("content", "rotate", "signs", "--keys=keys")
             self.assertEqual((rotated.returncode, rotated.stdout), (2, "signs epoch 1\n"))
             self.assertEqual(self.ctl("sites", HIGH).returncode, 0)
+            self.check_commands_that_continue(shared)
             self.p1.start("--http-sql-partial", wait=False)
             self.assertEqual(eventually(self.first_response, "p1 to listen")[0].headers["Mesh-Partial"], "8000-ffff")
             eventually(lambda: self.p2.http("GET", f"/v1/records/sales/a?site={LOW}").status == 200, "p1")
@@ -217,6 +244,20 @@ class Partitioned(unittest.TestCase):
             if self.p1.process.poll() is not None:
                 self.p1.start()
         self.wait_for_sites()
+
+    def check_commands_that_continue(self, erasure):
+        gap = "p1 (0000-7fff) is unavailable"
+        self.expect(1, gap, "namespace set spare --merge=log --dry-run")
+        self.expect(2, gap, "namespace set spare --retain=9d --dry-run")
+        self.expect(2, "now has", "namespace set spare --retain=9d")
+        self.expect(0, "would have", "namespace set prices --retain=9d --dry-run")
+        self.expect(2, "is dropped", "namespace drop spare --confirm=spare")
+        self.expect(2, gap, "keys refresh")
+        self.expect(0, "have erased", f"erase guests none --site={HIGH} --yes --wait=60")
+        self.expect(2, f"guests@site/{HIGH}", "erasures")
+        self.expect(2, '"missing"', "erasures --known-only --output=json")
+        self.expect(2, "p2/server1", f"erasures {erasure}")
+        self.expect(2, gap, f"erasures {'0' * 32}")
 
     def first_response(self):
         """Polls without a pause, because the API listens before the server has started."""
@@ -238,6 +279,7 @@ class Partitioned(unittest.TestCase):
         try:
             eventually(lambda: f"{LOW} (offline)" in self.ctl("export", "sales", "--site=*").stderr, "the warning")
             self.assertIn(f"{LOW} (offline)", self.p2.ctl("sql", TOTAL, "--partition=p1").stderr)
+            self.expect(1, f"site {LOW} is unreachable", "namespace set guests --merge=log --dry-run")
             self.assertNotIn(LOW, self.p2.ctl("sql", TOTAL, "--partition=p2").stderr)
         finally:
             self.low.start("--mesh-seeds", self.p1.address)

@@ -137,4 +137,7 @@ class AfterAPartition(unittest.TestCase):
         policy = ("--audience=site", "--writers=any", "--merge=register")
         result = self.centre.ctl("namespace", "create", "empty", "--keys=keys", "--change", *policy, check=False)
         self.assertNotEqual(result.returncode, 0)
-        self.assertIn("site s0 is unreachable", result.stderr)
+        self.assertIn("site s0 is unreachable", result.stderr.splitlines()[-1])
+        preview = self.centre.ctl("namespace", "set", "empty", *policy, "--dry-run", check=False)
+        self.assertEqual(preview.returncode, 1)
+        self.assertIn("site s0 is unreachable", preview.stdout)

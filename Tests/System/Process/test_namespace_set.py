@@ -29,8 +29,10 @@ class NamespaceSet(unittest.TestCase):
         view = policy(self.centre, name)
         return view["writers"], view["ack"], view.get("retain")
 
-    def preview(self, name, *options):
-        return self.namespace("set", name, *options, "--dry-run").stdout
+    def preview(self, name, *options, code=0, at=None):
+        result = (at or self.centre).ctl("namespace", "set", name, *options, "--dry-run", check=False)
+        self.assertEqual(result.returncode, code, result.stderr)
+        return result.stdout
 
     def at_terminal(self, answer, *words):
         keyboard, terminal = pty.openpty()
@@ -86,8 +88,8 @@ class NamespaceSet(unittest.TestCase):
         self.assertIn(": 0 of 3 now", self.preview("orders", "--retain=1d"))
         self.assertNotIn("partial", self.preview("orders", "--retain=1d"))
         self.assertNotIn("!", self.preview("orders", "--retain=500d"))
-        self.assertIn("would strand 3 records", self.preview("orders", "--merge=register"))
-        at_shop = self.shop.ctl("namespace", "set", "orders", "--retain=1d", "--dry-run").stdout
+        self.assertIn("would strand 3 records", self.preview("orders", "--merge=register", code=1))
+        at_shop = self.preview("orders", "--retain=1d", code=2, at=self.shop)
         self.assertIn("the count is partial: s1/shop is not central", at_shop)
 
         refused = self.at_terminal("no", "create", "orders", *ORDERS, "--change", "--retain=1s")

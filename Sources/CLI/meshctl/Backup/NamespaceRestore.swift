@@ -25,6 +25,7 @@ struct NamespaceRestore {
     /// - Parameter localKeys: identifies the server of a database that `sqlite3` copied.
     func run(from input: BackupInput, localKeys: DataDirectory) async throws {
         let server = try await client.status()
+        let ownSite: String = server.role == "central" ? server.centre ?? server.site : server.site
         let (plan, counts) = try await StagingArea.withTemporary { staging in
             let backup = try open(input, in: staging, localKeys: localKeys)
             defer { backup.close() }
@@ -34,7 +35,7 @@ struct NamespaceRestore {
                 )
             }
             let plan = try RestorePlan(namespace: namespace, in: staging.path)
-            return (plan, try await compare(backup, ownSite: server.site, into: plan))
+            return (plan, try await compare(backup, ownSite: ownSite, into: plan))
         }
         try await preview(plan, counts)
         guard plan.writeCount > 0 else { return Console.line("nothing to restore") }
@@ -74,6 +75,9 @@ struct NamespaceRestore {
         let wanted = policy.scope(of: namespace, site: options.site ?? ownSite)
         let scopes = held.filter {
             $0 == wanted || options.site == "*" && wanted.siteName != nil && $0.siteName != nil
+        }
+        if let site = wanted.siteName, options.site == "*" || scopes.isEmpty {
+            BackupCoverage(ticket: backup.identity.certificate.ticket).reportGap(selecting: site)
         }
         let others = held.filter { !scopes.contains($0) }
         if !others.isEmpty {

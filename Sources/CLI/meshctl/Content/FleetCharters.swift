@@ -19,13 +19,15 @@ struct FleetCharters {
     init(of channels: [String]? = nil, at client: NodeClient, root: RootDocument) async throws {
         (self.channels, self.root) = (channels, root)
         let partitions: PartitionClients
-        do { partitions = try await PartitionClients(client) } catch let problem as Problem
+        do { partitions = try await PartitionClients(allowingGaps: client) } catch let problem
+            as Problem
             where problem.status == 403
         {
             // A token for content cannot list the partitions, but sees the channels of all.
             try await read(client, isHome: true)
             return
         }
+        gaps = partitions.uncovered.map(\.message)
         try await read(partitions.home, isHome: true)
         for other in partitions.all {
             guard let name = other.partition, name != partitions.home.partition else { continue }

@@ -18,6 +18,7 @@ struct ErasureReports {
     private let client: NodeClient
     private var issued: Issued?
     private var unseen = UnseenServers()
+    private var lacksPartition: Bool = false
     private var nextRefresh: ContinuousClock.Instant = .now
     /// False if a server that the centre does not know could be missing from the reports.
     private(set) var areTicketsChecked: Bool = false
@@ -50,20 +51,23 @@ struct ErasureReports {
     /// A comparison verifies every certificate, so it may take only a tenth of a poller's time.
     mutating func refresh() async throws {
         let start: ContinuousClock.Instant = .now
-        guard let issued, unseen.hasMembers, start >= nextRefresh else { return }
+        guard let issued, unseen.hasMembers || lacksPartition, start >= nextRefresh else { return }
         try await compare(issued)
         nextRefresh = start + start.duration(to: .now) * 10
     }
 
     func erasure(_ id: String) async throws -> ErasureView {
-        var view: ErasureView = try await client.erasure(id)
+        var view: ErasureView = try await fetch(
+            { try await client.erasure(id) }, orInPart: { try await $0.erasure(id) })
         unseen.add(to: &view)
         view.ticketsChecked = areTicketsChecked
         return view
     }
 
-    func list() async throws -> ErasuresView {
-        var list: ErasuresView = try await client.erasures()
+    func list() async throws -> ErasureList {
+        let found: ErasureList = try await fetch(
+            { ErasureList(view: try await client.erasures()) }, orInPart: { try await $0.list() })
+        var list: ErasuresView = found.view
         // The erasures of one scope have the same holders.
         var holders: [String: Int] = [:]
         for (index, view) in list.erasures.enumerated() {
@@ -74,17 +78,26 @@ struct ErasureReports {
             list.erasures[index].ticketsChecked = areTicketsChecked
         }
         list.erasures = list.erasures.filter { !$0.isComplete } + list.erasures.filter(\.isComplete)
-        return list
+        return ErasureList(view: list, missing: found.missing)
+    }
+
+    private func fetch<Report>(
+        _ whole: () async throws -> Report, orInPart part: (PartialErasures) async throws -> Report
+    ) async throws -> Report {
+        do { return try await whole() } catch let problem as Problem
+            where problem.code == ErrorCode.partitionUnavailable.rawValue
+        {
+            return try await part(
+                PartialErasures(partitions: PartitionClients(allowingGaps: client.quiet)))
+        }
     }
 
     private mutating func compare(_ issued: Issued) async throws {
-        let clients: [NodeClient] = try await PartitionClients(client).all
-        let views: [PartitionView] =
-            clients.count > 1 ? try await client.partitions().partitions : []
+        let clients: PartitionClients = try await PartitionClients(allowingGaps: client.quiet)
         let recorded: Set<[UInt8]> = Set(issued.tickets.map(\.serial))
         var partitions: [UnseenServers.Partition] = []
         areTicketsChecked = true
-        for one in clients {
+        let missing: [MissingRange] = try await clients.forEachReachable { one, range in
             let texts: [String] = try await one.allCertificates().certificates
             let certificates: [Certificate] = texts.compactMap { Hex.decode($0) }
                 .compactMap { try? Certificate(decoding: $0, root: issued.root, mayLack: .goodKey) }
@@ -95,10 +108,10 @@ struct ErasureReports {
             {
                 warn("the key directory lacks some tickets (run: meshctl keys refresh)")
             }
-            let view: PartitionView? = views.first { $0.partition == one.partition }
-            let range: SiteRange = view.flatMap { SiteRange($0.range) } ?? .all
             partitions.append(.init(range: range, certificates: certificates))
         }
+        lacksPartition = !missing.isEmpty
+        for gap in missing { warn(gap.message) }
         let revocations: [Revocation] = try await client.revocations().revocations
             .compactMap { Hex.decode($0.document) }
             .compactMap { try? Revocation(decoding: $0, root: issued.root) }

@@ -46,9 +46,10 @@ struct Erasures: AsyncParsableCommand {
         if keys.keys != nil, !waiting.knownOnly, !reports.areTicketsChecked { throw ExitCode(2) }
     }
 
-    private func show(_ list: ErasuresView) throws -> ExitCode {
+    private func show(_ found: ErasureList) throws -> ExitCode {
+        let list: ErasuresView = found.view
         switch output.output {
-        case .json: try Console.json(list)
+        case .json: try Console.json(found)
         case .ndjson: for view in list.erasures { try Console.json(view) }
         case .name: for view in list.erasures { Console.line(view.id) }
         case .table, .wide:
@@ -64,7 +65,8 @@ struct Erasures: AsyncParsableCommand {
         if list.total > list.erasures.count {
             Console.complain("showing \(list.erasures.count) of \(list.total) erasures")
         }
-        return list.erasures.allSatisfy(\.isComplete) ? .success : ExitCode(2)
+        return found.missing.isEmpty && list.erasures.allSatisfy(\.isComplete)
+            ? .success : ExitCode(2)
     }
 
     static func show(_ view: ErasureView, noHeaders: Bool) {
@@ -110,10 +112,12 @@ struct ErasureWait: ParsableArguments {
         let deadline = ContinuousClock.now + .seconds(wait ?? 0)
         var (remaining, pause) = (ids, Duration.milliseconds(250))
         while true {
-            var open = remaining == nil ? try await reports.list().erasures : []
+            let list: ErasureList? = remaining == nil ? try await reports.list() : nil
+            var open: [ErasureView] = list?.view.erasures ?? []
             for id in remaining ?? [] { open.append(try await reports.erasure(id)) }
             open.removeAll(where: \.isComplete)
-            if open.isEmpty || .now >= deadline { return open }
+            let isDone: Bool = open.isEmpty && list?.missing.isEmpty != false
+            if isDone || .now >= deadline { return open }
             if remaining != nil { remaining = open.map(\.id) }
             try await Task.sleep(until: min(deadline, .now + pause))
             pause = min(pause * 1.25, .seconds(5))

@@ -56,11 +56,18 @@ struct PolicyEditor {
             return Console.complain("'\(name)' already has this policy; nothing was signed")
         }
         let summary: String = new.summary(replacing: old.settings)
-        let warnings: [String] = try await PolicyPreview(name: name, old: old.settings, new: new)
-            .warnings(from: client)
+        let findings: PolicyPreview.Findings = try await PolicyPreview(
+            name: name, old: old.settings, new: new
+        )
+        .findings(from: client)
+        let warnings: [String] = findings.warnings
         if confirmation.dryRun {
             Console.line("'\(name)' would have \(summary)")
             for warning in warnings { Console.line("! \(warning)") }
+            guard findings.objections.isEmpty else {
+                throw Failure("the server would refuse this change")
+            }
+            if findings.gap != nil { throw ExitCode(2) }
             return
         }
         let folder: KeyFolder = try folder()
@@ -87,6 +94,7 @@ struct PolicyEditor {
         }
         try await submit(new, signedIn: folder)
         Console.complain("'\(name)' now has \(summary)")
+        if findings.lacksPartition { throw Failure.uncountedPartition }
     }
 
     private func submit(_ settings: PolicySettings, signedIn folder: KeyFolder) async throws {
@@ -94,6 +102,12 @@ struct PolicyEditor {
             name, settings.policy, acknowledged: settings.ack, retention: settings.retention)
         _ = try await client.define(name, document.encoded)
     }
+}
+
+extension Failure {
+    /// A policy reaches a partition that is down later, so only its preview was incomplete.
+    static let uncountedPartition: Failure = Failure(
+        "the change also applies to the records that were not counted", code: 2)
 }
 
 extension NodeClient {

@@ -1,15 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
+import MeshAPI
 import MeshClient
 import MeshCore
 import MeshReplication
 
 /// Counts the records that a change of policy would remove or make unusable.
 struct PolicyPreview {
-    /// The preview reads the change feed, oldest first, up to these limits.
-    private static let recordsMax: Int = 100_000
-    private static let bytesMax: Int = 64 << 20
+    struct Findings {
+        /// Why the server would refuse the change.
+        var objections: [String] = []
+        /// What a shorter period would remove.
+        var expiry: String?
+        /// Why some records were not counted.
+        var gap: String?
+        var lacksPartition: Bool = false
+
+        /// Empty if nothing is at risk.
+        var warnings: [String] { objections + [expiry, gap].compactMap { $0 } }
+    }
 
     let name: String
     let old: PolicySettings
@@ -27,68 +36,48 @@ struct PolicyPreview {
         old.policy.audience != new.policy.audience || old.policy.merge != new.policy.merge
     }
 
-    /// Describes what is at risk; empty if nothing is.
-    func warnings(from client: NodeClient) async throws -> [String] {
-        guard shorterPeriod != nil || strandsRecords else { return [] }
-        var warnings: [String] = []
+    func findings(from client: NodeClient) async throws -> Findings {
+        var findings: Findings = Findings()
+        guard shorterPeriod != nil || strandsRecords else { return findings }
         do {
             let status: StatusView = try await client.status()
-            let counts: [UInt64] = status.scopes.filter { view in
-                Scope(view.scope).map { $0.namespace == name && old.policy.has($0) } ?? false
-            }.map { UInt64(clamping: $0.records) }
-            let total: Int = Int(clamping: Console.sum(counts))
-            let gap: String? = gap(in: status)
-            guard total > 0 || gap != nil else { return [] }
+            let scopes: NamespaceScopes = try await NamespaceScopes(reachableOf: name, client)
+            var gap: String? = scopes.gap
+            findings.lacksPartition = gap != nil
+            if status.role != "central" {
+                gap =
+                    "\(status.site)/\(status.node) is not central, and holds only the records that its own site receives"
+            }
+            let total: Int = scopes.recordCount { old.policy.has($0) }
+            if let period = shorterPeriod, total > 0 || gap != nil {
+                var count: ExpiryCount = ExpiryCount(of: name, policy: old.policy, period: period)
+                if let missing = try await count.readFleet(client.quiet).first {
+                    (gap, findings.lacksPartition) = (gap ?? missing.message, true)
+                }
+                findings.expiry = describe(count, of: total, after: period, isPartial: gap != nil)
+            }
+            findings.gap = gap.map { "the count is partial: \($0)" }
             if strandsRecords {
-                warnings.append(
-                    "the new audience or merge kind would strand \(Console.count(total, "record")) of '\(name)'"
+                findings.objections = try await PolicyObjections(
+                    name: name, old: old.policy, new: new.policy
                 )
+                .all(given: scopes, client)
             }
-            if let period = shorterPeriod {
-                warnings.append(try await expiry(after: period, total: total, client))
-            }
-            if let gap { warnings.append(gap) }
         } catch let problem as Problem {
-            warnings.append(
+            findings.gap =
                 "this change can remove or strand records of '\(name)', and the server cannot count them: \(problem.detail)"
-            )
         }
-        return warnings
+        return findings
     }
 
-    /// Says which part of the fleet the server cannot count; nil if it holds every site.
-    private func gap(in status: StatusView) -> String? {
-        guard status.role == "central" else {
-            return
-                "the count is partial: \(status.site)/\(status.node) is not central, and holds only the records that its own site receives"
-        }
-        guard status.centre != nil, old.policy.audience == .site else { return nil }
-        return
-            "the count is partial: it covers only the sites of partition \(status.site), but the change applies to all; to count the others, run this with --dry-run at each partition"
-    }
-
-    private func expiry(
-        after period: RetentionPeriod, total: Int, _ client: NodeClient
-    ) async throws -> String {
-        let isLog: Bool = old.policy.merge == .log
-        let cutoff: UInt64 = UInt64(
-            max(0, (Date().timeIntervalSince1970 - Double(period.seconds)) * 1000))
-        var (due, records, bytes): (Int, Int, Int) = (0, 0, 0)
-        var isComplete: Bool = true
-        // The preview itself says that a partition's count is partial.
-        for try await line in try await client.quiet.changes(namespace: name, follow: false) {
-            guard case .change(let record) = line, record.removal == nil else { continue }
-            guard records < Self.recordsMax, bytes < Self.bytesMax else {
-                isComplete = false
-                break
-            }
-            records += 1
-            bytes += (record.text ?? record.base64)?.utf8.count ?? 0
-            if record.writtenMs <= cutoff, isLog || record.deleted { due += 1 }
-        }
-        let count: String = "\(isComplete ? "" : "at least ")\(due) of \(total)"
-        let limit: String = isComplete ? "" : " (only the first \(records) were examined)"
-        return isLog
+    private func describe(
+        _ found: ExpiryCount, of total: Int, after period: RetentionPeriod, isPartial: Bool
+    ) -> String {
+        let count: String =
+            "\(isPartial || found.isTruncated ? "at least " : "")\(found.due) of \(total)"
+        let limit: String =
+            found.isTruncated ? " (only the first \(found.examined) were examined)" : ""
+        return old.policy.merge == .log
             ? "entries of '\(name)' that are older than \(period) will be removed from every server: \(count) now\(limit), and the others as they age"
             : "tombstones of '\(name)' that are older than \(period) will be removed from every server, with superseded versions: \(count) records now\(limit); current values stay"
     }

@@ -11,6 +11,7 @@ struct NamespaceScopes {
     let records: UInt64
     /// Why the scopes of some sites are not known; nil if all are.
     let gap: String?
+    private let entries: [ScopesView.Entry]
 
     /// The sites among the scopes' audiences, by name.
     var sites: [String] { scopes.compactMap(\.siteName).sorted() }
@@ -43,9 +44,16 @@ struct NamespaceScopes {
                 try await Self.isDivided(namespace, at: client)
                 ? "the server's release lists only its own partition's; upgrade it" : nil
         }
-        self.gap = gap
+        (self.gap, self.entries) = (gap, entries)
         scopes = entries.compactMap { Scope($0.scope) }
         records = Console.sum(entries.map { UInt64(clamping: $0.records) })
+    }
+
+    func recordCount(where isIncluded: (Scope) -> Bool) -> Int {
+        let included: [ScopesView.Entry] = entries.filter {
+            Scope($0.scope).map(isIncluded) ?? false
+        }
+        return Int(clamping: Console.sum(included.map { UInt64(clamping: $0.records) }))
     }
 
     /// Release 0.2.0 does not mark its digests as partial. It marks its conflicts, which need no

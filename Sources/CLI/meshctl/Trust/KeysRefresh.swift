@@ -137,8 +137,12 @@ struct KeysRefresh: AsyncParsableCommand {
         in folder: KeyFolder, root: RootDocument, _ client: NodeClient
     ) async throws -> [String] {
         let recorded: Set<Digest> = Set(try folder.issuedTickets().compactMap(\.document))
-        let servers: [EnrolmentEntry] = try await PartitionClients(client).certificates(under: root)
-            .filter(\.stands).map { EnrolmentEntry($0, recorded: recorded, root: root) }
+        let (certificates, missing) = try await PartitionClients(allowingGaps: client)
+            .reachableCertificates(under: root)
+        let gaps: [String] = missing.map { "some tickets were not fetched, because \($0.message)" }
+        let servers: [EnrolmentEntry] = certificates.filter(\.stands).map {
+            EnrolmentEntry($0, recorded: recorded, root: root)
+        }
         let included: Set<String> = try EnrolmentEntry.identifiers(of: include, among: servers)
         let unknown: [EnrolmentEntry] = servers.filter { !$0.isRecorded }.sorted {
             $0.name < $1.name
@@ -166,8 +170,8 @@ struct KeysRefresh: AsyncParsableCommand {
             try folder.note(added)
         }
         Console.line("tickets:  \(added.count) added")
-        guard !refused.isEmpty else { return [] }
-        return [
+        guard !refused.isEmpty else { return gaps }
+        return gaps + [
             "'keys rotate enrol' would expel \(Console.count(refused.count, "server")) listed above; accept those that you enrolled with --include SITE/NAME or --all"
         ]
     }

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshTrust
+
+/// The sites whose records a backup can hold, according to the ticket of its server.
+struct BackupCoverage {
+    let ticket: Ticket
+
+    /// Warns if the backup cannot hold a selected site. A partition's makes the result partial.
+    ///
+    /// - Parameter site: a name, or `*` for all.
+    func reportGap(selecting site: String) {
+        guard site != ticket.appSite else { return }
+        guard let range = ticket.servedRange else {
+            return Console.complain("! the backup holds only what the site \(ticket.site) receives")
+        }
+        guard site == "*" ? range != .all : !range.contains(site: site) else { return }
+        let (low, high): (UInt16, UInt16) = (range.slots.lowerBound, range.slots.upperBound)
+        var others: [SiteRange] = []
+        if low > 0 { others.append(SiteRange(0...(low - 1))) }
+        if high < UInt16.max { others.append(SiteRange((high + 1)...UInt16.max)) }
+        let missing: String = others.map(\.description).joined(separator: ", ")
+        Console.complain(
+            "! the backup of partition \(ticket.site) lacks the sites in \(missing); restore them from the backups of their partitions"
+        )
+        PartialResponses.note(missing: missing)
+    }
+}

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshAPI
+import MeshClient
+import MeshCore
+import MeshReplication
+
+/// Counts the log entries or tombstones of a namespace that are older than a period.
+struct ExpiryCount {
+    /// It reads the change feeds, oldest first, up to these limits in total.
+    private static let recordsMax: Int = 100_000
+    private static let bytesMax: Int = 64 << 20
+
+    private let name: String
+    private let policy: NamespacePolicy
+    private let cutoffMs: UInt64
+    private var bytes: Int = 0
+    /// Several partitions hold the scope of the original central site, and any scope in a split.
+    private var countedScopes: Set<String> = []
+    private(set) var due: Int = 0
+    private(set) var examined: Int = 0
+    private(set) var isTruncated: Bool = false
+
+    init(of name: String, policy: NamespacePolicy, period: RetentionPeriod) {
+        (self.name, self.policy) = (name, policy)
+        cutoffMs = UInt64(max(0, (Date().timeIntervalSince1970 - Double(period.seconds)) * 1000))
+    }
+
+    /// - Returns: the ranges that were left out.
+    mutating func readFleet(_ client: NodeClient) async throws -> [MissingRange] {
+        guard policy.audience == .site else {
+            try await read(client)
+            return []
+        }
+        return try await PartitionClients(allowingGaps: client).forEachReachable { partition, _ in
+            try await read(partition)
+        }
+    }
+
+    private mutating func read(_ client: NodeClient) async throws {
+        if isTruncated { return }
+        let earlier: Set<String> = countedScopes
+        for try await line in try await client.changes(namespace: name, follow: false) {
+            guard case .change(let record) = line, record.removal == nil,
+                !earlier.contains(record.scope)
+            else { continue }
+            guard examined < Self.recordsMax, bytes < Self.bytesMax else {
+                isTruncated = true
+                return
+            }
+            countedScopes.insert(record.scope)
+            examined += 1
+            bytes += (record.text ?? record.base64)?.utf8.count ?? 0
+            if record.writtenMs <= cutoffMs, policy.merge == .log || record.deleted { due += 1 }
+        }
+    }
+}
