@@ -124,13 +124,7 @@ struct Failure: Error {
         case let problem as Problem:
             self.init(
                 problem.detail, code: problem.status == 404 ? 4 : problem.status == 507 ? 3 : 1)
-        case ClientError.unreachable(let reason):
-            // The client library's hint is true only of servers up to release 0.2.0.
-            let why: String = reason.replacingOccurrences(
-                of: "a locked server opens no socket",
-                with:
-                    "the server may be stopped, starting, waiting for its store, or a PostgreSQL standby, which opens no socket; see its log"
-            )
+        case ClientError.unreachable(let why):
             self.init(
                 "cannot reach the server: \(why) (check that meshd is running, or select a server with --data, --url or --context)",
                 code: 69)

@@ -66,7 +66,8 @@ struct HTTPConnection: Sendable {
         let first = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
         let why = (first as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(first)"
         guard case .socket(let path) = endpoint else { return why }
-        return "\(path): \(why); a locked server opens no socket"
+        return
+            "\(path): \(why); the server may be stopped, starting, waiting for its store, or a PostgreSQL standby, which opens no socket; see its log"
     }
 
     /// Sends a call and gives the parts of its answer as they come, over a connection of its own.

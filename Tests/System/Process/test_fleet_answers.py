@@ -249,9 +249,9 @@ class Partitioned(unittest.TestCase):
         gap = "p1 (0000-7fff) is unavailable"
         self.expect(1, gap, "namespace set spare --merge=log --dry-run")
         self.expect(2, gap, "namespace set spare --retain=9d --dry-run")
-        self.expect(2, "now has", "namespace set spare --retain=9d")
+        self.expect(0, gap, "namespace set spare --retain=9d")
         self.expect(0, "would have", "namespace set prices --retain=9d --dry-run")
-        self.expect(2, "is dropped", "namespace drop spare --confirm=spare")
+        self.expect(0, "is dropped", "namespace drop spare --confirm=spare")
         self.expect(2, gap, "keys refresh")
         self.expect(0, "have erased", f"erase guests none --site={HIGH} --yes --wait=60")
         self.expect(2, f"guests@site/{HIGH}", "erasures")

@@ -36,28 +36,26 @@ struct NamespaceDrop: AsyncParsableCommand {
         let policy = NamespacePolicy(audience: audience, writers: .nobody, merge: merge)
         let document = try keys.folder(for: connection).define(
             name, policy, acknowledged: .local, retention: .dropped)
-        let isPartial: Bool = try await preview(client)
+        Console.complain(try await preview(client))
         try Console.demand(name, given: confirm, to: "remove all its records from every server")
         _ = try await client.define(name, document.encoded)
         Console.complain(
             "'\(name)' is dropped; 'meshctl namespace list' reports any delay in removing its records"
         )
-        if isPartial { throw Failure.uncountedPartition }
     }
 
-    /// Prints the number of records, and returns whether it leaves out a partition.
-    private func preview(_ client: NodeClient) async throws -> Bool {
+    /// The policy reaches a partition that is down later, so that only makes the count incomplete.
+    private func preview(_ client: NodeClient) async throws -> String {
         let found: NamespaceScopes
         do { found = try await NamespaceScopes(reachableOf: name, client) } catch let problem
             as Problem
         {
-            Console.complain("the records of '\(name)' were not counted: \(problem.detail)")
-            return false
+            return "the records of '\(name)' were not counted: \(problem.detail)"
         }
-        let count: String =
-            found.gap.map { "at least \(found.records); \($0)" } ?? "\(found.records)"
-        Console.complain("records and tombstones of '\(name)': \(count)")
-        return found.gap != nil
+        return found.gap.map {
+            "records and tombstones of '\(name)': at least \(found.records); \($0)"
+        }
+            ?? "records and tombstones of '\(name)': \(found.records)"
     }
 }
 

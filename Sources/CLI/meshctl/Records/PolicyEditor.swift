@@ -94,7 +94,6 @@ struct PolicyEditor {
         }
         try await submit(new, signedIn: folder)
         Console.complain("'\(name)' now has \(summary)")
-        if findings.lacksPartition { throw Failure.uncountedPartition }
     }
 
     private func submit(_ settings: PolicySettings, signedIn folder: KeyFolder) async throws {
@@ -102,12 +101,6 @@ struct PolicyEditor {
             name, settings.policy, acknowledged: settings.ack, retention: settings.retention)
         _ = try await client.define(name, document.encoded)
     }
-}
-
-extension Failure {
-    /// A policy reaches a partition that is down later, so only its preview was incomplete.
-    static let uncountedPartition: Failure = Failure(
-        "the change also applies to the records that were not counted", code: 2)
 }
 
 extension NodeClient {

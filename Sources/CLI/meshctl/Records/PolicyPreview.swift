@@ -14,7 +14,6 @@ struct PolicyPreview {
         var expiry: String?
         /// Why some records were not counted.
         var gap: String?
-        var lacksPartition: Bool = false
 
         /// Empty if nothing is at risk.
         var warnings: [String] { objections + [expiry, gap].compactMap { $0 } }
@@ -43,7 +42,6 @@ struct PolicyPreview {
             let status: StatusView = try await client.status()
             let scopes: NamespaceScopes = try await NamespaceScopes(reachableOf: name, client)
             var gap: String? = scopes.gap
-            findings.lacksPartition = gap != nil
             if status.role != "central" {
                 gap =
                     "\(status.site)/\(status.node) is not central, and holds only the records that its own site receives"
@@ -52,7 +50,7 @@ struct PolicyPreview {
             if let period = shorterPeriod, total > 0 || gap != nil {
                 var count: ExpiryCount = ExpiryCount(of: name, policy: old.policy, period: period)
                 if let missing = try await count.readFleet(client.quiet).first {
-                    (gap, findings.lacksPartition) = (gap ?? missing.message, true)
+                    gap = gap ?? missing.message
                 }
                 findings.expiry = describe(count, of: total, after: period, isPartial: gap != nil)
             }

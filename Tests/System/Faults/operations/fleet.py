@@ -122,7 +122,7 @@ class Fleet:
             case "retain":
                 self._define(name, namespace, "--change", f"--retain={PERIODS[operation['PERIOD']]}")
             case "drop":
-                self._ctl(name, "namespace", "drop", namespace, f"--confirm={namespace}", partial_if="not counted")
+                self._ctl(name, "namespace", "drop", namespace, f"--confirm={namespace}")
             case "erase":
                 scope = self.model.records[key].scope
                 site = [f"--site={scope.site}"] if scope.site else []
@@ -256,7 +256,7 @@ class Fleet:
     def _define(self, name: str, namespace: str, *options: str) -> None:
         policy = NAMESPACES[namespace]
         rules = [f"--audience={policy.audience}", "--writers=any", f"--merge={policy.merge}"]
-        self._ctl(name, "namespace", "create", namespace, *rules, *options, partial_if="not counted")
+        self._ctl(name, "namespace", "create", namespace, *rules, *options)
 
     def _ctl(self, name: str, *arguments: str, again_if: str | None = None, partial_if: str | None = None) -> str:
         """Repeat the command while no server responds, or while its error contains `again_if`.
