@@ -6,7 +6,7 @@ import re
 import unittest
 from pathlib import Path
 
-from harness import Mesh, Sandbox
+from harness import Mesh, Sandbox, eventually
 
 MANUAL = Path(__file__).resolve().parents[3] / "Sources/Documentation/Applications/ChangeFeed.md"
 
@@ -56,6 +56,13 @@ class MissedErasures(unittest.TestCase):
             archive = [entry for entry in archive if not manual["is_erased"](entry, event["erased"])]
         self.assertEqual([entry["text"] for entry in archive], ["[1]", "[4]", "[5]"])
         self.assertEqual(self.read(erasures=True), [])
+
+    def test_never_come_as_a_bare_key_which_would_cover_later_entries(self):
+        self.put("ann", 1)
+        self.read(erasures=True)
+        self.centre.ctl("erase", "orders", "ann", "--yes", f"--keys={self.mesh.keys}")
+        events = eventually(lambda: [one for one in self.read(erasures=True) if one["type"] == "erasure"], "the event")
+        self.assertEqual([("key" in one, "erased" in one) for one in events], [(False, True)])
 
     def test_need_a_token_for_the_whole_namespace(self):
         for name, grant, namespaces, status in (

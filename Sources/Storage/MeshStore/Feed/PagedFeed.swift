@@ -248,7 +248,10 @@ package struct PagedFeed: Sendable {
                     if cause != .expired {
                         page.add(followers[scope]?.takeRemoval(of: key, leaving: versions))
                     }
-                    page.add(cause.map { FeedItem(removalOf: name, $0, at: entry.position) })
+                    // A bare key also selects later entries, which a restored server may lack.
+                    if cause != .erased || !wantsErasures {
+                        page.add(cause.map { FeedItem(removalOf: name, $0, at: entry.position) })
+                    }
                 }
                 touch(scope)
             } else {

@@ -183,7 +183,7 @@ package final class YearsSimulation {
                 try workers.run(
                     at: node, of: chain.cluster.servers, now: chain.cluster.scheduler.now
                 ) {
-                    // On every other day, the consumer misses the keys of an erasure.
+                    // On every other day, the consumer is away during an erasure.
                     if node === chain.centre, clients.oracle.today % 2 == 0 { try consume() }
                 }
             }
