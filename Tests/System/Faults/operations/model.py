@@ -83,8 +83,8 @@ class Disk:
     stolen: bool = False
     handed_over: bool = False
     """Whether the server has left the mesh in a split."""
-    has_reported: bool = True
-    """Whether the centre is certain to have the server's version, which a backup lacks."""
+    unreported_at: set[str] = field(default_factory=set)
+    """The central servers that may lack its version. Backups have no reports, and peers relay only fresh ones."""
     in_group: bool = False
     """The membership that the server last learned."""
     writes: set["Write"] = field(default_factory=set)
@@ -284,15 +284,15 @@ class Model:
             case "split" if not all(disk.online for disk in self.members(server.site)):
                 return "a server of the partition is offline, so it cannot leave"
             case "split" if server.site == CENTRE and any(
-                not disk.has_reported and not disk.revoked for disk in self.servers.values()
+                server.name in disk.unreported_at and not disk.revoked for disk in self.servers.values()
             ):
                 return "the first split needs the version of every server"
             case "split" if any(
-                disk.revoked_by_ticket and disk.name == old.name
+                disk.name == old.name and (disk.revoked_by_ticket or (disk.revoked and server.site == CENTRE))
                 for disk in self.servers.values()
                 for old in self.former
             ):
-                return "the centre may wait for a replaced server, because it never saw the replacement"
+                return "a replaced server may be a member again, because its replacement is revoked"
             case "split" if int(operation["PARTS"]) > len(self.unused_partitions):
                 return "too few names of partitions are left"
             case "partition-add" if server.site == CENTRE or f"{server.site}b" in self.servers:
@@ -391,10 +391,9 @@ class Model:
                 record.creation.fate = Expect.EITHER
 
     def _apply_to_target(self, operation: Operation, target: Disk) -> None:
-        is_only_centre = [disk for disk in self.online if disk.central] == [target]
-        if is_only_centre and operation.kind in ("restore", "restore-dump", "replace"):
+        if target.central and operation.kind in ("restore", "restore-dump", "replace"):
             for disk in self.servers.values():
-                disk.has_reported = False
+                disk.unreported_at.add(target.name)
         match operation.kind:
             case "stop" | "start":
                 target.online = operation.kind == "start"
@@ -434,7 +433,8 @@ class Model:
 
     def _settle(self) -> None:
         for disk in self.online:
-            disk.in_group, disk.has_reported = disk.site in self.group, True
+            disk.in_group = disk.site in self.group
+            disk.unreported_at -= {one.name for one in self.online}
         for disk in (*self.servers.values(), *self.former):
             self._spread(disk.first_write)
         for item in (*self.records.values(), *self.tokens.values()):
