@@ -75,7 +75,10 @@ struct ValueOptions: ParsableArguments {
     @Option(help: "Write the old values of this namespace into a running server.")
     var namespace: String?
     @Option(help: "Only keys that start with this.") var prefix: String?
-    @Option(help: "The site, in a per-site namespace, or '*' for all. Default: the server's own.")
+    @Option(
+        help:
+            "The site, in a per-site namespace, or '*' for all. Default: the server's own, or at a partition the original central site."
+    )
     var site: String?
     @Flag(help: "Only bring back deleted keys; keep the values that have changed.")
     var onlyDeleted = false

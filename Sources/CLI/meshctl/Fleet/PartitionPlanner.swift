@@ -53,8 +53,13 @@ struct PartitionPlanner {
         let names = servers.map {
             "\($0.server) (\($0.version ?? "has never reported its version"))"
         }
+        let isCertain: Bool = servers.allSatisfy { $0.version != nil }
+        let advice: String =
+            isCertain
+            ? "upgrade or revoke them first"
+            : "let offline servers connect once, upgrade old ones, and revoke only those that are gone for good"
         return Failure(
-            "cannot partition the centre while these servers are too old: \(names.joined(separator: ", ")); upgrade or revoke them first",
+            "cannot partition the centre while these servers \(isCertain ? "are" : "may be") too old: \(names.joined(separator: ", ")); \(advice)",
             code: 3)
     }
 

@@ -82,8 +82,8 @@ struct Revoke: AsyncParsableCommand {
         }
         let time = since.flatMap(Self.milliseconds)
         Console.show(victim)
-        do { try warnOfLaterTicket(than: IssuedTicket(victim.ticket), in: folder) } catch {
-            warn("! cannot check for a later ticket: \(Failure(of: error)?.message ?? "\(error)")")
+        do { try warnOfOtherTickets(than: IssuedTicket(victim.ticket), in: folder) } catch {
+            warn("! cannot check for other tickets: \(Failure(of: error)?.message ?? "\(error)")")
         }
         var cuts: [Revocation.Cut]
         var isSelf: Bool
@@ -149,10 +149,15 @@ struct Revoke: AsyncParsableCommand {
         }
     }
 
-    /// A restored centre may know only the predecessor of the server that is meant.
-    private func warnOfLaterTicket(than own: IssuedTicket, in folder: KeyFolder) throws {
-        for later in try folder.issuedTickets()
-        where later.server == own.server && later.created > own.created {
+    private func warnOfOtherTickets(than own: IssuedTicket, in folder: KeyFolder) throws {
+        let tickets: [IssuedTicket] = try folder.issuedTickets().filter { $0.server == own.server }
+        if tickets.contains(where: { $0.created < own.created }) {
+            warn(
+                "! a host that this one has replaced becomes \(own.server) again, unless it is revoked; if 'meshctl peers' then shows it as away, replace or revoke \(own.server) once more"
+            )
+        }
+        // A restored centre may know only the predecessor of the server that is meant.
+        for later in tickets where later.created > own.created {
             warn(
                 "! this does not affect the later ticket for \(own.server) of \(Console.date(later.created)); for that host, run: meshctl revoke \(later.name)"
             )
