@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Revoking a replacement makes its predecessor a member again, and the commands say what to do."""
 
+import re
 import signal
 import unittest
 
@@ -8,32 +9,44 @@ from harness import Mesh, Sandbox, Server, eventually
 
 
 class RevokedReplacement(unittest.TestCase):
-    def test_the_predecessor_blocks_the_first_split_until_it_is_revoked_too(self):
+    def setUp(self):
         sandbox = self.enterContext(Sandbox())
         mesh = Mesh(sandbox)
-        centre, old, new = mesh.join("centre"), mesh.join("a", "s1"), Server(sandbox, "new")
-        centre.start()
-
-        def run_briefly(server):
-            server.start("--mesh-seeds", centre.address)
-            server.wait_until_caught_up()
-            server.stop(signal.SIGKILL)
-
-        def await_outdated(count):
-            eventually(lambda: len(centre.admin("GET", "/v1/partitions").json()["outdated"]) == count, "the members")
-
-        run_briefly(old)
-        centre.ctl("replace", "s1/a", "--out=new.ticket")
+        self.centre, old, new = mesh.join("centre"), mesh.join("a"), Server(sandbox, "new")
+        self.centre.start()
+        self.run_briefly(old)
+        self.centre.ctl("replace", "hq/a", "--confirm=a", "--out=new.ticket")
         new.ctl("join", "new.ticket", f"--data={new.data}")
-        run_briefly(new)
-        revoke = ("revoke", "s1/a", "--confirm=a", "--erase")
-        split = ("partition", "split", "hq", "--into=p1=127.0.0.1:1", "--into=p2=127.0.0.1:2", "--out-dir=tickets")
-        seed = f"--seed={centre.address}"
+        self.run_briefly(new)
+        self.assertIn("becomes hq/a again", self.revoke("hq/a", count=1))
 
-        self.assertIn("becomes s1/a again", centre.ctl(*revoke).stdout)
-        await_outdated(1)
-        self.assertIn("revoke only those that are gone for good", centre.ctl(*split, seed, check=False).stderr)
+    def run_briefly(self, server):
+        server.start("--mesh-seeds", self.centre.address)
+        server.wait_until_caught_up()
+        server.stop(signal.SIGKILL)
 
-        centre.ctl(*revoke)
-        await_outdated(0)
-        centre.ctl(*split, seed)
+    def states(self):
+        return [peer["state"] for peer in self.centre.admin("GET", "/v1/peers").json()["peers"]]
+
+    def revoke(self, subject, count):
+        result = self.centre.ctl("revoke", subject, "--confirm=a", "--erase")
+        eventually(lambda: self.states().count("revoked") == count, "the revocation")
+        return result.stdout
+
+    def split(self):
+        into = ("--into=p1=127.0.0.1:1", "--into=p2=127.0.0.1:2", f"--seed={self.centre.address}")
+        return self.centre.ctl("partition", "split", "hq", *into, "--out-dir=tickets", check=False)
+
+    def test_a_split_names_the_predecessor_to_revoke(self):
+        refusal = self.split()
+        self.assertEqual(refusal.returncode, 3, refusal.stderr)
+        self.revoke(re.search(r"meshctl revoke (\w+)", refusal.stderr)[1], count=2)
+        self.assertEqual(self.split().returncode, 0)
+
+    def test_after_a_restart_the_predecessor_is_away_and_can_be_revoked_by_name(self):
+        self.centre.stop()
+        self.centre.start()
+        eventually(lambda: "away" in self.states(), "the predecessor")
+        self.assertIn("revoke only those that are gone for good", self.split().stderr)
+        self.revoke("hq/a", count=2)
+        self.assertEqual(self.split().returncode, 0)

@@ -112,6 +112,9 @@ struct PartitionCommand: AsyncParsableCommand {
                 throw Failure("\(partition) is \(old.state); only a serving partition can be split")
             }
             try planner.requireNoSplit(of: old, range)
+            let folder: KeyFolder = try keys.folder(for: connection)
+            try await ReinstatedServers(folder: folder, client: connection.client())
+                .requireNone(in: partition)
             guard let ranges = range.divided(into: into.count) else {
                 throw Failure("the range \(range) has fewer than \(into.count) slots")
             }
@@ -124,7 +127,7 @@ struct PartitionCommand: AsyncParsableCommand {
             try FileManager.default.createDirectory(
                 atPath: outDir, withIntermediateDirectories: true,
                 attributes: [.posixPermissions: 0o700])
-            let tickets = try keys.folder(for: connection).makeTickets(orders)
+            let tickets = try folder.makeTickets(orders)
             for (index, ticket) in tickets.enumerated() {
                 try DataDirectory.write(Array(ticket.text.utf8), to: paths[index], mode: 0o600)
                 Console.line("\(ticket.ticket.site)  \(ranges[index])  \(paths[index])")

@@ -3,6 +3,7 @@
 
 import itertools
 import json
+import re
 import signal
 import time
 from collections.abc import Iterator
@@ -212,7 +213,17 @@ class Fleet:
         site = SERVERS[name]
         into = [f"--into={new}/{new}={self._add_node(new).addresses}" for new in partitions]
         seeds = [f"--seed={host.address}" for host in self.nodes[name].hosts]
-        self._ctl(name, "partition", "split", site, *into, *seeds, "--out-dir=.", again_if="never reported")
+        self._revoke_predecessors(name)
+        split = ("partition", "split", site, *into, *seeds, "--out-dir=.")
+        try:
+            self._ctl(name, *split, again_if="never reported")
+        except Failure as refusal:
+            advice = re.findall(r"meshctl revoke (\w+) --confirm=(\w+)", str(refusal))
+            if not advice or not all(self.model.servers[old].revoked for _, old in advice):
+                raise
+            for identity, old in advice:
+                self._ctl(name, "revoke", identity, f"--confirm={old}", "--erase")
+            self._ctl(name, *split)
         for new in partitions:
             self._join(new)
         for disk in self.model.members(site):
@@ -223,6 +234,16 @@ class Fleet:
         for disk in self.model.servers.values():
             if disk.site == site:
                 self.former[disk] = self.nodes.pop(disk.name)
+
+    def _revoke_predecessors(self, name: str) -> None:
+        """Revoking a replacement gives its name back to the old host. The manual says to revoke that one too."""
+        for old in self.model.former:
+            successor, qualified = self.model.servers.get(old.name), f"{old.site}/{old.name}"
+            if successor and successor.revoked:
+                with self.reach(name) as server:
+                    outdated = server.admin("GET", "/v1/partitions").json()["outdated"]
+                if any(one["server"] == qualified for one in outdated):
+                    self._ctl(name, "revoke", qualified, f"--confirm={old.name}", "--erase")
 
     def _await_partitions(self, name: str, partitions: list[str]) -> None:
         def are_filling() -> bool:

@@ -288,11 +288,11 @@ class Model:
             ):
                 return "the first split needs the version of every server"
             case "split" if any(
-                disk.name == old.name and (disk.revoked_by_ticket or (disk.revoked and server.site == CENTRE))
+                disk.revoked_by_ticket and disk.name == old.name
                 for disk in self.servers.values()
                 for old in self.former
             ):
-                return "a replaced server may be a member again, because its replacement is revoked"
+                return "the centre may wait for a replaced server, because it never saw the replacement"
             case "split" if int(operation["PARTS"]) > len(self.unused_partitions):
                 return "too few names of partitions are left"
             case "partition-add" if server.site == CENTRE or f"{server.site}b" in self.servers:

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshClient
+import MeshCore
+import MeshTrust
+
+/// Finds the silent hosts that have regained a name because their replacement was revoked.
+///
+/// The connected server may show such a host as left. A new partition takes it for a member of the
+/// old one, and would wait for it to leave.
+struct ReinstatedServers {
+    let folder: KeyFolder
+    let client: NodeClient
+
+    func requireNone(in site: String) async throws {
+        let peers: [PeerView] = try await client.quiet.peers().peers.filter { $0.site == site }
+        var commands: [String] = []
+        for hosts in Dictionary(grouping: peers, by: \.node).values {
+            let revoked: [PeerView] = hosts.filter { $0.state == .revoked }
+            let silent: [PeerView] = hosts.filter { $0.state == .left || $0.state == .away }
+            guard !revoked.isEmpty, !silent.isEmpty, revoked.count + silent.count == hosts.count,
+                try await newestSerial(of: silent).lexicographicallyPrecedes(
+                    newestSerial(of: revoked))
+            else { continue }
+            commands += silent.map { "meshctl revoke \($0.id) --confirm=\($0.node)" }
+        }
+        guard commands.isEmpty else {
+            throw Failure(
+                "the new partitions would wait for replaced hosts of \(site), whose replacement is revoked; start the latest, or revoke them all: \(commands.sorted().joined(separator: "; "))",
+                code: 3)
+        }
+    }
+
+    private func newestSerial(of hosts: [PeerView]) async throws -> [UInt8] {
+        let root: RootDocument = try folder.root()
+        var serials: [[UInt8]] = []
+        for host in hosts {
+            for text in try await client.certificates(host.id).certificates {
+                let certificate: Certificate = try Certificate(
+                    decoding: Hex.decode(text) ?? [], root: root, mayLack: .goodKey)
+                serials.append(certificate.ticket.serial)
+            }
+        }
+        return serials.max { $0.lexicographicallyPrecedes($1) } ?? []
+    }
+}
