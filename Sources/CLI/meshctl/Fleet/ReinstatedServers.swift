@@ -3,6 +3,7 @@
 import MeshAPI
 import MeshClient
 import MeshCore
+import MeshCrypto
 import MeshTrust
 
 /// Finds the silent hosts that have regained a name because their replacement was revoked.
@@ -13,7 +14,15 @@ struct ReinstatedServers {
     let folder: KeyFolder
     let client: NodeClient
 
+    /// A split needs only a read token, which may not fetch certificates.
     func requireNone(in site: String) async throws {
+        try Sodium.start()
+        do { try await check(site) } catch let problem as Problem where problem.status == 403 {
+            Console.complain("! cannot check for replaced hosts of \(site): \(problem.detail)")
+        }
+    }
+
+    private func check(_ site: String) async throws {
         let peers: [PeerView] = try await client.quiet.peers().peers.filter { $0.site == site }
         var commands: [String] = []
         for hosts in Dictionary(grouping: peers, by: \.node).values {
@@ -23,11 +32,11 @@ struct ReinstatedServers {
                 try await newestSerial(of: silent).lexicographicallyPrecedes(
                     newestSerial(of: revoked))
             else { continue }
-            commands += silent.map { "meshctl revoke \($0.id) --confirm=\($0.node)" }
+            commands += silent.map { "meshctl revoke \($0.id) (\($0.node))" }
         }
         guard commands.isEmpty else {
             throw Failure(
-                "the new partitions would wait for replaced hosts of \(site), whose replacement is revoked; start the latest, or revoke them all: \(commands.sorted().joined(separator: "; "))",
+                "the new partitions may wait for replaced hosts of \(site), whose replacement is revoked; revoke them at a server of \(site), with --erase if they wrote nothing: \(commands.sorted().joined(separator: "; "))",
                 code: 3)
         }
     }
