@@ -22,7 +22,7 @@ package enum CopyCodec {
     /// The prefix of the copies' keys; nil if the scope holds no copies.
     package static func keyPrefix(in scope: Scope) -> [UInt8]? { isStatus(scope) ? prefix : nil }
 
-    /// All copies of a record have the same key, whoever has endorsed them.
+    /// All copies of a record have the same key, regardless of their endorser.
     package static func write(of copy: RecordCopy) throws(KeyError) -> Write {
         let id: String = Hex.encode(copy.record.id.array.prefix(16))
         let key = try RecordKey(validating: prefix + id.utf8)
