@@ -259,9 +259,18 @@ class Erasures(unittest.TestCase):
             self.assertEqual(scene.rules(), {"unreported"}, "a false confirmation is never excused")
             for view in scene.views.values():
                 view.reports["offer0"].states.remove(("shop2/b1", "done"))
-            self.assertEqual(scene.rules(), {"unreported"}, "nor is an omission")
+            self.assertEqual(scene.rules(), {"unreported"} if rules else set(), "a server omits only unknown hosts")
+            for view in scene.views.values():
+                view.operator_reports = view.reports
+            self.assertEqual(scene.rules(), {"unreported"}, "meshctl omits none")
             scene.report("offer0", {"shop2/b1": "unseen"}, complete=False)
             self.assertEqual(scene.rules(), rules, (before, rebuild))
+
+    def test_a_correct_report_of_meshctl_does_not_excuse_the_server(self):
+        scene = self.with_residue("stop b1; erase c1 offer0", "b1")
+        for view in scene.views.values():
+            view.operator_reports["offer0"] = Report([("shop2/b1", "waiting")], complete=False)
+        self.assertEqual(scene.rules(), {"unreported"})
 
     def test_a_split_leaves_no_rows_of_the_old_partition(self):
         scene = Scene("postgres; revoke c1 c2; split c1 2; erase p1 offer0")

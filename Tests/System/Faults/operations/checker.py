@@ -41,6 +41,8 @@ class View:
     digests: dict[str, str] = field(default_factory=dict)
     reports: dict[str, Report] = field(default_factory=dict)
     """The report for each erased key whose erasure the server knows."""
+    operator_reports: dict[str, Report] = field(default_factory=dict)
+    """What `meshctl erasures` shows, which adds the servers that the centre knows only by their tickets."""
 
 
 @dataclass(frozen=True)
@@ -69,6 +71,9 @@ def check(model: Model, observation: Observation) -> list[Violation]:
         violations += check_access(model, disk, view)
         if disk.central:
             for key, report in view.reports.items():
+                known = known_residue(model, disk, report, observation.residue)
+                violations += check_report(model, key, disk, report, known)
+            for key, report in view.operator_reports.items():
                 violations += check_report(model, key, disk, report, observation.residue)
         for key in sorted(observation.residue[disk]):
             # A site that has left the group may count as unconfirmed instead, which check_report covers.
@@ -128,6 +133,17 @@ def check_confirmations(model: Model, key: str, centre: Disk, report: Report | N
     for disk in model.online:
         if model.holds(disk, model.records[key].scope) and f"{disk.site}/{disk.name}" not in confirmed:
             yield Violation("unconfirmed", f"the report of {centre.name} on {key} lacks {disk.name}, which is online")
+
+
+def known_residue(model: Model, centre: Disk, report: Report, residue: Mapping[Disk, set[str]]) -> dict[Disk, set[str]]:
+    """Leave out the disks that a rebuilt centre cannot know, unless its report names them."""
+    named = Counter(name for name, _ in report.states)
+    hosts = Counter(disk.name for disk in residue)
+    return {
+        disk: keys
+        for disk, keys in residue.items()
+        if named[f"{disk.site}/{disk.name}"] >= hosts[disk.name] or model.knows(centre, disk)
+    }
 
 
 def check_report(

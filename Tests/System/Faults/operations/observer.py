@@ -39,12 +39,11 @@ def observe(fleet: Fleet, views: dict[Disk, View]) -> Observation:
         with fleet.reach(disk.name) as server:
             add_client_responses(view, fleet, disk, server)
     nodes = {disk: fleet.nodes[name] for name, disk in model.servers.items()} | fleet.former
+    # The reports precede the search, so that a confirmation cannot be newer than the bytes that refute it.
+    for disk, view in views.items():
+        view.operator_reports = {key: operator_report(nodes[disk].active, fleet.erasures[key]) for key in view.reports}
     rows = {disk: residue(node.search_rows, model.erased) for disk, node in nodes.items()}
     anywhere = {disk: residue(node.search_files, model.erased) | rows[disk] for disk, node in nodes.items()}
-    # Only meshctl has the tickets of the servers that the centre does not know. It is too slow to poll.
-    for disk, view in views.items():
-        for key in view.reports.keys() & set().union(*anywhere.values()):
-            view.reports[key] = operator_report(nodes[disk].active, fleet.erasures[key])
     return Observation(views, anywhere, rows)
 
 
