@@ -26,6 +26,10 @@ public struct MeshWrite: Sendable {
     let namespace: String
     /// The write fails with `preconditionFailed` unless all of these hold.
     public var conditions: [Condition] = []
+    /// How long after this put or patch the key expires: from one second to ten years.
+    ///
+    /// Without it, a put makes the key permanent, and a patch leaves its expiry as it is.
+    public var ttl: Duration?
     /// Set by an adapter that has already parsed the body as JSON, to avoid a second pass.
     package var isParsedJSON = false
     /// Set by `MeshNode.put`, which has always accepted keys with percent escapes.
@@ -66,6 +70,13 @@ public struct MeshWrite: Sendable {
     /// Changes fields of an object with a JSON merge patch (RFC 7396).
     public static func patch(json: String, for key: String, in namespace: String) -> MeshWrite {
         MeshWrite(.patch(Array(json.utf8)), key: Array(key.utf8), in: namespace)
+    }
+
+    /// The same write with a `ttl`.
+    public func expiring(after ttl: Duration) -> MeshWrite {
+        var write = self
+        write.ttl = ttl
+        return write
     }
 
     /// The same write with one more condition.
