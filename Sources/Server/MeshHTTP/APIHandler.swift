@@ -119,9 +119,11 @@ struct APIHandler: RequestHandler {
     }
 
     private func accept(_ match: RouteTable.Match, as access: Access) -> Admission.Verdict {
-        .accept(
+        let limit: BodyLimit = match.route.body.limit
+        let allowance: Allowance = limit.isStreamed ? limits.streamedBodies : limits.bodies
+        return .accept(
             Acceptance(
-                limit: match.route.body.limit, memory: Claim(on: limits.bodies, for: access.owner),
+                limit: limit, memory: Claim(on: allowance, for: access.owner),
                 isUrgent: match.route.permission == .anybody
             ) { [disk, activity, resources] request in
                 let call = Call(request: request, names: match.names, access: access)

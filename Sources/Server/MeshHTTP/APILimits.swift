@@ -18,6 +18,8 @@ struct APILimits: Sendable {
 
     let connections: Connections
     let bodies: Allowance
+    /// Streamed bodies last long, so they must not use up the allowance of other writes.
+    let streamedBodies: Allowance
     let feeds: Allowance
     let rate: RequestRate
 
@@ -30,6 +32,7 @@ struct APILimits: Sendable {
             },
             strangers: strangers, turnedAway: { count(.httpStrangerTurnedAway) })
         bodies = Allowance(total: Self.bodyBytes) { count(.httpBodyOverLimit) }
+        streamedBodies = Allowance(total: Self.bodyBytes) { count(.httpBodyOverLimit) }
         feeds = Allowance(total: ChangeHub.waitersMax) { count(.httpFeedOverLimit) }
         rate = RequestRate(setting: requestsPerSecond) { count(.httpRateOverLimit) }
     }

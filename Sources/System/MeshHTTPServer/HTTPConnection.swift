@@ -20,6 +20,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         case admitting
         /// The body comes.
         case reading(Reading)
+        /// The handler is running, and reads the body as it arrives.
+        case streaming(Request, BodyBuffer)
         /// The request was answered before its body was here.
         case discarding
         /// The whole request is here.
@@ -46,6 +48,19 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private var (isInputClosed, isClosing) = (false, false)
     private var isReadHeld = false
 
+    /// The request whose body is arriving.
+    private var incomplete: Request? {
+        switch phase {
+        case .reading(let reading): reading.request
+        case .streaming(let request, _): request
+        case .idle, .admitting, .discarding, .answering: nil
+        }
+    }
+
+    private var streamedBody: BodyBuffer? {
+        if case .streaming(_, let body) = phase { body } else { nil }
+    }
+
     init(server: HTTPServer, monitor: TransferMonitor) {
         self.server = server
         self.monitor = monitor
@@ -64,6 +79,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     func channelInactive(context: ChannelHandlerContext) {
         idleTimer.cancel()
         stream?.cancel()
+        streamedBody?.end(.failure(.bodyInterrupted))
         phase = .idle
         context.fireChannelInactive()
     }
@@ -97,9 +113,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private func refuse(_ parserError: HTTPParserError, _ context: ChannelHandlerContext) {
         let failure: HTTPFailure =
             parserError == .headerOverflow ? .headTooLarge : .malformed("\(parserError)")
-        if case .reading(let body) = phase {
-            return refuse(failure, body.request, context: context)
-        }
+        if let incomplete { return refuse(failure, incomplete, context: context) }
         guard case .idle = phase else { return context.close(promise: nil) }
         ends = true
         phase = .discarding
@@ -125,7 +139,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         switch phase {
         case .admitting, .answering: true
         case .idle: isSending
-        case .reading, .discarding: false
+        case .reading, .streaming, .discarding: false
         }
     }
 
@@ -151,14 +165,16 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func resumeReading(_ context: ChannelHandlerContext) {
-        guard isReadHeld else { return }
+        guard isReadHeld, streamedBody?.isFull != true else { return }
         isReadHeld = false
         context.read()
     }
 
-    /// Nothing is read while answers wait for a client that does not take them.
+    /// Nothing is read while answers wait for a client that does not take them, or while the
+    /// handler of a streamed body is behind.
     func read(context: ChannelHandlerContext) {
-        isReadHeld = !isClosing && (!waiting.isEmpty || !context.channel.isWritable)
+        let isBehind: Bool = !waiting.isEmpty || streamedBody?.isFull == true
+        isReadHeld = !isClosing && (isBehind || !context.channel.isWritable)
         if !isReadHeld { context.read() }
     }
 
@@ -174,14 +190,16 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         let isReady = waiting.isEmpty && !isSending && context.channel.isWritable
         switch phase {
         case .reading where isReady: monitor.expect(.body)
+        case .streaming(_, let body):
+            monitor.expect(.body, isPaused: !isReady || body.isFull || body.awaitsContinue)
         case .discarding where isReady: monitor.expect(.discardedBody)
         default: monitor.expect(.nothing)
         }
     }
 
     private func abandonBody(_ context: ChannelHandlerContext) {
-        guard case .reading(let reading) = phase else { return closeAfterDelivery(context) }
-        refuse(.bodyTimeout, reading.request, context: context)
+        guard let incomplete else { return closeAfterDelivery(context) }
+        refuse(.bodyTimeout, incomplete, context: context)
     }
 
     private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
@@ -224,10 +242,11 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         case .respond(let early): response = early
         case .accept(let terms):
             do {
-                if try request.bodyLength(atMost: terms.limit.bytes) != 0, expects {
-                    let head = HTTPResponseHead(version: .http1_1, status: .continue)
-                    context.writeAndFlush(wrapOutboundOut(.head(head)), promise: nil)
+                let waits = try request.bodyLength(atMost: terms.limit.bytes) != 0 && expects
+                if terms.limit.isStreamed {
+                    return try streamBody(of: (request, terms), awaitsContinue: waits, context)
                 }
+                if waits { sendContinue(context) }
                 phase = .reading((request, terms))
                 return
             } catch { response = server.handler.response(for: error) }
@@ -236,11 +255,37 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         respondEarly(response, to: request, closes: expects, context: context)
     }
 
+    private func sendContinue(_ context: ChannelHandlerContext) {
+        let head = HTTPResponseHead(version: .http1_1, status: .continue)
+        context.writeAndFlush(wrapOutboundOut(.head(head)), promise: nil)
+    }
+
+    private func streamBody(
+        of reading: Reading, awaitsContinue: Bool, _ context: ChannelHandlerContext
+    ) throws {
+        let terms: Acceptance = reading.terms
+        guard terms.memory.take(BodyBuffer.memoryCharge) else { throw HTTPFailure.tooManyBodies }
+        let body = BodyBuffer(limit: terms.limit.bytes, awaitsContinue: awaitsContinue) {
+            needsContinue in
+            if needsContinue { self.sendContinue(context) }
+            self.takeWaiting(context)
+        }
+        var request: Request = reading.request
+        try request.streamBody(from: body.source(on: context.eventLoop))
+        phase = .streaming(reading.request, body)
+        answer((request, terms), context)
+    }
+
+    private func discardBody() {
+        streamedBody?.end(.failure(.bodyInterrupted))
+        phase = .discarding
+    }
+
     /// Responds before the whole request has arrived, and discards the rest.
     private func respondEarly(
         _ response: Response, to request: Request, closes: Bool, context: ChannelHandlerContext
     ) {
-        phase = .discarding
+        discardBody()
         var framing = Framing(request)
         if closes { framing.isKeptAlive = false }
         let response = server.complete(response, to: request, adding: extraHeaders)
@@ -263,12 +308,15 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             }
             reading.request.body += buffer.readableBytesView
             phase = .reading(reading)
+        case .streaming(let request, let body):
+            do { try body.append(buffer) } catch { refuse(error, request, context: context) }
         case .idle, .admitting, .discarding, .answering: break
         }
     }
 
     private func refuse(_ failure: HTTPFailure, _ request: Request, context: ChannelHandlerContext)
     {
+        streamedBody?.end(.failure(failure))
         let response = server.handler.response(for: failure)
         respondEarly(response, to: request, closes: true, context: context)
     }
@@ -279,6 +327,9 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         case .reading(let reading):
             phase = .answering(reading.request)
             answer(reading, context)
+        case .streaming(let request, let body):
+            phase = .answering(request)
+            body.end(.success(()))
         case .discarding:
             phase = .idle
         case .idle, .admitting, .answering: break
@@ -308,6 +359,10 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         terms.memory.release()
         var response: Response
         do { response = try make() } catch { response = server.handler.response(for: error) }
+        if case .streaming(let request, let body) = phase {
+            respondEarly(response, to: request, closes: body.awaitsContinue, context: context)
+            return
+        }
         // The client may have gone meanwhile.
         guard case .answering(let request) = phase else { return }
         response = server.complete(response, to: request, adding: extraHeaders)
@@ -370,6 +425,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         _ context: ChannelHandlerContext, expecting input: TransferMonitor.Input = .nothing
     ) {
         isClosing = true
+        if streamedBody != nil { discardBody() }
         waiting.removeAll()
         monitor.closeAfterDelivery(expecting: input)
         resumeReading(context)

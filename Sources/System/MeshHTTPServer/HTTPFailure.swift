@@ -16,6 +16,8 @@ package enum HTTPFailure: Error, Equatable, CustomStringConvertible {
     case transferCoding(String)
     case tooManyBodies
 
+    static let bodyInterrupted: Self = .malformed("it ended before its body was complete")
+
     package var description: String {
         switch self {
         case .malformed(let reason): "the request is not valid HTTP/1.1: \(reason)"

@@ -17,7 +17,9 @@ package struct Request: Sendable {
     /// Whether the connection stays for another request.
     let isKeptAlive: Bool
     let version: HTTPVersion
+    /// Empty if the body is streamed.
     package var body: [UInt8] = []
+    private var streamedBody: BodyReader?
 
     /// Longest target that is taken, in bytes.
     static let targetBytesMax = 7 * 1024
@@ -55,6 +57,14 @@ package struct Request: Sendable {
         let mark = target.firstIndex(of: "?") ?? target.endIndex
         path = mark == target.startIndex ? "/" : String(target[..<mark])
         query = target[mark...].dropFirst()
+    }
+
+    /// Reads the body in pieces, whether it is streamed or in memory.
+    package var bodyReader: BodyReader { streamedBody ?? BodyReader(body) }
+
+    /// Makes `bodyReader` read from `source`.
+    package mutating func streamBody(from source: @escaping BodyReader.Source) throws {
+        streamedBody = BodyReader(length: try bodyLength(atMost: .max), source: source)
     }
 
     private static let schemes = ["http://", "https://"]

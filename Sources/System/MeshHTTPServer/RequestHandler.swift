@@ -26,7 +26,7 @@ package struct Admission: Sendable {
     package enum Verdict: Sendable {
         /// Sends this response and discards the body.
         case respond(Response)
-        /// Reads the body first.
+        /// Reads the body on these terms.
         case accept(Acceptance)
     }
 
@@ -64,8 +64,13 @@ package struct Acceptance: Sendable {
 /// How large a request body may be.
 package struct BodyLimit: Sendable {
     package let bytes: Int
+    /// Whether the handler starts before the body arrives, and reads it with `Request.bodyReader`.
+    package let isStreamed: Bool
 
-    package init(bytes: Int) { self.bytes = bytes }
+    package init(bytes: Int, isStreamed: Bool = false) {
+        self.bytes = bytes
+        self.isStreamed = isStreamed
+    }
 }
 
 /// A response, or the way to obtain one.

@@ -60,6 +60,7 @@ final class TransferMonitor: ChannelDuplexHandler {
     private var received = 0
     private var receiving: ProgressRule?
     private var input = Input.nothing
+    private var isInputPaused = false
     private var creditedUpTo = Int.max
 
     /// - Parameter limitsResponses: false lets the client pause a response for any time.
@@ -72,7 +73,10 @@ final class TransferMonitor: ChannelDuplexHandler {
     var isDelivering: Bool { sending != nil }
 
     /// Starts, continues or ends the wait for input.
-    func expect(_ input: Input) {
+    ///
+    /// - Parameter isPaused: the server is not reading, so the client keeps its credit of time.
+    func expect(_ input: Input, isPaused: Bool = false) {
+        isInputPaused = isPaused
         guard input != self.input else { return }
         self.input = input
         switch input {
@@ -149,7 +153,8 @@ final class TransferMonitor: ChannelDuplexHandler {
             report(.response, violation, on: context.channel)
             return reset(context)
         }
-        if let violation = receiving?.sample(transferred: min(received, creditedUpTo)) {
+        let credited: Int = min(received, creditedUpTo)
+        if !isInputPaused, let violation = receiving?.sample(transferred: credited) {
             expect(.nothing)
             if state == .open {
                 report(.request, violation, on: context.channel)

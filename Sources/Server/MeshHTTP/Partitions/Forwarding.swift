@@ -39,7 +39,7 @@ struct Forwarding: Sendable {
         let relay = try partitions.open(Self.topic, at: partition)
         try await relay.send(Array(try JSONEncoder().encode(Self.head(of: call))))
         try await relay.send(call.request.body)
-        let head = try JSONDecoder().decode(ResponseHead.self, from: Data(try await relay.expect()))
+        let head: ResponseHead = try await Self.finalHead(on: relay, body: call.request.bodyReader)
         var response = Response(
             status: HTTPResponseStatus(statusCode: head.status),
             headers: Fields(Self.headers(head.headers)))
@@ -54,6 +54,19 @@ struct Forwarding: Sendable {
             response.body = .bytes(ByteBuffer(bytes: try await relay.expect()))
         }
         return response
+    }
+
+    /// Waits for the response. Each empty message before it asks for more of a streamed body.
+    private static func finalHead(on relay: RelayCall, body: BodyReader) async throws
+        -> ResponseHead
+    {
+        var message: [UInt8] = try await relay.expect()
+        while message.isEmpty {
+            let piece: ArraySlice<UInt8>? = try await body.readAvailable()
+            try await relay.send(Array(piece ?? []))
+            message = try await relay.expect()
+        }
+        return try JSONDecoder().decode(ResponseHead.self, from: Data(message))
     }
 
     /// This server's own response. Call it on the reader threads.
@@ -123,6 +136,12 @@ struct Forwarding: Sendable {
             throw Problem.forbidden("\(match.route.path) is not served to other partitions")
         }
         try access.demand(match.route.permission)
+        if match.route.body.limit.isStreamed {
+            try request.streamBody {
+                try await relay.send([])
+                return try await relay.expect()
+            }
+        }
         var call = Call(request: request, names: match.names, access: access)
         call.share = head.share.flatMap { SiteRange($0) }
         return call

@@ -16,6 +16,12 @@ struct RequestBody: Sendable {
         RequestBody(content: ["application/json": schema], limit: limit)
     }
 
+    /// A body of any type, which the handler reads from `Request.bodyReader` as it arrives.
+    static func stream(limit: BodyLimit) -> RequestBody {
+        RequestBody(
+            content: ["*/*": .anything], limit: BodyLimit(bytes: limit.bytes, isStreamed: true))
+    }
+
     static func binary(limit: BodyLimit = .document) -> RequestBody {
         RequestBody(content: ["application/octet-stream": .anything], limit: limit)
     }
