@@ -39,6 +39,10 @@ public struct Problem: Codable, Error, Sendable, Equatable {
     public var status: Int
     /// What went wrong here.
     public var detail: String
+    /// The index, from 0, of the write of a batch that caused the problem.
+    public var write: Int?
+    /// The key of that write.
+    public var key: String?
 
     /// Names a problem.
     public init(code: String, title: String, status: Int, detail: String) {

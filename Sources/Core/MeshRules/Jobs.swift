@@ -120,9 +120,11 @@ package struct WriteRequest: Sendable {
         package var writes: [Write]
         /// What whoever asks has found wrong with them. They are refused for it unless they were
         /// taken before: a retry is answered as the first try was, whatever has changed since.
-        package var objection: String?
+        package var objection: WriteRefusal?
         /// Judges what the patches among them would leave. Retries are exempt, as above.
         package var validator: PatchResult.Validator?
+        /// Lets a refusal name the write of a batch that caused it.
+        package var positions: BatchPositions = BatchPositions()
 
         /// Names writes.
         package init(scope: Scope, writes: [Write]) {
@@ -175,7 +177,8 @@ package struct WriteRequest: Sendable {
             defer { start += part.writes.count }
             return RequestPart(
                 scope: part.scope, writes: part.writes, objection: part.objection,
-                validator: part.validator, start: start, count: count, naming: naming,
+                validator: part.validator, positions: part.positions, start: start, count: count,
+                naming: naming,
                 origin: origin)
         }
     }
@@ -185,8 +188,9 @@ package struct WriteRequest: Sendable {
 struct RequestPart: Sendable {
     let scope: Scope
     let writes: [Write]
-    var objection: String?
+    var objection: WriteRefusal?
     var validator: PatchResult.Validator?
+    var positions: BatchPositions = BatchPositions()
     /// How many writes of the request are before them.
     let start: Int
     /// How many writes the request has.
@@ -314,6 +318,8 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     case limit(String)
     /// Whoever asked has found something wrong with it: `WriteRequest.Part.objection`.
     case objection(String)
+    /// The write with this index in a client's batch was refused.
+    indirect case inBatch(Int, WriteRefusal)
 }
 
 /// What is in the way of an increment that takes from a counter with a floor.
@@ -326,6 +332,8 @@ package struct FloorShortage: Hashable, Sendable {
     package let own: Int64
     /// The other servers that may take some of it, whoever may take most first.
     package let holders: [CounterRights.Holder]
+    /// The index of the increment in a client's batch.
+    package var batchIndex: Int?
 }
 
 extension FloorShortage: CustomStringConvertible {

@@ -11,6 +11,10 @@ public struct MeshError: Error, CustomStringConvertible {
     public let code: ErrorCode
     /// What failed and why, for people. The wording may change between releases.
     public let description: String
+    /// The index, from 0, of the write of a batch that caused the failure.
+    public internal(set) var write: Int?
+    /// The key of that write.
+    public internal(set) var key: String?
 
     package init(_ code: ErrorCode, _ description: String) {
         self.code = code
@@ -51,6 +55,7 @@ extension StoreError {
         case .limit: .limit
         case .objection: .schemaViolated
         case .repairing: .damaged
+        case .inBatch(_, let cause): cause.code
         case .busy: .busy
         case .unavailable: .storage
         case .leaving: .leaving

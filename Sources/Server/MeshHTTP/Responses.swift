@@ -90,6 +90,8 @@ extension Problem {
         switch error {
         case let problem as Problem: self = problem
         case let refused as MethodRefused: self = refused.problem
+        case HTTPFailure.bodyTooLarge(_, let limit) where limit == BodyLimit.record.bytes:
+            self.init(.tooLarge, "\(error); \(MeshError.largeValueAdvice)")
         case let failure as HTTPFailure: self.init(failure.code, failure.description)
         case let error as ContentError: self.init(error)
         default:
@@ -100,6 +102,7 @@ extension Problem {
                 error.code,
                 isExpected
                     ? error.description : "the request failed unexpectedly; see the server's log")
+            (write, key) = (error.write, error.key)
         }
     }
 }

@@ -52,6 +52,8 @@ package enum StoreError: Error, Hashable {
     case limit(String)
     /// The values are not as the namespace's schema has them.
     case objection(String)
+    /// The write with this index in a client's batch was refused.
+    indirect case inBatch(Int, StoreError)
     /// The scope lacks records that peers have yet to resend, so the answer could be wrong.
     case repairing(Scope)
     /// Too many jobs wait for the writer.
@@ -71,6 +73,11 @@ extension StoreError {
         case DirectoryError.unusable(let reason): self = .unusable(reason)
         default: self = .database(code: 1, message: "\(error)")
         }
+    }
+
+    /// The error without its position in a batch.
+    package var cause: StoreError {
+        if case .inBatch(_, let cause) = self { cause } else { self }
     }
 
     /// Whether the database itself may recover, so that the store stays open.
@@ -95,6 +102,7 @@ extension StoreError {
         case .floor(let shortage): self = .floor(shortage)
         case .limit(let what): self = .limit(what)
         case .objection(let what): self = .objection(what)
+        case .inBatch(let index, let cause): self = .inBatch(index, StoreError(cause))
         }
     }
 }
@@ -134,6 +142,7 @@ extension StoreError: CustomStringConvertible {
             "an increment of '\(key)' needs an Idempotency-Key, so that a retry counts only once"
         case .repairing(let scope):
             "\(scope) is being repaired and may lack records; use another server or retry later"
+        case .inBatch(_, let cause): cause.description
         case .busy: "too many writes are waiting; try again"
         case .leaving: "this server is leaving the mesh and accepts no writes; use another server"
         case .closed: "the store is closed"

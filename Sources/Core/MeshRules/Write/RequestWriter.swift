@@ -92,7 +92,7 @@ struct RequestWriter {
             }
             if replays.isKeyReusedAtNeighbour(by: part, in: work) { throw .idempotencyMismatch }
             let policy = try admission.admit(part.writes, to: part.scope, in: &work)
-            if let objection = part.objection { throw .objection(objection) }
+            if let objection = part.objection { throw objection }
             writer.avoidSupersedingLostRecords(of: part.scope, in: &work)
             let planner = WritePlanner(
                 author: writer.author.current, merge: policy.policy.merge, replays: replays,

@@ -24,7 +24,10 @@ struct WritePlanner {
         var plan = WritePlan()
         for (index, write) in part.writes.enumerated() {
             var key: PlannedKey = keys[write.key] ?? state(of: work.live(write.key, in: part.scope))
-            let step: PlannedWrite = try step(for: write, at: index, of: part, key: &key, in: work)
+            let step: PlannedWrite
+            do throws(WriteRefusal) {
+                step = try self.step(for: write, at: index, of: part, key: &key, in: work)
+            } catch { throw part.positions.attribute(error, toWrite: index) }
             let records: Int = step.recordCount
             if records > 0 {
                 plan.recordCount += records

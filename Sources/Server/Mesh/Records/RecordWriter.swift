@@ -33,11 +33,7 @@ package struct RecordWriter: Sendable {
         _ write: MeshWrite, _ options: MeshWriteOptions, as access: Access
     ) throws -> PreparedWrite {
         let checked = try write.validated()
-        guard checked.body.count <= Record.bodyBytesMax else {
-            throw MeshError(
-                .tooLarge,
-                "the value has \(checked.body.count) bytes; the limit is \(Record.bodyBytesMax)")
-        }
+        try checked.checkSize(failingWith: .tooLarge)
         var part = try emptyPart(of: write.namespace, site: options.site, access: access)
         try add(checked, to: &part, access)
         try checkSchema(&part)
@@ -65,16 +61,25 @@ package struct RecordWriter: Sendable {
         var places: [(part: Int, index: Int)] = []
         for (write, checked) in zip(writes, try Self.validate(writes)) {
             let part = parts.firstIndex { $0.scope.namespace == write.namespace } ?? parts.count
-            if part == parts.count {
-                guard part < Self.batchNamespacesMax else {
-                    throw MeshError(
-                        .limit, "a batch can write to at most \(Self.batchNamespacesMax) namespaces"
-                    )
+            let index: Int = places.count
+            do {
+                if part == parts.count {
+                    guard part < Self.batchNamespacesMax else {
+                        throw MeshError(
+                            .limit,
+                            "a batch can write to at most \(Self.batchNamespacesMax) namespaces"
+                        )
+                    }
+                    parts.append(
+                        try emptyPart(of: write.namespace, site: options.site, access: access))
                 }
-                parts.append(try emptyPart(of: write.namespace, site: options.site, access: access))
+                places.append((part, parts[part].writes.count))
+                parts[part].positions.indexes.append(index)
+                try checked.checkSize(failingWith: .limit)
+                try add(checked, to: &parts[part], access)
+            } catch let error where MeshError(error).code.entry.status < 500 {
+                throw MeshError(error).naming(write: index, key: write.key)
             }
-            places.append((part, parts[part].writes.count))
-            try add(checked, to: &parts[part], access)
         }
         for index in parts.indices { try checkSchema(&parts[index]) }
         guard let first = parts.first else { throw MeshError(.limit, "the batch has no writes") }
@@ -103,7 +108,10 @@ package struct RecordWriter: Sendable {
         writes.write(write.request, within: write.requirement.wait) {
             [acknowledger, store] result in
             switch result {
-            case .failure(let error): Self.explain(error, in: store) { done(.failure($0)) }
+            case .failure(let error):
+                Self.explain(error, in: store) {
+                    done(.failure($0.namingWrite(of: write.request, refusedWith: error)))
+                }
             case .success(let receipts):
                 let ordered = write.order.map { $0.map { receipts[$0] } } ?? receipts
                 acknowledger.wait(
@@ -139,8 +147,7 @@ package struct RecordWriter: Sendable {
     private static func validate(_ writes: [MeshWrite]) throws -> [Write] {
         try writes.enumerated().map { index, write in
             do { return try write.validated() } catch {
-                let error = MeshError(error)
-                throw MeshError(error.code, "write \(index): \(error)")
+                throw MeshError(error).naming(write: index, key: write.key)
             }
         }
     }

@@ -22,6 +22,7 @@ package struct Schemas: Sendable {
 
     package func document(of namespace: String, as access: Access) throws -> [UInt8] {
         try access.requireReading(namespace)
+        _ = try ScopeResolver(store: store).policy(of: namespace)
         return try definitions.document(namespace)
     }
 
@@ -37,6 +38,7 @@ package struct Schemas: Sendable {
     }
 
     package func remove(of namespace: String) async throws {
+        _ = try ScopeResolver(store: store).policy(of: namespace)
         try await definitions.remove(namespace)
     }
 
@@ -52,34 +54,37 @@ package struct Schemas: Sendable {
             let schema = cache.schema(of: namespace, in: state)
         else { return }
         var budget = SchemaBudget()
-        for write in part.writes {
+        for (index, write) in part.writes.enumerated() {
             guard case .put(let type, let body) = write.effect else { continue }
             guard ValueSchema.isJSON(type) else {
-                part.objection =
+                let reason =
                     "'\(write.key)': \(namespace) has a schema and takes JSON, not '\(type)'"
+                part.objection = part.positions.attribute(.objection(reason), toWrite: index)
                 return
             }
             do { try schema.check(body, budget: &budget) } catch {
                 let reason = "'\(write.key)': \(error)"
-                if error.isLimit {
-                    part.validator = { _ in .limit(reason) }
-                } else {
-                    part.objection = reason
-                }
+                part.objection = part.positions.attribute(
+                    error.isLimit ? .limit(reason) : .objection(reason), toWrite: index)
                 return
             }
         }
-        part.validator = { [budget] in Self.refusal(of: $0, by: schema, budget: budget) }
+        part.validator = { [budget, part] in
+            Self.refusal(of: $0, in: part, by: schema, budget: budget)
+        }
     }
 
     private static func refusal(
-        of results: [PatchResult], by schema: ValueSchema, budget: SchemaBudget
+        of results: [PatchResult], in part: WriteRequest.Part, by schema: ValueSchema,
+        budget: SchemaBudget
     ) -> WriteRefusal? {
         var budget = budget
         for result in results {
             do { try schema.check(result.json, budget: &budget) } catch {
                 let reason = "'\(result.key)': after the patch, \(error)"
-                return error.isLimit ? .limit(reason) : .objection(reason)
+                let refusal: WriteRefusal = error.isLimit ? .limit(reason) : .objection(reason)
+                let last: Int? = part.writes.lastIndex { $0.key == result.key }
+                return last.map { part.positions.attribute(refusal, toWrite: $0) } ?? refusal
             }
         }
         return nil

@@ -17,13 +17,41 @@ struct BatchReader {
 
     private var json: StrictJSON
     private let isLegacy: Bool
+    /// The index of the write that an error would be about.
+    private var currentWrite: Int?
 
     /// - Throws: a problem that names the write and what is wrong with it.
     static func read(_ bytes: [UInt8], isLegacy: Bool) throws -> Batch {
         var reader = BatchReader(json: try StrictJSON(bytes), isLegacy: isLegacy)
-        let batch = try reader.batch()
-        try reader.json.end()
-        return batch
+        do {
+            let batch = try reader.batch()
+            try reader.json.end()
+            return batch
+        } catch {
+            guard let index = reader.currentWrite else { throw error }
+            // Malformed JSON can hide the key, and the index still names the write.
+            throw MeshError(error).naming(write: index, key: try? key(ofWrite: index, in: bytes))
+        }
+    }
+
+    /// Reads the batch again, because the key may follow the member that was refused.
+    private static func key(ofWrite index: Int, in bytes: [UInt8]) throws -> [UInt8]? {
+        var json = try StrictJSON(bytes)
+        func enter(member: String) throws -> Bool {
+            var members = try json.beginObject()
+            while let name = try json.nextMember(&members) {
+                if name == member { return true }
+                try json.skipValue()
+            }
+            return false
+        }
+        guard try enter(member: "writes") else { return nil }
+        var elements = try json.beginArray()
+        for position in 0...index {
+            guard try json.nextElement(&elements, atMost: index + 1) else { return nil }
+            if position < index { try json.skipValue() }
+        }
+        return try enter(member: "key") ? json.string() : nil
     }
 
     private init(json: StrictJSON, isLegacy: Bool) {
@@ -44,7 +72,9 @@ struct BatchReader {
                 var all: [Members] = []
                 var elements = try json.beginArray()
                 while try json.nextElement(&elements, atMost: RecordWriter.batchWritesMax) {
-                    all.append(try self.members(at: all.count))
+                    currentWrite = all.count
+                    all.append(try self.members())
+                    currentWrite = nil
                 }
                 writes = all
             default: throw json.failure("the batch has an unknown member '\(name)'")
@@ -56,14 +86,16 @@ struct BatchReader {
         return Batch(
             site: site,
             writes: try writes.enumerated().map { index, one in
+                currentWrite = index
                 guard let name = one.namespace ?? namespace else {
                     throw Problem(
                         .unknownNamespace,
-                        "write \(index) has no namespace; set one on the write or on the batch")
+                        "it has no namespace; set one on the write or on the batch")
                 }
-                var write = MeshWrite(try operation(one, at: index), key: one.key ?? [], in: name)
-                write.conditions = try conditions(one, at: index)
+                var write = MeshWrite(try operation(one), key: one.key ?? [], in: name)
+                write.conditions = try conditions(one)
                 write.isParsedJSON = one.usualType == "application/json"
+                currentWrite = nil
                 return write
             })
     }
@@ -96,7 +128,7 @@ struct BatchReader {
         "floor",
     ]
 
-    private mutating func members(at index: Int) throws -> Members {
+    private mutating func members() throws -> Members {
         var found = Members()
         var members = try json.beginObject()
         while let name = try json.nextMember(&members) {
@@ -116,32 +148,32 @@ struct BatchReader {
             case "floor": found.floor = try json.integer()
             case "if_match": found.ifMatch = try json.text()
             case "if_absent": found.ifAbsent = try json.bool()
-            default: throw json.failure("write \(index) has an unknown member '\(name)'")
+            default: throw json.failure("it has an unknown member '\(name)'")
             }
         }
         return found
     }
 
-    private func operation(_ found: Members, at index: Int) throws -> MeshWrite.Operation {
+    private func operation(_ found: Members) throws -> MeshWrite.Operation {
         guard let op = found.op.flatMap(Operation.init) else {
             throw Problem(
                 .badOp,
-                "write \(index): '\(found.op ?? "")' is not put, delete, increment or patch")
+                "'\(found.op ?? "")' is not put, delete, increment or patch")
         }
         guard (found.by != nil) == (op == .increment) else {
             throw Problem(
-                .badBody, "write \(index): an increment needs 'by', and no other write takes it")
+                .badBody, "an increment needs 'by', and no other write takes it")
         }
         guard found.floor == nil || (op == .increment && found.floor == 0) else {
             throw Problem(
-                .badBody, "write \(index): 'floor' must be 0, and only an increment takes it")
+                .badBody, "'floor' must be 0, and only an increment takes it")
         }
         guard found.contentType == nil || op == .put else {
-            throw Problem(.badContentType, "write \(index): only a put takes 'content_type'")
+            throw Problem(.badContentType, "only a put takes 'content_type'")
         }
         let takesValue = op == .put || op == .patch
         guard found.bodies == 0 || takesValue else {
-            throw Problem(.badBody, "write \(index) is \(op.rawValue), which takes no value")
+            throw Problem(.badBody, "it is \(op.rawValue), which takes no value")
         }
         switch op {
         case .delete: return .delete
@@ -150,12 +182,12 @@ struct BatchReader {
             guard let body = found.body, found.bodies == 1 else {
                 throw Problem(
                     .badBody,
-                    "write \(index) needs exactly one of 'text', 'value' and valid 'base64'")
+                    "it needs exactly one of 'text', 'value' and valid 'base64'")
             }
             let isLegacyJSON = isLegacy && (try? StrictJSON.check(body)) != nil
             let type = found.contentType ?? (isLegacyJSON ? "application/json" : found.usualType)
             guard op == .put || found.usualType == "application/json" else {
-                throw Problem(.badBody, "write \(index): a patch must be given as 'value'")
+                throw Problem(.badBody, "a patch must be given as 'value'")
             }
             return op == .patch ? .patch(body) : .put(body, contentType: type)
         }
@@ -168,14 +200,14 @@ struct BatchReader {
         case patch
     }
 
-    private func conditions(_ found: Members, at index: Int) throws -> [MeshWrite.Condition] {
+    private func conditions(_ found: Members) throws -> [MeshWrite.Condition] {
         switch (found.ifMatch, found.ifAbsent) {
         case (nil, false): return []
         case (nil, true): return [.absent]
         case (let tag?, false): return [tag == "*" ? .exists : .matches([tag])]
         case (_?, true):
             throw Problem(
-                .badCondition, "write \(index) has both if_match and if_absent; remove one")
+                .badCondition, "it has both if_match and if_absent; remove one")
         }
     }
 }

@@ -77,7 +77,7 @@ package struct RepairGate: Sendable {
             .write(request) { result in
                 done(
                     result.mapError {
-                        $0 == .preconditionFailed(current: nil) ? .repairing(scope) : $0
+                        $0.cause == .preconditionFailed(current: nil) ? .repairing(scope) : $0
                     })
             })
     }
