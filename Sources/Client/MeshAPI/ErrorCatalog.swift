@@ -30,7 +30,8 @@ extension ErrorCode {
         .badContentType: Entry(
             400, "Bad request", meaning: "The content type is too long or not ASCII."),
         .badCondition: Entry(
-            400, "Bad request", meaning: "A write has two mutually exclusive conditions."),
+            400, "Bad request",
+            meaning: "A write has two mutually exclusive conditions, or the route supports none."),
         .badIfMatch: Entry(
             400, "Bad request", meaning: "`If-Match` must be `*` or a list of entity tags."),
         .badIfNoneMatch: Entry(

@@ -72,6 +72,8 @@ package struct Query: Hashable, Sendable {
     package var orders: [Order] = []
     /// The fields that are wanted; none for the whole value.
     package var fields: [FieldPath] = []
+    /// Whether the result includes values, and not only keys and entity tags.
+    package var hasValues: Bool = true
     package var limit = 20
     package var page = PageToken()
     /// The fields of which it is counted how many records have each value.

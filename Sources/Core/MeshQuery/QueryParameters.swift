@@ -5,7 +5,7 @@ package enum QueryParameters {
     package typealias Parameter = (name: String, value: String)
 
     /// The parameters of a plain list.
-    package static let listNames = ["site", "prefix", "after", "limit"]
+    package static let listNames = ["site", "prefix", "after", "limit", "values"]
     /// The parameters that turn a list into a query, besides filters.
     package static let queryNames = ["order", "select", "text", "facets", "total", "page"]
 
@@ -13,12 +13,18 @@ package enum QueryParameters {
     package enum Failure: Error {
         case unknown(name: String, value: String)
         case limit(String)
+        case values(String)
     }
 
     /// Whether the value has the form `operator.operand`.
     package static func resemblesFilter(_ parameter: Parameter) -> Bool {
         parameter.value.utf8.contains(UInt8(ascii: "."))
             && (try? FilterReader.condition(parameter.name, parameter.value) { _ in nil }) != nil
+    }
+
+    /// Whether a parameter with the name of an option can only be a filter, as in `total=gt.5`.
+    package static func mayRepeat(_ parameter: Parameter) -> Bool {
+        ["limit", "values", "total", "page"].contains(parameter.name) && resemblesFilter(parameter)
     }
 
     /// Whether a parameter is a filter, even if its field has the name of an option.
@@ -47,6 +53,9 @@ package enum QueryParameters {
                     throw Failure.limit(value)
                 }
                 query.limit = limit
+            case "values":
+                guard let flag = Bool(value) else { throw Failure.values(value) }
+                query.hasValues = flag
             case "order": query.orders = try FilterReader.orders(value)
             case "select": query.fields = try FilterReader.paths(value)
             case "text": query.text = value

@@ -39,7 +39,13 @@ package struct QueryReader {
             case "page": query.page = try PageToken(parsing: try json.text())
             case "total": query.wantsTotal = try json.bool()
             case "site": query.sites = try Self.sites(try json.text())
-            default: throw QueryRefusal("unknown member '\(name)'")
+            case "values": query.hasValues = try json.bool()
+            default:
+                throw QueryRefusal(
+                    """
+                    unknown member '\(name)'; a query has selector, text, join, sort, fields, \
+                    facets, limit, page, total, site and values
+                    """)
             }
         }
         return query

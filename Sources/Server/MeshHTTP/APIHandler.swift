@@ -44,6 +44,9 @@ struct APIHandler: RequestHandler {
         if let page = ConsoleResource.securityFields(for: request) {
             return response.headers.add(page)
         }
+        for warning in HeaderCheck.warnings(about: request, given: response) {
+            response.addWarning(warning)
+        }
         // Published files are pages; no other response may act as one.
         if !request.path.hasPrefix("/content/") { response.headers.add(Gatekeeper.answerFields) }
     }
@@ -88,7 +91,19 @@ struct APIHandler: RequestHandler {
         if audience == .apps, RouteTable.isForAnybody(request) {
             try gate.checkHost(request)
             try countRequest(request, of: .nobody)
-            return accept(try RouteTable.match(request), as: .nobody)
+            let match: RouteTable.Match = try RouteTable.match(request)
+            try checkHeaders(of: request, to: match.route, warningIn: &headers)
+            return accept(match, as: .nobody)
+        }
+        if audience == .content, RouteTable.isForAnybody(request),
+            ["/client.js", "/v1/servers"].contains(request.path),
+            let api = SiteOrigins(configuration: configuration).api(for: request.authority)
+        {
+            // The URL of the module then tells a published page where the API is.
+            try gate.checkHost(request)
+            try countRequest(request, of: .nobody)
+            return .respond(
+                Response(status: .temporaryRedirect, headers: [.location: api + request.path]))
         }
         let access = try authenticate(request)
         if let warning = try resources.sites.warning(about: request.parameter("site")) {
@@ -106,7 +121,19 @@ struct APIHandler: RequestHandler {
             return .respond(Response(status: .noContent, headers: [.allow: refused.allow]))
         }
         try access.demand(match.route.permission)
+        try checkHeaders(of: request, to: match.route, warningIn: &headers)
         return accept(match, as: access)
+    }
+
+    private func checkHeaders(
+        of request: Request, to route: Route, warningIn headers: inout Fields
+    ) throws {
+        for warning in try HeaderCheck.warnings(about: request, to: route) {
+            headers.add([.warning: warning])
+        }
+        if let warning = PartitionRouter(resources: resources).warning(about: request, to: route) {
+            headers.add([.warning: warning])
+        }
     }
 
     private func verdictForMonitor(_ request: Request) throws -> Admission.Verdict {

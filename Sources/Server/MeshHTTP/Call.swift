@@ -43,6 +43,15 @@ struct Call: Sendable {
         }
     }
 
+    /// A Boolean parameter whose default is true.
+    func flag(_ name: String, code: ErrorCode) throws -> Bool {
+        let text: String = request.parameter(name) ?? "true"
+        guard let flag = Bool(text) else {
+            throw Problem(code, "\(name) must be 'true' or 'false', not '\(text)'")
+        }
+        return flag
+    }
+
     /// The parameter `namespace`, a list with commas.
     var namespaces: [String] {
         request.parameter("namespace")?.split(separator: ",", omittingEmptySubsequences: false)

@@ -91,7 +91,7 @@ struct Gatekeeper: Sendable {
         guard ["same-origin", "none"].contains(site) else { throw Problem.originRefused }
     }
 
-    private static func host(of authority: String) -> String {
+    static func host(of authority: String) -> String {
         if authority.hasPrefix("["), let end = authority.firstIndex(of: "]") {
             return String(authority[authority.index(after: authority.startIndex)..<end])
         }
@@ -109,9 +109,9 @@ struct Gatekeeper: Sendable {
         let isExplicit = request.headers.has(.authorization) || request.method == .OPTIONS
         let isOpen = RouteTable.isForAnybody(request)
         guard isExplicit || isOpen else { return nil }
-        // Browsers leave a scheme's own port out.
-        let whole = [origin, origin + (origin.hasPrefix("https:") ? ":443" : ":80")]
-        return try siteDirectory.urls().contains { whole.contains($0) } ? origin : nil
+        let isOfSite: Bool = SiteOrigins(configuration: configuration).contains(
+            origin, urls: try siteDirectory.urls(), authority: request.authority)
+        return isOfSite ? origin : nil
     }
 
     /// What tells a browser that a page of another origin may read the answer (CORS).
@@ -123,7 +123,7 @@ struct Gatekeeper: Sendable {
             .accessControlExposeHeaders: """
             ETag, Mesh-Siblings, Mesh-Author, Mesh-Cursor, Retry-After, Mesh-Release, \
             Mesh-Warning, Mesh-Warnings, Location, Preference-Applied, Accept-Ranges, Content-Range, \
-            Mesh-Partial
+            Mesh-Partial, Mesh-Expires
             """,
         ]
         // Pages of the site's other servers must bring a token, never a cookie.
@@ -141,10 +141,8 @@ struct Gatekeeper: Sendable {
         try checkHost(request)
         return [
             .accessControlAllowMethods: "GET, HEAD, PUT, POST, PATCH, DELETE",
-            .accessControlAllowHeaders: """
-            Authorization, Content-Type, If-Match, If-None-Match, Idempotency-Key, Last-Event-ID, \
-            Prefer, Mesh-Origin, Range, If-Range, Cache-Control, Mesh-Partition
-            """,
+            .accessControlAllowHeaders: "Authorization, Cache-Control, Content-Type, "
+                + HeaderCheck.names.joined(separator: ", "),
             .accessControlMaxAge: "600",
         ]
     }

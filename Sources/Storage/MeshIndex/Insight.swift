@@ -227,6 +227,13 @@ final class Insight {
         return warnings
     }
 
+    /// Throws what SQLite finds wrong with a statement, unless that is an unknown table.
+    func checkSyntax(of sql: String) throws {
+        do { sqlite3_finalize(try prepare(sql)) } catch let refusal as InsightRefusal
+            where refusal.reason.hasPrefix("no such table")
+        {}
+    }
+
     private func prepare(_ sql: String) throws -> OpaquePointer {
         var (statement, rest): (OpaquePointer?, UnsafePointer<CChar>?)
         let text = Array(sql.utf8CString)

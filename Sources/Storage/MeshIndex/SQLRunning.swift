@@ -51,6 +51,7 @@ extension FieldIndex {
             indexes[name] = try follower.index(name).0.tables
         }
         guard !indexes.isEmpty else {
+            try Insight(path, [:], within: call.timeout).checkSyntax(of: call.sql)
             throw InsightRefusal(
                 reason:
                     "the statement uses no indexed namespace that you may read (see: meshctl index create)"

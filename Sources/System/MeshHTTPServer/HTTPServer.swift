@@ -65,9 +65,12 @@ package struct HTTPServer: Sendable {
         // Under TLS, compressed lengths would reveal the content to an eavesdropper (CRIME).
         var response = encryption == nil ? response.coded(for: request) : response
         handler.decorate(&response, for: request)
-        let vary = [response.headers[.vary], more[.vary]].compactMap(\.self)
-        for (name, value) in more.all { response.headers[FieldName(name)] = value }
-        if vary.count > 1 { response.headers[.vary] = Set(vary).sorted().joined(separator: ", ") }
+        for (name, value) in more.all {
+            // A header that both have is a list, such as Vary.
+            let field: FieldName = FieldName(name)
+            response.headers[field] =
+                response.headers[field].map { $0.contains(value) ? $0 : "\($0), \(value)" } ?? value
+        }
         if encryption != nil, let cookie = response.headers[.setCookie] {
             response.headers[.setCookie] = cookie + "; Secure"
         }

@@ -71,7 +71,7 @@ import Testing
     let template: PathTemplate = "/v1/\(.namespace)/\(rest: .key)/increment"
 
     @Test func `shows its variables by name`() {
-        #expect(template.description == "/v1/{namespace}/{key*}/increment")
+        #expect(template.description == "/v1/{namespace}/{key}/increment")
     }
 
     @Test func `decodes a variable, but not the rest of the path`() throws {

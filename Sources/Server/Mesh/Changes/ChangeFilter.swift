@@ -13,7 +13,7 @@ package struct ChangeFilter: Sendable {
     /// Sorted. Empty for all application namespaces that the client may read.
     let namespaces: [String]
     /// Restricts namespaces that have records per site; empty for all sites on this node.
-    private let sites: Set<String>
+    let sites: Set<String>
     private let prefix: [UInt8]
     let access: Access
     /// Selects the scopes of groups that this node's site was removed from.

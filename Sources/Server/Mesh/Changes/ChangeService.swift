@@ -25,10 +25,26 @@ public struct ChangeService: Sendable {
         let filter = try ChangeFilter(
             namespaces: namespaces, site: site, prefix: prefix, access: .local)
         return try await store.readers.perform {
+            _ = try resolve(filter, awaitsNamespaces: follows)
             let start = try reader(filter, since: cursor)
             return MeshChanges(
                 readers: store.readers, reader: start, wakes: follows ? try subscribe() : nil)
         }
+    }
+
+    /// Refuses a feed that can have no changes, which would look like one that has caught up. Reads
+    /// the database.
+    ///
+    /// - Parameter awaitsNamespaces: lets a client subscribe before a namespace is created.
+    /// - Returns: a warning about the part of the selection that this node lacks.
+    package func resolve(_ filter: ChangeFilter, awaitsNamespaces: Bool) throws -> String? {
+        for name in filter.namespaces where awaitsNamespaces {
+            if try store.policies.current(of: name) == nil {
+                return StoreError.unknownNamespace(name).description
+            }
+        }
+        return try ScopeResolver(store: store).resolve(
+            namespaces: filter.namespaces, sites: filter.sites.sorted())
     }
 
     /// Reads the database.
@@ -51,10 +67,10 @@ public struct ChangeService: Sendable {
     /// - Parameter share: limits the feed to one partition's part of it.
     package func pager(
         for request: [UInt8], access: Access, share: SiteRange? = nil
-    ) throws -> FeedPager {
+    ) throws -> (pager: FeedPager, warning: String?) {
         let request = try FeedRequestReader(request)
-        let filter = try filter(of: request, access: access, share: share)
-        return try FeedPager(store, request, filter: filter)
+        let (filter, warning) = try self.filter(of: request, access: access, share: share)
+        return (try FeedPager(store, request, filter: filter), warning)
     }
 
     /// Throws what `pager` would for a bad request. Reads the database.
@@ -67,19 +83,18 @@ public struct ChangeService: Sendable {
         for request: [UInt8], access: Access, share: SiteRange? = nil
     ) throws -> FeedBacklog {
         let request = try FeedRequestReader(request)
-        let filter = try filter(of: request, access: access, share: share).paged
+        let filter = try filter(of: request, access: access, share: share).filter.paged
         let (count, age) = try request.subscription.backlog(at: store, filter)
         return FeedBacklog(events: count, oldestMs: age.map { UInt64($0 / .milliseconds(1)) })
     }
 
-    /// A misspelt namespace is refused, because its feed would look like one that has caught up.
     private func filter(
         of request: FeedRequestReader, access: Access, share: SiteRange?
-    ) throws -> ChangeFilter {
+    ) throws -> (filter: ChangeFilter, warning: String?) {
         var filter = try ChangeFilter(request, access: access)
         filter.share = share
-        for name in filter.namespaces { _ = try ScopeResolver(store: store).policy(of: name) }
-        return try excludingFormerGroups(filter)
+        let warning: String? = try resolve(filter, awaitsNamespaces: false)
+        return (try excludingFormerGroups(filter), warning)
     }
 
     private func excludingFormerGroups(_ filter: ChangeFilter) throws -> ChangeFilter {

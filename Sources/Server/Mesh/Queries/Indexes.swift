@@ -30,7 +30,7 @@ package struct Indexes: Sendable {
     /// One index, with warnings about the stored values. Builds the index if necessary.
     package func inspect(_ namespace: String, as access: Access) throws -> IndexView {
         try access.requireReading(namespace)
-        try ScopeResolver(store: store).refuseWithdrawn(namespace)
+        _ = try ScopeResolver(store: store).scope(of: namespace, site: nil)
         guard let index = try definition(of: namespace) else {
             throw MeshError(.notFound, "no index is defined for '\(namespace)'")
         }
@@ -72,6 +72,7 @@ package struct Indexes: Sendable {
     }
 
     package func remove(of namespace: String) async throws {
+        _ = try ScopeResolver(store: store).policy(of: namespace)
         _ = try definitions.document(namespace)
         try await save(nil, for: namespace)
     }

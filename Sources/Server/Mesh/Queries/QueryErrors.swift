@@ -36,11 +36,12 @@ struct QueryErrors {
             store.attempt("read an index definition") { try index.definition(of: name) } ?? nil
         let samples = store.attempt("sample records") { try self.samples(of: name) } ?? []
         let advised = IndexAdvice.definition(adding: missing, to: known, samples: samples)
-        let lacking = missing.fields.map(\.description)
+        let lacking = missing.fields.map { "'\($0)'" }
+        let noun: String = lacking.count == 1 ? "field" : "fields"
         let cause =
             lacking.isEmpty
             ? "\(name) has no full-text index"
-            : "\(name) has no index of \(lacking.joined(separator: ", "))"
+            : "\(name) has no index on the \(noun) \(lacking.joined(separator: ", ")); check the spelling, or add one"
         return "\(cause) (on a central server: \(IndexAdvice.command(advised, of: name)))"
     }
 

@@ -64,10 +64,13 @@ public struct QueryService: Sendable {
     }
 
     private func authorize(_ query: Query, _ access: Access) throws {
+        guard query.hasValues || query.fields.isEmpty else {
+            throw MeshError(.badValues, "a query cannot both omit values and select their fields")
+        }
+        let site: String? = if case .one(let name) = query.sites { name } else { nil }
         for namespace in query.namespaces {
             try access.requireReading(namespace)
-            _ = try ScopeResolver(store: store).policy(of: namespace)
-            try ScopeResolver(store: store).refuseWithdrawn(namespace)
+            _ = try ScopeResolver(store: store).scope(of: namespace, site: site)
         }
     }
 

@@ -52,18 +52,20 @@ package enum QueryWriter {
     static func record(
         _ hit: QueryAnswer.Hit, _ joined: [QueryAnswer.Hit], query: Query, bytes: inout [UInt8]
     ) {
-        begin(hit, query.fields, bytes: &bytes)
+        begin(hit, query.hasValues ? query.fields : nil, bytes: &bytes)
         if query.join != nil {
             bytes += Array(",\"joined\":".utf8)
             array(joined, &bytes) { one, bytes in
-                begin(one, [], bytes: &bytes)
+                begin(one, query.hasValues ? [] : nil, bytes: &bytes)
                 bytes.append(UInt8(ascii: "}"))
             }
         }
         bytes.append(UInt8(ascii: "}"))
     }
 
-    private static func begin(_ hit: QueryAnswer.Hit, _ fields: [FieldPath], bytes: inout [UInt8]) {
+    /// - Parameter fields: empty for the whole value, and nil for none of it.
+    private static func begin(_ hit: QueryAnswer.Hit, _ fields: [FieldPath]?, bytes: inout [UInt8])
+    {
         bytes += Array("{\"key\":".utf8)
         JSONText.append(hit.state.key.utf8, to: &bytes)
         if case .site(let site) = hit.scope.audience {
@@ -73,6 +75,7 @@ package enum QueryWriter {
         let others = hit.state.versions.count - 1
         if others > 0 { bytes += Array(",\"siblings\":\(others)".utf8) }
         if others > 0, hit.state.listed.count > 1 { bytes += ",\"twin\":true".utf8 }
+        guard let fields else { return }
         let record = hit.version.record
         if ValueSchema.isJSON(record.contentType) {
             let value = fields.isEmpty ? nil : Projection.object(of: record.body, with: fields)

@@ -82,6 +82,7 @@ package struct Namespaces: Sendable {
         let scopes: [ScopesView.Entry] = try store.scopes()
             .filter { $0.namespace == namespace && !store.fleet.isWithdrawn($0) }
             .map { ScopesView.Entry(scope: $0.description, records: try store.liveCount(in: $0)) }
+        if scopes.isEmpty { _ = try ScopeResolver(store: store).scope(of: namespace, site: nil) }
         return ScopesView(scopes: scopes.filter { $0.records > 0 }.sorted { $0.scope < $1.scope })
     }
 
@@ -100,6 +101,7 @@ package struct Namespaces: Sendable {
             $0.namespace == namespace && !store.fleet.isWithdrawn($0)
         }
         guard !scopes.isEmpty else {
+            _ = try ScopeResolver(store: store).scope(of: namespace, site: nil)
             throw Problem(.notFound, "this server stores no records of '\(namespace)'")
         }
         return { write in try await export(scopes, notes: notes, to: write) }

@@ -23,6 +23,41 @@ struct ScopeResolver {
         return scope
     }
 
+    /// Refuses a site whose records this node does not hold.
+    func requireHeld(site: String) throws {
+        try Self.validate(site: site)
+        guard store.fleet.certificate.readableSites?.contains(site) == false else { return }
+        throw MeshError(
+            .forbidden,
+            "this node does not hold the records of site \(site); use a server of that site or the centre"
+        )
+    }
+
+    /// Resolves what a request selects from several namespaces and sites; an empty list means all.
+    ///
+    /// - Returns: a warning if this node holds only some of it, as when all sites share the
+    ///   configuration of a connector.
+    /// - Throws: if a namespace is unknown, or this node holds none of the selection.
+    func resolve(namespaces: [String], sites: [String]) throws -> String? {
+        var refusal: MeshError?
+        var holdsAny: Bool = false
+        func check(_ lookUp: () throws -> Void) throws {
+            do {
+                try lookUp()
+                holdsAny = true
+            } catch let error as MeshError where error.code == .forbidden {
+                refusal = refusal ?? error
+            }
+        }
+        for site in sites where namespaces.isEmpty { try check { try requireHeld(site: site) } }
+        let named: [String?] = sites.isEmpty ? [nil] : sites
+        for namespace in namespaces {
+            for site in named { try check { _ = try scope(of: namespace, site: site) } }
+        }
+        if let refusal, !holdsAny { throw refusal }
+        return refusal?.description
+    }
+
     func policy(of namespace: String) throws -> NamespacePolicy {
         if let policy = try store.policies.current(of: namespace) { return policy }
         guard store.accessScopes.hasAllPolicies else {

@@ -19,7 +19,7 @@ package struct TLSDirectory: Sendable {
     package var own: TLSRecords { TLSRecords(store: store, site: store.site) }
 
     package func records(of site: String?) throws -> TLSRecords {
-        try ScopeResolver.validate(site: site)
+        if let site { try ScopeResolver(store: store).requireHeld(site: site) }
         return TLSRecords(store: store, site: site ?? store.site)
     }
 

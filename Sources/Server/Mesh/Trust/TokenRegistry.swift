@@ -74,7 +74,7 @@ package struct TokenRegistry: Sendable {
     }
 
     private func resolve(_ site: String?) throws -> String {
-        try ScopeResolver.validate(site: site)
+        if let site { try ScopeResolver(store: store).requireHeld(site: site) }
         return site ?? store.appSite
     }
 }

@@ -37,7 +37,7 @@ enum OpenAPI {
     static func describe(_ routes: [Route]) throws(NameConflict) -> JSONNode {
         var operations: [String: [String: JSONNode]] = [:]
         for route in routes {
-            let path: String = route.path.description.replacing("*}", with: "}")
+            let path: String = route.path.description
             operations[path, default: [:]][route.method.rawValue.lowercased()] = operation(route)
         }
         let paths: JSONNode = .object(operations.mapValues { .object($0) })
@@ -87,7 +87,7 @@ enum OpenAPI {
 
     /// The name of the function in a generated client, such as `getRecordsNamespaceKey`.
     private static func operationID(of route: Route) -> String {
-        let words = route.path.description.split { "/{}*.".contains($0) }.filter { $0 != "v1" }
+        let words = route.path.description.split { "/{}.".contains($0) }.filter { $0 != "v1" }
         return route.method.rawValue.lowercased()
             + words.map { $0.prefix(1).uppercased() + $0.dropFirst() }.joined()
     }
@@ -123,6 +123,8 @@ enum OpenAPI {
             "title": .text("A short summary of the kind of error."),
             "status": .count("The HTTP status code."),
             "detail": .text("A human-readable explanation of this error."),
+            "write": .count("The index, from 0, of the write of a batch that caused the error."),
+            "key": .text("The key of that write."),
         ]
         return .named("Problem", .object(members, required: ["code", "title", "status", "detail"]))
     }()

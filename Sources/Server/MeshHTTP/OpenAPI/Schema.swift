@@ -27,10 +27,8 @@ extension Schema {
         ["type": "string", "description": .string(description)]
     }
 
-    static func string(matching pattern: String, default value: String? = nil) -> Schema {
-        var keywords: [String: JSONNode] = ["type": "string", "pattern": .string("^\(pattern)$")]
-        keywords["default"] = value.map { .string($0) }
-        return .object(keywords)
+    static func string(matching pattern: String) -> Schema {
+        ["type": "string", "pattern": .string("^\(pattern)$")]
     }
 
     static func count(_ description: String) -> Schema {

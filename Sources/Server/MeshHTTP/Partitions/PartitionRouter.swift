@@ -16,6 +16,20 @@ struct PartitionRouter: Sendable {
     private var partitions: PartitionService { resources.partitions }
     private var forwarding: Forwarding { Forwarding(resources: resources) }
 
+    /// A warning if the request selects another partition, and that can have no effect.
+    func warning(about request: Request, to route: Route) -> String? {
+        guard let name = request.headers[Self.selector] else { return nil }
+        let ticket = resources.ticket
+        let isDivided: Bool = ticket.isCentral && (ticket.partition != nil || partitions.isDivided)
+        let isHonoured: Bool =
+            switch route.placement {
+            case .local: name == ticket.site
+            case .feed: !isDivided && name == ticket.site
+            default: isDivided || name == ticket.site
+            }
+        return isHonoured ? nil : HeaderCheck.warning(ignoring: Self.selector.text)
+    }
+
     /// - Returns: nil if this server answers alone. It reads no database before that is decided.
     func answer(_ call: Call, to route: Route) -> Answer? {
         let ticket = resources.ticket

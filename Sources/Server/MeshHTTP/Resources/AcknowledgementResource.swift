@@ -101,9 +101,10 @@ extension Parameter {
         "ack",
         """
         The acknowledgement level: on this server's disk, on K servers of its site, or also on a \
-        central server. The write takes effect even if the level is not reached.
+        central server. The write takes effect even if the level is not reached. Default: the \
+        level of the namespace.
         """,
-        schema: .string(matching: "(local|central|site:([1-9]|1[0-6]))", default: "local"))
+        schema: .string(matching: "(local|central|site:([1-9]|1[0-6]))"))
     static let wait: Parameter = .query(
         "wait",
         """

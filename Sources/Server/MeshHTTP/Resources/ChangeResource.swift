@@ -16,13 +16,14 @@ struct ChangeResource: Sendable {
 
     func get(_ call: Call) throws -> Response {
         let request = call.request
-        let follows = try flag("follow", of: request, code: .badFollow)
+        let follows = try call.flag("follow", code: .badFollow)
         let format = FeedFormat(
             isNDJSON: call.accepts("application/x-ndjson"), isLegacy: isLegacy,
-            hasValues: try flag("values", of: request, code: .badValues))
+            hasValues: try call.flag("values", code: .badValues))
         let filter = try ChangeFilter(
             namespaces: call.namespaces, site: call.site, prefix: request.parameter("prefix") ?? "",
             access: call.access)
+        let warning: String? = try changes.resolve(filter, awaitsNamespaces: follows)
         let (reader, notice) = try resume(request, filter, format: format)
         let claim = try feeds.claimFeed(for: call.access)
         let wakes = try changes.subscribe()
@@ -39,6 +40,7 @@ struct ChangeResource: Sendable {
                 for await _ in wakes { try await sender.catchUp(isFirst: false) }
             })
         response.isEndless = follows
+        if let warning { response.addWarning(warning) }
         return response
     }
 
@@ -57,14 +59,6 @@ struct ChangeResource: Sendable {
             )
         }
     }
-
-    private func flag(_ name: String, of request: Request, code: ErrorCode) throws -> Bool {
-        let text = request.parameter(name) ?? "true"
-        guard let flag = Bool(text) else {
-            throw Problem(code, "\(name) must be 'true' or 'false', not '\(text)'")
-        }
-        return flag
-    }
 }
 
 extension ChangeResource {
@@ -82,7 +76,7 @@ extension ChangeResource {
                 .query(
                     "follow", "Whether to keep the stream open for new changes.",
                     schema: .trueOrFalse),
-                .query("values", "Whether to include values.", schema: .trueOrFalse),
+                .values,
                 .header(
                     "Last-Event-ID", "The same as `since`. Browsers send it when they reconnect.",
                     schema: .string(matching: "(|\(Syntax.cursor))")),
@@ -163,14 +157,13 @@ private struct FeedFormat: Sendable {
     func changes(_ records: [MeshRecord]) -> ByteBuffer {
         var buffer = ByteBuffer()
         for record in records {
-            var view = RecordView(record)
+            var view = RecordView(record, hasValue: hasValues)
             (view.id, view.merge, view.origin) = (record.eventID, record.merge, record.origin)
             view.life = record.dot.map { String($0.author.life.value) }
             view.removal = record.removal
             view.cause = record.cause.map {
                 "\($0.author.node)/\($0.author.life.value)/\($0.sequence)"
             }
-            if !hasValues { (view.text, view.base64) = (nil, nil) }
             var json = JSONWriter()
             view.write(to: &json)
             if isLegacy, !isNDJSON { buffer.writeString("id: \(record.cursor)\n") }

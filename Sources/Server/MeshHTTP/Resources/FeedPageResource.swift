@@ -14,7 +14,7 @@ struct FeedPageResource: Sendable {
     func post(_ call: Call) throws -> Response {
         let claim = try feeds.claimFeed(for: call.access)
         let wakes = try changes.subscribe()
-        let pager = try changes.pager(
+        let (pager, warning) = try changes.pager(
             for: call.request.body, access: call.access, share: call.share)
         var response = Response(
             status: .ok,
@@ -27,6 +27,7 @@ struct FeedPageResource: Sendable {
                 for await _ in wakes { try await sender.catchUp() }
             })
         response.isEndless = pager.follows
+        if let warning { response.addWarning(warning) }
         return response
     }
 

@@ -62,6 +62,8 @@ struct QueryResource: Sendable {
             try QueryParameters.apply(parameters, to: &query, definition)
         } catch let refusal as QueryRefusal {
             throw Problem(.badSelector, refusal.description)
+        } catch QueryParameters.Failure.values(let text) {
+            throw Problem(.badValues, "values must be 'true' or 'false', not '\(text)'")
         } catch QueryParameters.Failure.limit(let text) {
             throw Problem(.badLimit, "limit must be 1 to \(Query.limitMax), not '\(text)'")
         } catch QueryParameters.Failure.unknown(let name, let value) {
@@ -138,6 +140,16 @@ struct QueryResource: Sendable {
 }
 
 extension QueryResource {
+    private static let headers: [Parameter] = [
+        .header(
+            "If-None-Match",
+            "The entity tag of a query's result. If it is current, the response is 304.",
+            schema: .anyText),
+        .header(
+            "Last-Event-ID", "The ID of the last result that a live query received.",
+            schema: .anyText),
+    ]
+
     static let routes: [Route] = [
         Route(
             .GET, "/v1/records/\(.namespace)",
@@ -147,7 +159,7 @@ extension QueryResource {
                 .site, .prefix,
                 .query(
                     "after", "Start after this key.", schema: ["type": "string", "minLength": 1]),
-                .limit,
+                .limit, .values,
                 .query("order", "Fields to sort by, such as `price.desc,name`.", schema: .anyText),
                 .query("select", "Fields to return, comma-separated.", schema: .anyText),
                 .query("text", "Words to find with full-text search.", schema: .anyText),
@@ -155,8 +167,8 @@ extension QueryResource {
                 .query("total", "Whether to count all matches.", schema: .trueOrFalse),
                 .query(
                     "page", "The `page` of the previous response.",
-                    schema: .string(matching: "p[0-9]{1,5}")),
-            ],
+                    schema: ["type": "string", "minLength": 1]),
+            ] + headers,
             responses: [
                 .status(
                     200, "One page of records, or all of them as NDJSON.",
@@ -164,7 +176,7 @@ extension QueryResource {
                         "application/json": ["anyOf": [RecordSchemas.records, QuerySchemas.found]],
                         "application/x-ndjson": .lines(
                             of: RecordSchemas.record, "One `Record` per line."),
-                    ])
+                    ]), .notModified,
             ],
             handler: .inline { api, call in
                 try api.queries.find(call) { try api.records.list(call) }
@@ -174,6 +186,7 @@ extension QueryResource {
             summary: "Find records with a selector.",
             permission: .authenticated, placement: .site, disk: .reads,
             traits: [.siteInBody, .unaudited],
+            parameters: headers,
             body: .json(QuerySchemas.query),
             responses: [.json(200, "The records.", schema: QuerySchemas.found), .notModified],
             handler: .task { try await $0.queries.post($1) }),

@@ -63,14 +63,18 @@ struct RecordResource: Sendable {
             of: call.name, prefix: call.request.parameter("prefix") ?? "", site: call.site,
             as: call.access)
         let limit = try call.limit()
+        let hasValues: Bool = try call.flag("values", code: .badValues)
         if call.accepts("application/x-ndjson") {
-            return .read { try stream(listing, after: after, limit: limit ?? .max) }
+            return .read {
+                try stream(listing, after: after, limit: limit ?? .max, hasValues: hasValues)
+            }
         }
         let bytes = try reader.cachedPage(of: listing, named: String(call.request.query)) {
             let page = try reader.page(of: listing, after: after, limit: limit ?? Self.defaultLimit)
             var writer = JSONWriter()
             RecordsView(
-                records: page.records.map { RecordView($0) }, next: page.next, cursor: page.cursor
+                records: page.records.map { RecordView($0, hasValue: hasValues) }, next: page.next,
+                cursor: page.cursor
             ).write(to: &writer)
             return writer.bytes
         }
@@ -78,7 +82,9 @@ struct RecordResource: Sendable {
     }
 
     /// Reads the first page before the head is sent, so that a failure has its proper status.
-    private func stream(_ listing: RecordReader.Listing, after: String?, limit: Int) throws
+    private func stream(
+        _ listing: RecordReader.Listing, after: String?, limit: Int, hasValues: Bool
+    ) throws
         -> Response
     {
         let (reader, size, cursor) = (records.reader, Self.streamedPageSize, changes.currentCursor)
@@ -90,7 +96,7 @@ struct RecordResource: Sendable {
                 while true {
                     var lines = JSONWriter()
                     for record in page.records {
-                        RecordView(record).write(to: &lines)
+                        RecordView(record, hasValue: hasValues).write(to: &lines)
                         lines.endLine()
                     }
                     if !lines.bytes.isEmpty {
@@ -134,10 +140,7 @@ extension RecordResource {
                 .query(
                     "after", "With `siblings=all`, the `next` of the previous response.",
                     schema: .string(matching: "[0-9a-f]{1,64}\\.[0-9]{1,5}")),
-                .header(
-                    "If-None-Match", "Entity tags. If one matches, the response is 304.",
-                    schema: .string(matching: Syntax.entityTags)),
-            ],
+            ] + Parameter.readConditions,
             responses: [
                 .status(
                     200, "The value, with the media type that it was written with.",
@@ -162,6 +165,11 @@ extension RecordResource {
 }
 
 extension RecordView {
+    init(_ record: MeshRecord, hasValue: Bool) {
+        self.init(record)
+        if !hasValue { (text, base64) = (nil, nil) }
+    }
+
     init(_ record: MeshRecord) {
         self.init(
             scope: record.scope.description, key: record.key, contentType: record.contentType,

@@ -81,7 +81,10 @@ extension ServerResource {
             summary:
                 "Get the browser client: a JavaScript module with failover, live lists and an offline write queue.",
             permission: .anybody, placement: .local,
-            responses: [.status(200, "The module.", content: ["text/javascript": .anyText])],
+            parameters: Parameter.readConditions,
+            responses: [
+                .status(200, "The module.", content: ["text/javascript": .anyText]), .notModified,
+            ],
             handler: .inline { .now(try $0.servers.browserClient($1)) }),
     ]
 

@@ -46,7 +46,9 @@ struct WriteResource: Sendable {
         }
         try json.end()
         guard let amount else { throw json.failure("'by' is missing") }
-        guard floor ?? 0 == 0 else { throw json.failure("'floor' must be 0") }
+        guard floor ?? 0 == 0 else {
+            throw Problem(.badJSON, "'floor' must be 0; to keep a reserve, use a second counter")
+        }
         return try write(.increment(amount, hasFloor: floor != nil), call)
     }
 
@@ -58,7 +60,11 @@ struct WriteResource: Sendable {
             batch: batch.writes, content: call.request.body, options, as: call.access)
         // A bulk loader does not want a result for each write.
         let isMinimal = call.prefersMinimal
-        let warning = try sites.warning(about: options.site)
+        let isOverridden: Bool = call.site != nil && call.site != options.site
+        let warning: String? =
+            try sites.warning(about: options.site)
+            ?? (isOverridden
+                ? "the parameter 'site' was ignored, because the batch names another" : nil)
         return submit(prepared) { result in
             var headers: Fields = [:]
             headers[.warning] = warning
@@ -189,7 +195,7 @@ extension WriteResource {
         Route(
             .POST, "/v1/batch",
             summary: "Apply several writes of one site atomically, in one or more namespaces.",
-            permission: .authenticated, placement: .site, traits: [.siteInBody],
+            permission: .authenticated, placement: .site, traits: [.siteInBody, .conditionsInBody],
             parameters: [
                 .site, .ack, .wait, idempotencyKey, origin,
                 .header(

@@ -37,6 +37,17 @@ struct Parameter: Sendable {
     static let prefix: Parameter = .query("prefix", "Only keys with this prefix.", schema: .anyText)
     static let limit: Parameter = .query(
         "limit", "The maximum number of records.", schema: .integer(in: 1...1000))
+    static let values: Parameter = .query(
+        "values", "Whether to include values.", schema: .trueOrFalse)
+    /// The headers that `Request.isNotModified` evaluates.
+    static let readConditions: [Parameter] = [
+        .header(
+            "If-None-Match", "Entity tags. If one matches, the response is 304.",
+            schema: .string(matching: Syntax.entityTags)),
+        .header(
+            "If-Match", "Entity tags. If none matches, the response is 412.",
+            schema: .string(matching: Syntax.entityTags)),
+    ]
 }
 
 /// Regular expressions for the values of parameters, without anchors.

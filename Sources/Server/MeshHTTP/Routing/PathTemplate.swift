@@ -40,13 +40,12 @@ struct PathTemplate: Sendable, ExpressibleByStringInterpolation, CustomStringCon
 
     init(stringInterpolation: StringInterpolation) { segments = stringInterpolation.segments }
 
-    /// The form in error messages, such as `/v1/records/{namespace}/{key*}`.
+    /// The form in error messages, such as `/v1/records/{namespace}/{key}`.
     var description: String {
         segments.map { segment in
             switch segment {
             case .literal(let text): "/\(text)"
-            case .variable(let variable): "/{\(variable.name)}"
-            case .rest(let variable): "/{\(variable.name)*}"
+            case .variable(let variable), .rest(let variable): "/{\(variable.name)}"
             }
         }.joined()
     }

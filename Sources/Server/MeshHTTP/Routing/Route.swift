@@ -2,6 +2,7 @@
 
 internal import MeshAPI
 internal import MeshHTTPServer
+internal import MeshQuery
 internal import MeshReplication
 internal import MeshTrust
 internal import NIOHTTP1
@@ -41,6 +42,8 @@ final class Route: Sendable {
         case takesFilters
         /// The JSON body may have a member `site`, which takes precedence over the parameter.
         case siteInBody
+        /// Each write in the body has its own condition.
+        case conditionsInBody
         /// It changes no data although its method is not `GET`, so the audit log omits it.
         case unaudited
         /// The port `metrics.listen` serves it too, without a token.
@@ -72,6 +75,8 @@ final class Route: Sendable {
     let placement: Placement
     let parameters: [Parameter]
     let queryNames: [String]
+    /// The headers that the route honours, in lower case.
+    let headerNames: [String]
     let body: RequestBody
     /// Every route can also respond with a problem.
     let responses: [ResponseDescription]
@@ -96,10 +101,16 @@ final class Route: Sendable {
         self.traits = traits
         self.parameters = parameters
         queryNames = parameters.filter { $0.location == .query }.map(\.name)
+        headerNames = parameters.filter { $0.location == .header }.map { $0.name.lowercased() }
         self.body = body
         self.responses = responses
         self.handler = handler
     }
+
+    /// The method and the path, for messages.
+    var title: String { "\(method.rawValue) \(path)" }
+
+    var makesChanges: Bool { method != .GET && diskUse != .reads }
 
     /// Refuses query parameters that this route does not take.
     func check(_ request: Request) throws {
@@ -107,13 +118,13 @@ final class Route: Sendable {
         for (name, value) in try request.parameters() {
             guard queryNames.contains(name) else {
                 if traits.contains(.takesFilters) { continue }
-                let known =
-                    queryNames.isEmpty ? "none" : queryNames.sorted().joined(separator: ", ")
+                let known: String =
+                    queryNames.isEmpty
+                    ? "no parameters" : "only " + queryNames.sorted().joined(separator: ", ")
                 throw Problem(
-                    .unknownParameter,
-                    "'\(name)' is not a parameter of \(method.rawValue) \(path), which takes: \(known)"
-                )
+                    .unknownParameter, "unknown parameter '\(name)': \(title) takes \(known)")
             }
+            if traits.contains(.takesFilters), QueryParameters.mayRepeat((name, value)) { continue }
             guard seen.insert(name).inserted else {
                 throw Problem(
                     .repeatedParameter,

@@ -74,6 +74,7 @@ enum QuerySchemas {
                     "limit": .integer(in: 1...Query.limitMax),
                     "page": .text("The `page` of the previous response."),
                     "total": ["type": "boolean"], "site": .text("A site, or * for all."),
+                    "values": .flag("Whether to include values."),
                 ], required: [], isClosed: true))
     }()
 

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import NIOHTTP1
+
+/// Ensures that no header with a meaning in this API is ignored silently.
+///
+/// A route honours the headers among its parameters. A condition that a change would ignore is
+/// refused. The others only get a warning, because HTTP lets a server ignore them, and browsers and
+/// released clients send them unasked.
+enum HeaderCheck {
+    /// `PartitionRouter` honours this header for all routes.
+    private static let partition: String = "Mesh-Partition"
+    /// The standard headers that change what a request does, besides those that a route declares.
+    private static let standard: [String] = [
+        "If-Modified-Since", "If-Unmodified-Since", "If-Range", "Range",
+    ]
+    /// The formats that a client selects with `Accept`.
+    private static let formats: [String] = [
+        "text/event-stream", "application/x-ndjson", "text/csv",
+    ]
+    private static let warningsMax: Int = 8
+    private static let nameLengthMax: Int = 64
+
+    /// All headers with a meaning, which pages of other origins may therefore send.
+    static let names: [String] = Set(
+        RouteTable.all.flatMap(\.parameters).filter { $0.location == .header }.map(\.name)
+            + standard + [partition]
+    ).sorted()
+    private static let lowercaseNames: Set<String> = Set(names.map { $0.lowercased() })
+
+    /// The warnings about what a route never honours.
+    ///
+    /// - Throws: a problem if the route would make a change regardless of a condition.
+    static func warnings(about request: Request, to route: Route) throws -> [String] {
+        var ignored: [String] = []
+        for (spelling, value) in request.headers.all {
+            let name: String = spelling.lowercased()
+            switch name {
+            case _ where route.headerNames.contains(name), "mesh-partition": break
+            case "if-match" where route.makesChanges, "if-none-match" where route.makesChanges:
+                throw refusal(of: spelling, by: route)
+            case "content-length" where Int(value) != 0, "transfer-encoding":
+                if route.body.content.isEmpty { ignored.append("the body") }
+            case _ where lowercaseNames.contains(name) || name.hasPrefix("mesh-"):
+                let known: String? = names.first { $0.lowercased() == name }
+                ignored.append(known ?? String(spelling.prefix(nameLengthMax)))
+            default: break
+            }
+        }
+        return ignored.prefix(warningsMax).map(warning(ignoring:))
+    }
+
+    /// The warnings about what a route honours only for some requests, as the response shows. For
+    /// example, one URL serves queries, which have entity tags, and lists, which have none.
+    static func warnings(about request: Request, given response: Response) -> [String] {
+        guard response.status == .ok else { return [] }
+        let (sent, received): (Fields, Fields) = (request.headers, response.headers)
+        var ignored: [FieldName] = []
+        if !received.has(.eTag) { ignored += [FieldName.ifMatch, .ifNoneMatch].filter(sent.has) }
+        if sent.has(.prefer), !received.has(.preferenceApplied) { ignored.append(.prefer) }
+        if case .bytes = response.body, sent.has(.lastEventID) { ignored.append(.lastEventID) }
+        if let format = sent[.accept], formats.contains(format),
+            received[.contentType]?.hasPrefix(format) != true
+        {
+            ignored.append(.accept)
+        }
+        return ignored.map { warning(ignoring: $0.text) }
+    }
+
+    static func warning(ignoring subject: String) -> String {
+        "\(subject) does not apply to this request and was ignored"
+    }
+
+    private static func refusal(of header: String, by route: Route) -> Problem {
+        let remedy: String =
+            route.traits.contains(.conditionsInBody)
+            ? "give a write the member 'if_match' or 'if_absent' instead" : "remove the header"
+        return Problem(.badCondition, "\(route.title) does not support \(header); \(remedy)")
+    }
+}
