@@ -33,15 +33,21 @@ class RevokedReplacement(unittest.TestCase):
         eventually(lambda: self.states().count("revoked") == count, "the revocation")
         return result.stdout
 
-    def split(self):
+    def split(self, *options):
         into = ("--into=p1=127.0.0.1:1", "--into=p2=127.0.0.1:2", f"--seed={self.centre.address}")
-        return self.centre.ctl("partition", "split", "hq", *into, "--out-dir=tickets", check=False)
+        return self.centre.ctl("partition", "split", "hq", *into, "--out-dir=tickets", *options, check=False)
 
     def test_a_split_names_the_predecessor_to_revoke(self):
         refusal = self.split()
         self.assertEqual(refusal.returncode, 3, refusal.stderr)
         self.revoke(re.search(r"meshctl revoke (\w+)", refusal.stderr)[1], count=2)
         self.assertEqual(self.split().returncode, 0)
+
+    def test_a_read_token_gets_a_warning_with_the_remedy(self):
+        self.centre.ctl("token", "create", "--name=viewer", "--allow=_mesh:r", "--out=token")
+        result = self.split(f"--url=http://127.0.0.1:{self.centre.http_port}", "--token-file=token")
+        self.assertEqual(result.returncode, 0, result.stderr)
+        self.assertRegex(result.stderr, "cannot check for replaced hosts.*revoke the hosts")
 
     def test_after_a_restart_the_predecessor_is_away_and_can_be_revoked_by_name(self):
         self.centre.stop()

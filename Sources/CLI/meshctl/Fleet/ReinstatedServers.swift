@@ -9,16 +9,18 @@ import MeshTrust
 /// Finds the silent hosts that have regained a name because their replacement was revoked.
 ///
 /// The connected server may show such a host as left. A new partition takes it for a member of the
-/// old one, and would wait for it to leave.
+/// old one, and may wait for it to leave.
 struct ReinstatedServers {
     let folder: KeyFolder
     let client: NodeClient
 
-    /// A split needs only a read token, which may not fetch certificates.
+    /// A split needs only a read token, which has no permission to fetch certificates.
     func requireNone(in site: String) async throws {
         try Sodium.start()
         do { try await check(site) } catch let problem as Problem where problem.status == 403 {
-            Console.complain("! cannot check for replaced hosts of \(site): \(problem.detail)")
+            Console.complain(
+                "! cannot check for replaced hosts of \(site): \(problem.detail); if the split does not end, revoke the hosts that `meshctl peers` shows as left or away"
+            )
         }
     }
 
@@ -32,11 +34,11 @@ struct ReinstatedServers {
                 try await newestSerial(of: silent).lexicographicallyPrecedes(
                     newestSerial(of: revoked))
             else { continue }
-            commands += silent.map { "meshctl revoke \($0.id) (\($0.node))" }
+            commands += silent.map { "\n  meshctl revoke \($0.id)  # \($0.node)" }
         }
         guard commands.isEmpty else {
             throw Failure(
-                "the new partitions may wait for replaced hosts of \(site), whose replacement is revoked; revoke them at a server of \(site), with --erase if they wrote nothing: \(commands.sorted().joined(separator: "; "))",
+                "the new partitions may wait for replaced hosts of \(site), whose replacement is revoked; revoke them at a server of \(site), with --erase if they wrote nothing:\(commands.sorted().joined())",
                 code: 3)
         }
     }

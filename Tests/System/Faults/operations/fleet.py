@@ -218,7 +218,7 @@ class Fleet:
         try:
             self._ctl(name, *split, again_if="never reported")
         except Failure as refusal:
-            advice = re.findall(r"meshctl revoke (\w+) \((\w+)\)", str(refusal))
+            advice = re.findall(r"meshctl revoke (\w+)  # (\w+)", str(refusal))
             if not advice or not all(self.model.servers[old].revoked for _, old in advice):
                 raise
             for identity, old in advice:
