@@ -186,7 +186,8 @@ package protocol RecordSnapshot: RecordIndex {
         of log: LogName, after sequence: UInt64, limit: Int
     ) throws -> (position: FeedPosition?, count: Int)
 
-    /// Entries of the feed after a position, in order.
+    /// Entries of the feed after a position, in order. A page may end early once it has
+    /// `StoreLimits.pageBytes` of values, so only an empty one marks the end.
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry]
 
     /// Where whoever follows with a cursor of an epoch goes on; nil for an epoch that is not of

@@ -39,7 +39,7 @@ package enum StoreLimits {
     /// Keys with several records that it looks at closely: of fields and counters that is usual.
     static let statesPerLook = 500
     /// Bytes of values after which a page of changes with the states of its keys ends.
-    static let pageBytes = 1 << 20
+    package static let pageBytes = 1 << 20
     /// Changed leaves above which the digests are brought up to date in the background.
     package static let dirtyLeaves = 512
     /// Starts after which whoever has followed the feed since begins anew.

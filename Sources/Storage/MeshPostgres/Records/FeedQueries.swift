@@ -14,7 +14,16 @@ struct FeedQueries {
     ) throws -> [(key: KeyName, entry: FeedEntry)] {
         let records = RecordQueries(session: session)
         let next: SQL = "arrival > \(position.column) ORDER BY arrival LIMIT \(limit)"
-        let pending = records.matching("store = \(session.store) AND share IS NULL AND \(next)")
+        let live: SQL = "store = \(session.store) AND share IS NULL AND \(next)"
+        // `octet_length` reads the size of a long value without fetching it.
+        let lastThatFits: SQL = """
+            SELECT max(arrival) FROM (
+                SELECT arrival, sum(size) OVER (ORDER BY arrival) - size AS earlier FROM (
+                    SELECT arrival, octet_length(bytes) AS size FROM holdfast.record WHERE \(live)
+                ) sizes
+            ) totals WHERE earlier < \(StoreLimits.pageBytes)
+            """
+        let pending = records.matching("arrival <= (\(lastThatFits)) AND \(live)")
         let notices = try session.rows(
             "SELECT scope, key, arrival FROM holdfast.notice WHERE store = \(session.store) AND \(next)"
         )
@@ -31,9 +40,11 @@ struct FeedQueries {
             let name = KeyName(scope: scope, key: key)
             entries.append((name, .went(name, at: FeedPosition(column: row.unsigned(2)))))
         }
+        let byteCount: Int = rows.reduce(0) { $0 + $1.bytes(4).count }
+        let isFull: Bool = rows.count == limit || byteCount >= StoreLimits.pageBytes
         // Past the end of a full list, entries of the other list would overtake unread ones.
         let end = min(
-            rows.count == limit ? rows.last?.unsigned(7) ?? 0 : .max,
+            isFull ? rows.last?.unsigned(7) ?? 0 : .max,
             notices.count == limit ? notices.last?.unsigned(2) ?? 0 : .max)
         entries.removeAll { $0.entry.position.column > end }
         return Array(entries.sorted { $0.entry.position < $1.entry.position }.prefix(limit))

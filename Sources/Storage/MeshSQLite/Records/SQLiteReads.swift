@@ -70,15 +70,19 @@ extension SQLiteSnapshot {
         // entry of the other may come before them.
         var ends: [UInt64] = []
         func read(_ sql: String, _ entry: (SQLRow) throws -> FeedEntry?) throws -> [FeedEntry] {
-            var (count, last) = (0, UInt64(0))
-            let entries = try db.rows(
-                sql, .sequence(position.column), .int(Int64(limit))
-            ) { row in
-                (count, last) = (count + 1, row.sequence(0))
-                return try entry(row)
+            var entries: [FeedEntry] = []
+            var (count, bytes) = (0, 0)
+            try db.each(sql, list: [.sequence(position.column), .int(Int64(limit))]) { row in
+                count += 1
+                if let found = try entry(row) {
+                    entries.append(found)
+                    if case .came(_, let held, _) = found { bytes += held.record.body.count }
+                }
+                let isFull: Bool = count == limit || bytes >= StoreLimits.pageBytes
+                if isFull { ends.append(row.sequence(0)) }
+                return !isFull
             }
-            if count == limit { ends.append(last) }
-            return entries.compactMap(\.self)
+            return entries
         }
         let came = try read(
             """

@@ -18,6 +18,8 @@ struct ScopeScan {
     }
 
     private static let rowsPerPage = 256
+    /// Sizes are unknown until rows are read, so a page of large values is cut between reads.
+    private static let rowsPerRead = 32
 
     private let store: Store
     private let pause: () throws -> Void
@@ -94,17 +96,28 @@ struct ScopeScan {
         of log: LogName, in rest: ClosedRange<UInt64>, _ snapshot: any RecordSnapshot
     ) throws -> Page {
         let found = try snapshot.commits(of: log, after: rest.lowerBound - 1, limit: rowsPerPage)
-        var (last, count, hasEmptyCommits) = (found.next ?? .max, 0, false)
+        var rows: [StoredRow] = []
+        var (done, bytes): (UInt64, Int) = (rest.lowerBound - 1, 0)
+        func load(through sequence: UInt64) throws {
+            let end: UInt64 = min(max(sequence, rest.lowerBound), rest.upperBound)
+            guard end > done else { return }
+            let more: [StoredRow] = try snapshot.rows(of: log, in: (done + 1)...end)
+            bytes += more.reduce(0) { $0 + $1.bytes.count }
+            rows += more
+            done = end
+        }
+        var (last, unread, hasEmptyCommits) = (found.next ?? .max, 0, false)
         for commit in found.commits where commit.header.first <= rest.upperBound {
-            count += commit.proof.presentCount
+            unread += commit.proof.presentCount
             if commit.proof.isEmpty, commit.header.first > 1 { hasEmptyCommits = true }
-            guard count >= rowsPerPage else { continue }
+            guard unread >= rowsPerRead else { continue }
+            try load(through: commit.header.last)
+            unread = 0
+            guard rows.count >= rowsPerPage || bytes >= StoreLimits.pageBytes else { continue }
             last = commit.header.last
             break
         }
-        let range = rest.lowerBound...min(max(last, rest.lowerBound), rest.upperBound)
-        return Page(
-            range: range, rows: try snapshot.rows(of: log, in: range),
-            hasEmptyCommits: hasEmptyCommits)
+        try load(through: last)
+        return Page(range: rest.lowerBound...done, rows: rows, hasEmptyCommits: hasEmptyCommits)
     }
 }
