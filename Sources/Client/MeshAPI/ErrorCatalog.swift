@@ -41,7 +41,8 @@ extension ErrorCode {
         .idempotencyKeyNeeded: Entry(
             400, "Bad request",
             meaning:
-                "An increment needs an `Idempotency-Key`, so that a retry counts only once."),
+                "An increment, a `series` or `Mesh-Retry` needs an `Idempotency-Key`, so that a retry counts only once."
+        ),
         .badFields: Entry(
             400, "Bad request",
             meaning:
@@ -64,6 +65,9 @@ extension ErrorCode {
         .badValues: Entry(400, "Bad request", meaning: "`values` must be `true` or `false`."),
         .badCursor: Entry(
             400, "Bad request", meaning: "`since`, `Last-Event-ID` or `progress` is malformed."),
+        .badRetry: Entry(400, "Bad request", meaning: "`Mesh-Retry` must be `true` or `false`."),
+        .badSeries: Entry(
+            400, "Bad request", meaning: "`series` is not a valid name, or the write is not a put."),
         .badOrigin: Entry(400, "Bad request", meaning: "`Mesh-Origin` is not a valid name."),
         .badSince: Entry(400, "Bad request", meaning: "`since` is not a valid time."),
         .badSite: Entry(400, "Bad request", meaning: "`site` is not a valid site name."),
@@ -133,8 +137,7 @@ extension ErrorCode {
         .floor: Entry(
             409, "Not enough left",
             meaning:
-                "A decrement with a floor exceeds the remaining amount, or the share that this server can obtain; `detail` says which.",
-            remains: .nothing, again: .later
+                "A decrement with a floor exceeds the remaining amount."
         ),
         .ambiguous: Entry(
             409, "Ambiguous", meaning: "Several servers have this name; `detail` lists them."),
@@ -211,6 +214,11 @@ extension ErrorCode {
             meaning: "The server failed to handle the request; check its log.",
             remains: .unknown,
             again: .same),
+        .outcomeUnknown: Entry(
+            503, "Outcome unknown",
+            meaning:
+                "This attempt changed nothing, but an unreachable server holds the rights to the remaining amount, or another attempt may take effect.",
+            remains: .unknown, again: .same),
         .busy: Entry(
             503, "Too busy", meaning: "The server has too many requests in progress.",
             remains: .nothing,

@@ -32,6 +32,8 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case badFollow = "bad_follow"
     case badValues = "bad_values"
     case badCursor = "bad_cursor"
+    case badRetry = "bad_retry"
+    case badSeries = "bad_series"
     case badOrigin = "bad_origin"
     case badSince = "bad_since"
     case badSite = "bad_site"
@@ -64,6 +66,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case wrongMerge = "wrong_merge"
     case counterFull = "counter_full"
     case floor
+    case outcomeUnknown = "outcome_unknown"
     case ambiguous
     case notHandedOver = "not_handed_over"
     case notNewer = "not_newer"

@@ -165,12 +165,14 @@ public struct FeedEvent: Codable, Sendable {
     public var writtenMs: UInt64?
     /// The `Mesh-Origin` of the write, if no other write contributes to this change.
     public var origin: String?
+    /// The receipt numbers of a log entry: one for each server that applied its request.
+    public var numbers: [ReceiptNumber]?
     /// Of an erasure without `key`: what it covers.
     public var erased: ErasedRecords?
 
     enum CodingKeys: String, CodingKey {
         case type, id, scope, namespace, site, key, merge, deleted, text, base64, etag, siblings
-        case author, life, sequence, origin, erased
+        case author, life, sequence, origin, numbers, erased
         case contentType = "content_type"
         case writtenMs = "written_ms"
     }

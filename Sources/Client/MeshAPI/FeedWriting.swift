@@ -62,6 +62,7 @@ extension FeedEvent {
             writer.member("life", life)
             writer.member("merge", merge)
             writer.member("namespace", namespace)
+            if let numbers { writer.array("numbers", numbers) { $1.write(to: &$0) } }
             writer.member("origin", origin)
             writer.member("scope", scope)
             writer.member("sequence", sequence)

@@ -138,6 +138,7 @@ extension RecordView {
             writer.member("key", key)
             writer.member("life", life)
             writer.member("merge", merge)
+            if let numbers { writer.array("numbers", numbers) { $1.write(to: &$0) } }
             writer.member("origin", origin)
             writer.member("removal", removal)
             writer.member("scope", scope)
@@ -250,6 +251,11 @@ extension WriteView {
             writer.member("ask", ask)
             writer.array("durable_on", durableOn) { $0.string($1) }
             writer.array("etags", etags) { $0.string($1) }
+            if let numbers {
+                writer.array("numbers", numbers) { writer, number in
+                    if let number { number.write(to: &writer) } else { writer.null() }
+                }
+            }
             writer.member("reached", reached)
             writer.array("sequences", sequences) { $0.number($1) }
             writer.member("v", v)

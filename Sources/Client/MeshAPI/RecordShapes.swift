@@ -94,6 +94,8 @@ public struct RecordView: Codable, Sendable {
     public var merge: String?
     /// In the feed: the `Mesh-Origin` of the write, if no other write contributes to the record.
     public var origin: String?
+    /// The receipt numbers of a log entry: one for each server that applied its request.
+    public var numbers: [ReceiptNumber]?
     /// In the feed: the record whose arrival caused the change, as `AUTHOR/LIFE/SEQUENCE`.
     public var cause: String?
     /// In the feed: `expired` or `erased` if that, and no client, has removed the key.
@@ -103,7 +105,7 @@ public struct RecordView: Codable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case scope, key, contentType, text, base64, etag, deleted, author, sequence, writtenMs
-        case siblings, twin, field, cursor, id, life, merge, origin, cause, removal
+        case siblings, twin, field, cursor, id, life, merge, origin, numbers, cause, removal
     }
 
     /// Fills in a version.
@@ -234,6 +236,8 @@ public struct BatchWrite: Codable, Sendable {
     public var ifMatch: String?
     /// Refuses to replace anything.
     public var ifAbsent: Bool?
+    /// The series from which a put to a log takes its receipt number.
+    public var series: String?
 
     /// Names a write.
     public init(
@@ -281,6 +285,8 @@ public struct WriteView: Codable, Sendable {
     public var sequences: [UInt64]
     /// The values of counters that were written, as this server knew them; null for other writes.
     public var values: [Int64?]?
+    /// The receipt number of each write that named a series; null for other writes.
+    public var numbers: [ReceiptNumber?]?
     /// What was asked for: `local`, `site:K` or `central`.
     public var ack: String
     /// Whether the writes are as durable as that.

@@ -43,6 +43,7 @@ package struct Engine {
     private var witness: ReplicaWitness
     private var delivery: DeliveryTracker = DeliveryTracker()
     private var rights: RightsBroker
+    private var fences: FenceBroker = FenceBroker()
 
     // Health.
     private var clock: ClockMonitor = ClockMonitor()
@@ -127,6 +128,9 @@ package struct Engine {
             witness.measured(log, end: end, isDraining: departure.isDraining, &out)
         case .seekRights(let want): rights.seek(want, links: links, now: now, &out)
         case .transferred(let id): rights.requestDecided(on: id)
+        case .fence(let round): begin(round)
+        case .fenceDecided(let id, let number, let isStored):
+            fences.respond(to: number, isStored: isStored, on: links[id], &out)
         case .writeTimerFired: expireWrites(now)
         case .recalledDelivery(let logs): delivery.restore(logs, now: now)
 
@@ -192,6 +196,7 @@ package struct Engine {
         case .holding(let bytes): try receive(Holding(fromPeer: bytes), on: link)
         case .rights(let bytes):
             try rights.receive(request: bytes, on: link, own: links.own, isRevoked: isRevoked, &out)
+        case .fence, .fenced: try fences.receive(message, on: link, &out)
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
             gateway.receiveSaturationNotice(from: link.node, now: now)
         case .delivered(let positions):
@@ -356,7 +361,13 @@ package struct Engine {
             membership: membership, credentials: &credentials, &out)
     }
 
+    private mutating func begin(_ round: FenceRound) {
+        let neighbours = FenceBroker.neighbours(of: links.own, in: membership, centres: centres)
+        fences.begin(round, among: neighbours, links: links, &out)
+    }
+
     private mutating func expireWrites(_ now: Instant) {
+        fences.tick(now: now, &out)
         acknowledger.tick(links: links, now: now, &out)
         rights.tick(links: links, now: now, &out)
     }

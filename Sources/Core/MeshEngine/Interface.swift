@@ -80,6 +80,7 @@ package enum Input: Sendable {
     /// The digest names the peer's key; nil if it could not be saved.
     case keyEscrowed(LinkID, Digest?)
     case escrowedKeyFound(LinkID, Bytes32?)
+    case fenceDecided(LinkID, UInt64, isStored: Bool)
 
     // MARK: From waiting writes
 
@@ -87,6 +88,8 @@ package enum Input: Sendable {
     case acknowledge(Acknowledgements.Want)
     /// A write waits for rights to subtract from a counter.
     case seekRights(RightsSearch.Want)
+    /// The response is `fenceRoundEnded`.
+    case fence(FenceRound)
     /// A waiting write, or a request for rights, may have timed out.
     case writeTimerFired
 
@@ -216,6 +219,8 @@ package enum Effect: Sendable {
     case ingest(LinkID, IngestTicket)
     /// The store gives a peer rights to a bounded counter. The response is `transferred`.
     case transfer(LinkID, RightsWish)
+    /// The store takes the fence of a neighbour's round. The response is `fenceDecided`.
+    case storeFence(LinkID, UInt64, RequestFence)
     case store(StoreRequest)
     /// Timestamps have to be this far behind the system clock.
     case correctClock(by: Duration)
@@ -233,6 +238,8 @@ package enum Effect: Sendable {
     case rightsSought(UInt64, from: CounterRights.Holder?)
     /// A write has its acknowledgements, or its timeout has passed.
     case acknowledged(UInt64, Acknowledgements.Reached)
+    /// A round is complete if every neighbour has stored the fence.
+    case fenceRoundEnded(UInt64, isComplete: Bool)
     /// The response to `handOver`.
     case handedOver(HandOver)
     /// A line for the operator's log.

@@ -238,6 +238,8 @@ package struct Needs: Sendable {
     package var unproven = 0
     /// Answers to earlier requests.
     package var idempotency: Set<String> = []
+    /// Values that `Change.mark` has stored.
+    package var marks: Set<String> = []
     /// The oldest answer to a request of this server's clients, if older ones were dropped.
     package var oldestAnswer = false
     /// Names of what may have lost its place, of which is asked whether it is known to.
@@ -259,7 +261,7 @@ package struct Needs: Sendable {
             && lastCommits.isEmpty && gaps.isEmpty && certificates.isEmpty && logsOf.isEmpty
             && strays.isEmpty && inventories.isEmpty && undo.isEmpty && kept.isEmpty && !undoShares
             && oldest.isEmpty && unproven == 0 && emptyLogs.isEmpty
-            && idempotency.isEmpty && !oldestAnswer && losers.isEmpty
+            && idempotency.isEmpty && !oldestAnswer && losers.isEmpty && marks.isEmpty
     }
 }
 
@@ -303,6 +305,8 @@ package struct Facts: Sendable {
     package var undoShares: [UndoShare: UndoUsage] = [:]
     /// Answers to earlier requests, by name.
     package var idempotency: [String: StoredAnswer] = [:]
+    /// Values that `Change.mark` has stored.
+    package var marks: [String: [UInt8]] = [:]
     /// The oldest answer to a request of this server's clients; nil until one was dropped.
     package var oldestAnswer: StoredAnswer?
     /// Which of these are known, and with which of its records each is kept, by their offsets: at

@@ -13,6 +13,8 @@ package struct Write: Sendable {
     package var key: RecordKey
     /// What must be so of the key for the write to stand.
     package var condition: Condition
+    /// The series from which a log entry takes its receipt number.
+    package var series: String?
 
     /// What a write does to its key.
     package enum Effect: Hashable, Sendable {
@@ -145,6 +147,8 @@ package struct WriteRequest: Sendable {
     private(set) var naming: RequestNaming?
     /// Marks the records, except those of counters.
     package var origin: WriteOrigin?
+    /// Whether an earlier attempt got no definite response, and so may still be applied somewhere.
+    package var isRetry: Bool = false
 
     /// Names a request.
     package init(
@@ -229,19 +233,23 @@ package struct Receipt: Sendable {
     package let isNew: Bool
     /// The value of a counter after it, as far as this node knew; nil for what is none.
     package let value: Int64?
+    /// The receipt number, if the write asked for one.
+    package var number: SerialNumber?
     private let tag: String?
 
     /// Describes a write.
     ///
     /// - Parameter tag: the key's state, where not all that lives is named.
     package init(
-        dot: Dot?, live: [Dot], isNew: Bool, value: Int64? = nil, tag: String? = nil
+        dot: Dot?, live: [Dot], isNew: Bool, value: Int64? = nil, tag: String? = nil,
+        number: SerialNumber? = nil
     ) {
         self.dot = dot
         self.live = live
         self.isNew = isNew
         self.value = value
         self.tag = tag
+        self.number = number
     }
 
     /// The key's state after the write.
@@ -254,7 +262,7 @@ package struct Receipt: Sendable {
         for dot in live { last[dot.author] = max(last[dot.author] ?? dot, dot) }
         return Receipt(
             dot: dot, live: dot == nil ? last.values.sorted() : [], isNew: isNew, value: value,
-            tag: etag)
+            tag: etag, number: number)
     }
 
     private static let liveMax = 4
@@ -263,8 +271,8 @@ package struct Receipt: Sendable {
 extension Receipt: Hashable {
     /// Two that say the same, however much of the state they name.
     package static func == (one: Receipt, other: Receipt) -> Bool {
-        (one.dot, one.etag, one.isNew, one.value) == (
-            other.dot, other.etag, other.isNew, other.value
+        (one.dot, one.etag, one.isNew, one.value, one.number) == (
+            other.dot, other.etag, other.isNew, other.value, other.number
         )
     }
 
@@ -314,6 +322,9 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     case counterFull(String)
     /// A counter with a floor has less left than an increment takes, or other servers may take it.
     case floor(FloorShortage)
+    /// This server has promised never to apply the request.
+    case fenced(RequestFence.Reason)
+    case outcomeUnknown(UnknownOutcome)
     /// A write of the wrong size, and which limit it breaks.
     case limit(String)
     /// Whoever asked has found something wrong with it: `WriteRequest.Part.objection`.
@@ -367,6 +378,8 @@ package enum RecordJob: Sendable {
     case rewriteUnproven(exceptOf: Set<String>)
     /// A step of retention or of an erasure.
     case purge(PurgeJob)
+    /// A refused request must never be applied here.
+    case fence(RequestFence)
 }
 
 /// What became of a job.
@@ -375,6 +388,8 @@ package enum JobAnswer: Sendable {
     case written(Result<[Receipt], WriteRefusal>)
     /// Of a peer's message.
     case ingested(IngestOutcome)
+    /// Whether a fence is stored.
+    case fenced(Bool)
     /// Of any other.
     case done
 }

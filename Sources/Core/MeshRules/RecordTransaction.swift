@@ -37,6 +37,7 @@ package struct RecordTransaction: Sendable {
         case trim
         case rewriteUnproven(absentSites: Set<String>)
         case purge(PurgeJob)
+        case fence(RequestFence)
 
         init(_ job: RecordJob) {
             switch job {
@@ -45,6 +46,7 @@ package struct RecordTransaction: Sendable {
             case .damaged(let damage): self = .quarantine(Quarantine(damage))
             case .judgeAnew(let nodes, let revocations): self = .revoke(revocations, retired: nodes)
             case .trim: self = .trim
+            case .fence(let fence): self = .fence(fence)
             case .purge(let job): self = .purge(job)
             case .rewriteUnproven(let sites): self = .rewriteUnproven(absentSites: sites)
             case .ingest(let received):
@@ -93,6 +95,7 @@ package struct RecordTransaction: Sendable {
             case .trim: needs.undoShares = true
             case .rewriteUnproven: needs.unproven = UnprovenRewrite.batchSize
             case .purge(let job): job.addNeeds(to: &needs)
+            case .fence(let fence): FenceTable.addNeeds(of: fence, to: &needs)
             case .revoke, .malformedMessage: break
             }
         }
@@ -105,6 +108,7 @@ package struct RecordTransaction: Sendable {
         switch phase {
         case .runningJobs:
             checkGeneration()
+            if input.wasRolledBack { SeriesAllocator.endAllSeries(in: &work) }
             runJobs()
             return beginRequestedMaintenance()
         case .rewritingUnproven(let job):
@@ -166,10 +170,13 @@ package struct RecordTransaction: Sendable {
                 }
             case .ingest(let received, let records):
                 writer.signDrafts(in: &work)
-                answer = .ingested(
-                    ingester.ingest(
-                        received, records: records, author: &writer.author, in: &work,
-                        followUps: &followUps))
+                let outcome: IngestOutcome = ingester.ingest(
+                    received, records: records, author: &writer.author, in: &work,
+                    followUps: &followUps)
+                if revealsRollback(received.message, outcome) {
+                    SeriesAllocator.endAllSeries(in: &work)
+                }
+                answer = .ingested(outcome)
             case .malformedMessage:
                 var outcome = IngestOutcome()
                 outcome.refusal = .malformed
@@ -186,12 +193,20 @@ package struct RecordTransaction: Sendable {
             case .purge(let job):
                 writer.signDrafts(in: &work)
                 if let log = job.apply(in: &work) { followUps.removeIfSpent(log) }
+            case .fence(let fence):
+                answer = .fenced(FenceTable.store(fence, missing: input.missing, in: &work))
             case .trim, .rewriteUnproven: break
             }
             conclusion.answers.append(answer)
         }
         writer.signDrafts(in: &work)
         conclusion.historyGaps = ingester.gaps.current
+    }
+
+    /// Whether a peer has returned writes of this node that no known restore or rebuild explains.
+    private func revealsRollback(_ message: CommitsMessage, _ outcome: IngestOutcome) -> Bool {
+        message.author.node == context.node && !input.missing.mayAffect(message.scope)
+            && (outcome.isFork || (outcome.hasAdvanced && outcome.stored > 0))
     }
 
     private mutating func apply(_ job: Quarantine) {

@@ -71,6 +71,10 @@ package struct RuleInput: Sendable {
     package var missing = MissingRecords()
     /// Whether the database is new or restored, and has not caught up with a peer since.
     package var isNewOrRestored: Bool = false
+    /// Differs between a database and a copy of it, as far as the backend can tell them apart.
+    package var copyID: UInt64 = 0
+    /// Whether this is the first transaction on a database that is behind the machine's start mark.
+    package var wasRolledBack: Bool = false
     /// What the last transaction concluded.
     package var deferredClaims: DeferredClaims = DeferredClaims()
     /// What the last transaction concluded, or the store held when it was opened.

@@ -91,6 +91,8 @@ struct Workspace {
 
     func answer(_ name: String) -> StoredAnswer? { facts.idempotency[name] }
 
+    func mark(_ name: String) -> [UInt8]? { facts.marks[name] }
+
     /// The time before which this server has dropped the answers to its clients' requests.
     var forgottenBefore: HybridTime? { facts.oldestAnswer?.trace?.origin }
 
@@ -329,6 +331,11 @@ struct Workspace {
     mutating func add(_ revocation: Revocation) {
         changes.append(.revocation(revocation))
         facts.revoked.add(revocation)
+    }
+
+    mutating func setMark(_ name: String, to value: [UInt8]) {
+        changes.append(.mark(name, value))
+        facts.marks[name] = value
     }
 
     mutating func remember(_ name: String, _ answer: StoredAnswer) {

@@ -2,6 +2,7 @@
 
 public import MeshAPI
 internal import MeshCore
+internal import MeshReplication
 internal import MeshStore
 
 /// Why an operation of a node failed.
@@ -43,15 +44,16 @@ extension StoreError {
         case .unknownNamespace: .unknownNamespace
         case .notGranted: .notGranted
         case .revoked: .revoked
-        case .preconditionFailed: .preconditionFailed
-        case .exists: .exists
+        case .preconditionFailed, .fenced(.precondition): .preconditionFailed
+        case .exists, .fenced(.exists): .exists
         case .idempotencyMismatch: .idempotencyMismatch
         case .wrongMerge: .wrongMerge
         case .notFields: .badFields
         case .unnamed: .idempotencyKeyNeeded
         case .amount: .badAmount
         case .counterFull: .counterFull
-        case .floor: .floor
+        case .floor, .fenced(.floor): .floor
+        case .outcomeUnknown: .outcomeUnknown
         case .limit: .limit
         case .objection: .schemaViolated
         case .repairing: .damaged

@@ -12,6 +12,7 @@ extension FieldName {
     static let cursor = FieldName("Mesh-Cursor")
     static let release = FieldName("Mesh-Release")
     static let siblings = FieldName("Mesh-Siblings")
+    static let writeRetry = FieldName("Mesh-Retry")
     static let writeOrigin = FieldName("Mesh-Origin")
     static let warning = FieldName("Mesh-Warning")
 }

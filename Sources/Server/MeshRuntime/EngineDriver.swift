@@ -57,6 +57,12 @@ package struct EngineDriver {
             scheduler.runStoreWork(mayBlock: false) { [store, scheduler] in
                 store.transfer(wish) { scheduler.post(.transferred(link)) }
             }
+        case .storeFence(let link, let number, let fence):
+            scheduler.runStoreWork(mayBlock: false) { [store, scheduler] in
+                store.fence(fence) { scheduler.post(.fenceDecided(link, number, isStored: $0)) }
+            }
+        case .fenceRoundEnded(let number, let isComplete):
+            writes.fenceRoundEnded(number, isComplete: isComplete)
         case .correctClock(let offset):
             host.report(.clockCorrected(by: offset))
             store.correctClock(by: offset.nanoseconds / 1_000_000)

@@ -8,21 +8,24 @@ package import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Holds the writes that wait for other servers: for counter rights, or for acknowledgements.
+/// Holds the writes that wait for other servers: for counter rights, fences or acknowledgements.
 ///
 /// Every reply is called exactly once, on any thread, even if the node stops.
 package final class WriteCoordinator: Sendable {
     package typealias Reply = @Sendable (Result<[Receipt], StoreError>) -> Void
 
-    /// A neighbour may transfer fewer rights than a write needs, so the write is tried again.
-    private static let attemptsMax: Int = 16
     /// The engine starts its timeout slightly later than the timer that makes it look.
     private static let timerMargin: Duration = .milliseconds(5)
+    /// A fence needs a disk write at each neighbour, however little of the client's wait is left.
+    private static let fenceTimeoutMin: Duration = .milliseconds(500)
 
     private let store: Store
     private let scheduler: any RuntimeScheduler
     private let acknowledgements = Mutex(PendingReplies<Acknowledgements.Reached>())
     private let rightsSearches = Mutex(PendingReplies<Bool>())
+    private let fenceRounds = Mutex(PendingReplies<Bool>())
+    /// For each idempotency key, the number of attempts that will go to the store again.
+    private let waitingAttempts = Mutex<[String: Int]>([:])
 
     init(store: Store, scheduler: any RuntimeScheduler) {
         (self.store, self.scheduler) = (store, scheduler)
@@ -30,7 +33,10 @@ package final class WriteCoordinator: Sendable {
 
     /// Stores a write. If a bounded counter lacks rights, it asks the neighbours for them first.
     package func write(_ request: WriteRequest, within wait: Duration, reply: @escaping Reply) {
-        write(request, deadline: scheduler.now.advanced(by: wait), attempt: 1, reply: reply)
+        let deadline: Instant = scheduler.now.advanced(by: wait)
+        store.write(request) { [self] result in
+            conclude(request, result, deadline: deadline, maySeek: true, reply: reply)
+        }
     }
 
     /// Waits until enough servers hold a durable write of this one, or until the wait is over.
@@ -59,7 +65,12 @@ package final class WriteCoordinator: Sendable {
         rightsSearches.withLock { $0.remove(number) }?(hasRights)
     }
 
+    func fenceRoundEnded(_ number: UInt64, isComplete: Bool) {
+        fenceRounds.withLock { $0.remove(number) }?(isComplete)
+    }
+
     func stop() {
+        for reply in fenceRounds.withLock({ $0.close() }) { reply(false) }
         for reply in acknowledgements.withLock({ $0.close() }) { reply(onlyHere) }
         for reply in rightsSearches.withLock({ $0.close() }) { reply(false) }
     }
@@ -68,27 +79,72 @@ package final class WriteCoordinator: Sendable {
         Acknowledgements.Reached(holders: [store.identity.certificate.node], isMet: false)
     }
 
-    private func write(
-        _ request: WriteRequest, deadline: Instant, attempt: Int, reply: @escaping Reply
+    /// A neighbour may transfer fewer rights than a write needs, so this repeats until the deadline.
+    /// A failed search is followed by one more try, because the counter may be sold out by then.
+    private func conclude(
+        _ request: WriteRequest, _ result: Result<[Receipt], StoreError>, deadline: Instant,
+        maySeek: Bool, reply: @escaping Reply
     ) {
-        store.write(request) { [self] result in
-            guard case .failure(.floor(let shortage)) = result, attempt < Self.attemptsMax,
-                scheduler.now < deadline
-            else { return reply(result) }
-            seekRights(shortage, deadline: deadline) { [self] hasRights in
-                guard hasRights else { return reply(result) }
-                scheduler.runStoreWork(mayBlock: false) {
-                    self.write(request, deadline: deadline, attempt: attempt + 1, reply: reply)
+        guard case .failure(let error) = result else { return reply(result) }
+        guard case .floor(let shortage) = error, !shortage.isSoldOut, maySeek,
+            scheduler.now < deadline
+        else { return refuse(request, with: error, deadline: deadline, reply: reply) }
+        countWaiting(request, by: 1)
+        seekRights(shortage, deadline: deadline) { [self] hasRights in
+            scheduler.runStoreWork(mayBlock: false) {
+                self.store.write(request) { result in
+                    self.countWaiting(request, by: -1)
+                    self.conclude(
+                        request, result, deadline: deadline, maySeek: hasRights, reply: reply)
                 }
             }
         }
+    }
+
+    private func countWaiting(_ request: WriteRequest, by change: Int) {
+        guard let key = request.idempotency?.name else { return }
+        waitingAttempts.withLock { counts in
+            let count: Int = counts[key, default: 0] + change
+            counts[key] = count == 0 ? nil : count
+        }
+    }
+
+    private func refuse(
+        _ request: WriteRequest, with error: StoreError, deadline: Instant, reply: @escaping Reply
+    ) {
+        guard let key = request.idempotency?.name else { return reply(.failure(error)) }
+        let isWaiting: Bool = waitingAttempts.withLock { $0[key] != nil }
+        switch RefusalDecision(error, of: request, hasWaitingAttempt: isWaiting) {
+        case .respond(let response): reply(.failure(response))
+        case .fence(let fence):
+            let wait: Duration = deadline.since(scheduler.now)
+            fenceSite(fence, within: max(wait, Self.fenceTimeoutMin)) { isFinal in
+                reply(.failure(isFinal ? error : .outcomeUnknown(.notFenced)))
+            }
+        }
+    }
+
+    /// This server stores the fence last, so that after a failed round it can still apply a retry.
+    private func fenceSite(
+        _ fence: RequestFence, within wait: Duration, reply: @escaping @Sendable (Bool) -> Void
+    ) {
+        let finish: @Sendable (Bool) -> Void = { [store, scheduler] isComplete in
+            guard isComplete else { return reply(false) }
+            scheduler.runStoreWork(mayBlock: false) { store.fence(fence, done: reply) }
+        }
+        let deadline: Instant = scheduler.now.advanced(by: wait)
+        let timer = scheduler.post(.writeTimerFired, after: wait, repeating: nil)
+        guard let number = fenceRounds.withLock({ $0.add(finish, timer: timer) }) else {
+            return reply(false)
+        }
+        let round = FenceRound(number: number, fence: fence, deadline: deadline)
+        if !scheduler.post(.fence(round)) { fenceRoundEnded(number, isComplete: false) }
     }
 
     /// - Parameter reply: takes whether a neighbour that was asked has committed something since.
     private func seekRights(
         _ shortage: FloorShortage, deadline: Instant, reply: @escaping @Sendable (Bool) -> Void
     ) {
-        guard !shortage.holders.isEmpty else { return reply(false) }
         let interval: Duration = RightsSearch.patience + Self.timerMargin
         let timer = scheduler.post(
             .writeTimerFired, after: min(interval, deadline.since(scheduler.now)),

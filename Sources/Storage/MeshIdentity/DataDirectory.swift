@@ -60,6 +60,17 @@ package struct DataDirectory: Sendable {
     /// Whether the node that joined here has left its mesh for good.
     package var hasLeft: Bool { FileManager.default.fileExists(atPath: file("left")) }
 
+    /// Describes what survives a reboot and no file copy can preserve: the database's inode and,
+    /// because inodes are reused, the change time of the key file, which is written only once.
+    package func copyDescription() throws -> String {
+        var (records, key) = (stat(), stat())
+        guard stat(database, &records) == 0, stat(file("node.key"), &key) == 0 else {
+            throw DirectoryError.unusable(
+                "cannot examine \(path): \(String(cString: strerror(errno)))")
+        }
+        return "\(records.st_ino) \(key.st_ctim.tv_sec) \(key.st_ctim.tv_nsec)"
+    }
+
     /// Marks that the node has left: no process serves from here again.
     package func markLeft() throws {
         try Self.write(Array("left\n".utf8), to: file("left"), mode: 0o600)

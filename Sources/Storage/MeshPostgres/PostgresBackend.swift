@@ -85,6 +85,7 @@ package struct PostgresBackend: StorageBackend {
                 records: records, notes: PostgresNotes(records.lease, cipher: cipher),
                 identity: identity, lock: request.lock, seal: request.seal,
                 wallMilliseconds: request.wallMilliseconds)
+            identifyCopy(of: store)
             try request.directory.remoteStore.noteStoreExists(number: settings.store)
             let storage = PostgresStorage(
                 store: store, records: records, directory: request.directory)
@@ -93,6 +94,21 @@ package struct PostgresBackend: StorageBackend {
         } catch {
             records.close()
             throw error
+        }
+    }
+
+    /// A hosted database may deny the functions that this needs, which must not prevent the start.
+    private func identifyCopy(of store: Store) {
+        do {
+            let description: String = try Transaction.run(
+                .read, on: ConnectionPool(settings, size: 1)
+            ) {
+                try MarkTable.copyDescription(in: $0)
+            }
+            store.identifyCopy(as: description)
+        } catch {
+            warn("Cannot identify the database, so receipt numbers start a new series: \(error)")
+            store.identifyCopy(as: "\(store.epoch)")
         }
     }
 }

@@ -33,10 +33,13 @@ package struct SQLiteBackend: StorageBackend {
             path: request.directory.database, identity: request.identity, seal: request.seal,
             host: host, notify: notify
         ) { records, notes in
-            try Store(
+            let copy: String = try request.directory.copyDescription()
+            let store = try Store(
                 records: records, notes: notes, identity: request.identity, lock: request.lock,
                 seal: request.seal, wallMilliseconds: request.wallMilliseconds,
                 machine: request.machine, suspension: request.writeRefusal)
+            store.identifyCopy(as: copy)
+            return store
         }
     }
 }

@@ -93,7 +93,9 @@ package final class Store: Sendable {
             let (revocations, retired) = try records.read {
                 (try $0.revocations(), try $0.retired())
             }
-            present = Mutex(ProcessState(lease.start))
+            var state = ProcessState(lease.start)
+            if let mark { state.wasRolledBack = mark.position > lease.feed }
+            present = Mutex(state)
             revoked = RevokedSet(revocations, retired: retired)
             purging = try records.read { try PurgeState($0, root: identity.root) }
             feedEnd = Mutex(lease.feed)
@@ -247,6 +249,11 @@ package final class Store: Sendable {
         submit(.transfer(wish, done))
     }
 
+    /// Promises never to apply a request. `done` takes whether that promise is on disk.
+    package func fence(_ fence: RequestFence, done: @escaping @Sendable (Bool) -> Void) {
+        submit(.fence(fence, done))
+    }
+
     /// Has live records written anew in this server's name that nobody can prove any more.
     ///
     /// - Parameter sites: of which a server is away that may know more.
@@ -313,6 +320,7 @@ package final class Store: Sendable {
             $0.count(conclusion.committed)
             $0.epoch = conclusion.epoch ?? $0.epoch
             $0.stamp = conclusion.stamp
+            $0.wasRolledBack = false
             $0.deferredClaims = conclusion.deferredClaims
             $0.historyGaps = conclusion.historyGaps
         }

@@ -2,6 +2,7 @@
 
 package import MeshCore
 internal import MeshIdentity
+package import MeshReplication
 package import MeshRules
 
 /// Why the store could not do what was asked. Nothing was changed unless the case says so.
@@ -48,6 +49,10 @@ package enum StoreError: Error, Hashable {
     case counterFull(String)
     /// A counter with a floor has less left than an increment takes, or others may take it.
     case floor(FloorShortage)
+    /// This server has promised never to apply the request.
+    case fenced(RequestFence.Reason)
+    /// This attempt changed nothing, but another may take effect.
+    case outcomeUnknown(UnknownOutcome)
     /// A write of the wrong size, and which limit it breaks.
     case limit(String)
     /// The values are not as the namespace's schema has them.
@@ -100,6 +105,8 @@ extension StoreError {
         case .amount(let what): self = .amount(what)
         case .counterFull(let what): self = .counterFull(what)
         case .floor(let shortage): self = .floor(shortage)
+        case .fenced(let reason): self = .fenced(reason)
+        case .outcomeUnknown(let cause): self = .outcomeUnknown(cause)
         case .limit(let what): self = .limit(what)
         case .objection(let what): self = .objection(what)
         case .inBatch(let index, let cause): self = .inBatch(index, StoreError(cause))
@@ -143,6 +150,9 @@ extension StoreError: CustomStringConvertible {
         case .repairing(let scope):
             "\(scope) is being repaired and may lack records; use another server or retry later"
         case .inBatch(_, let cause): cause.description
+        case .fenced:
+            "another attempt of this request was refused for good; a new request needs a new idempotency key"
+        case .outcomeUnknown(let cause): cause.description
         case .busy: "too many writes are waiting; try again"
         case .leaving: "this server is leaving the mesh and accepts no writes; use another server"
         case .closed: "the store is closed"

@@ -14,6 +14,7 @@ enum StoreJob {
     case judgeAnew(
         retired: Set<NodeID>, revocations: [Revocation],
         @Sendable (Result<Void, StoreError>) -> Void)
+    case fence(RequestFence, @Sendable (Bool) -> Void)
     case trim
     case reconcileRetries
     case purge(PurgeJob, @Sendable (Result<Void, StoreError>) -> Void)
@@ -27,6 +28,7 @@ enum StoreJob {
         case .transfer(let wish, _): [.transfer(wish)]
         case .damaged(let damage): [.damaged(damage)]
         case .judgeAnew(let nodes, let list, _): [.judgeAnew(retired: nodes, revocations: list)]
+        case .fence(let fence, _): [.fence(fence)]
         case .trim: [.trim]
         case .reconcileRetries: []
         case .purge(let job, _): [.purge(job)]
@@ -57,6 +59,11 @@ enum StoreJob {
             _ = answers.popFirst()
             done(.success(()))
         case .damaged, .trim, .rewriteUnproven: _ = answers.popFirst()
+        case .fence(_, let done):
+            guard case .fenced(let isStored)? = answers.popFirst() else {
+                preconditionFailure("the rules respond to jobs in order")
+            }
+            done(isStored)
         case .reconcileRetries: break
         }
     }
@@ -65,6 +72,7 @@ enum StoreJob {
         switch self {
         case .write(_, let done): done(.failure(error))
         case .ingest(_, let done): done(.failure(error))
+        case .fence(_, let done): done(false)
         case .purge(_, let done), .judgeAnew(_, _, let done): done(.failure(error))
         case .transfer(_, let done): done()
         case .damaged, .trim, .rewriteUnproven, .reconcileRetries: break

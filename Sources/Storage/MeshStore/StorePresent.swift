@@ -16,6 +16,8 @@ struct ProcessState {
     private(set) var written: UInt64
     private(set) var earlier: [Life] = []
     var pulse = Pulse()
+    var copyID: UInt64 = 0
+    var wasRolledBack: Bool = false
     var epoch: [UInt8]
     var stamp = HybridTime(0)
     var clockCorrection: Int64 = 0
@@ -79,8 +81,15 @@ extension Store {
         input.isNewOrRestored = accessScopes.isNewOrRestored
         present.withLock {
             (input.deferredClaims, input.historyGaps) = ($0.deferredClaims, $0.historyGaps)
+            (input.copyID, input.wasRolledBack) = ($0.copyID, $0.wasRolledBack)
         }
         return input
+    }
+
+    /// Takes a description of the database that a copy would not share. Receipt numbers continue only
+    /// while it stays the same. Call this before the first write.
+    package func identifyCopy(as description: String) {
+        present.withLock { $0.copyID = SeriesAllocator.hash(description) }
     }
 
     /// For each log with a gap, the sequence numbers that its author has to send again.

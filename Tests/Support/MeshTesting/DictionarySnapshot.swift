@@ -94,6 +94,7 @@ final class DictionarySnapshot: RecordSnapshot {
         }.prefix(needs.unproven).map {
             KeptVersion(scope: $0.log.scope, held: held($0.log, $0.sequence, $0.row))
         }
+        for name in needs.marks { facts.marks[name] = mark(name) }
         for name in needs.idempotency { facts.idempotency[name] = state.answers[name] }
         try? addInventories(needs, &facts)
         return facts

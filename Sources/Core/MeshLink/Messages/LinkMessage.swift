@@ -82,6 +82,10 @@ package enum LinkMessage: Hashable, Sendable {
     case relay(RelayFrame)
     /// The receiver is to send part of its log again, with the superseded records that carry keys.
     case backfill(LogName, ClosedRange<UInt64>)
+    /// The receiver is to store a `RequestFence`, and respond with the same number.
+    case fence(UInt64, [UInt8])
+    /// Whether the fence is on the sender's disk.
+    case fenced(UInt64, Bool)
     /// A type of a later version that may be skipped.
     case unknown(UInt8)
 
@@ -143,6 +147,8 @@ package enum LinkMessage: Hashable, Sendable {
         case referral = 80
         case relay = 82
         case backfill = 84
+        case fence = 90
+        case fenced = 92
     }
 
     /// The type byte and the fields.
@@ -198,6 +204,16 @@ package enum LinkMessage: Hashable, Sendable {
         case .delivered(let logs): Self.put(&writer, .delivered) { $0.positions(logs) }
         case .referral(let list): Self.put(&writer, .referral) { $0.certificates(list) }
         case .relay(let frame): Self.put(&writer, .relay) { frame.encode(to: &$0) }
+        case .fence(let number, let bytes):
+            Self.put(&writer, .fence) {
+                $0.u64(number)
+                $0.append(bytes)
+            }
+        case .fenced(let number, let isStored):
+            Self.put(&writer, .fenced) {
+                $0.u64(number)
+                $0.u8(isStored ? 1 : 0)
+            }
         case .unknown(let tag): writer.u8(tag)
         }
         return writer.bytes
@@ -242,10 +258,9 @@ package enum LinkMessage: Hashable, Sendable {
         case .revocation: self = .revocation(try reader.take(reader.left))
         case .root: self = .root(try reader.take(reader.left))
         case .secret: self = .secret(try reader.take(reader.left))
-        case .leaving:
-            let flag = try reader.u8()
-            guard flag <= 1 else { throw .invalid("leaving") }
-            self = .leaving(flag == 1)
+        case .leaving: self = .leaving(try reader.boolean("leaving"))
+        case .fence: self = .fence(try reader.u64(), try reader.take(reader.left))
+        case .fenced: self = .fenced(try reader.u64(), try reader.boolean("fenced"))
         case .deposit: self = .deposit(try reader.bytes32())
         case .deposited: self = .deposited(try reader.bytes32())
         case .wantKey: self = .wantKey(try reader.bytes32())
@@ -290,6 +305,12 @@ extension WireWriter {
 }
 
 extension WireReader {
+    fileprivate mutating func boolean(_ name: String) throws(WireError) -> Bool {
+        let byte: UInt8 = try u8()
+        guard byte <= 1 else { throw .invalid(name) }
+        return byte == 1
+    }
+
     fileprivate mutating func certificates(limit: Int) throws(WireError) -> [[UInt8]] {
         var list: [[UInt8]] = []
         for _ in 0..<(try count("certificates", limit: limit)) {

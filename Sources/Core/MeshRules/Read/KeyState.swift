@@ -160,6 +160,17 @@ package struct KeyState: Sendable {
         return versions.first { OneWrite($0.record, $0.merge) == write } ?? version
     }
 
+    /// The receipt numbers of all attempts of a log entry, in the same order on every server.
+    package func numbers(of entry: StoredVersion) -> [SerialNumber] {
+        guard entry.merge == .log, let own = SerialNumber(entry.record.extensions) else {
+            return []
+        }
+        guard stored.count > 1, let write = OneWrite(entry.record, .log) else { return [own] }
+        let attempts: [StoredVersion] = stored.filter { OneWrite($0.record, $0.merge) == write }
+        let numbers = Set(attempts.compactMap { SerialNumber($0.record.extensions) })
+        return numbers.sorted { ($0.series, $0.number) < ($1.series, $1.number) }
+    }
+
     /// What the feed says of a key where a version came to live: of a value what is shown now,
     /// though an older one came late; of a log the entry.
     package func told(for version: StoredVersion) -> StoredVersion {

@@ -70,7 +70,8 @@ struct NeighbourRequest {
         let earlier: Receipt? = receipts[carried.index]
         guard carried.count == writeCount, earlier == nil || hasFields else { return }
         receipts[carried.index] = Receipt(
-            dot: dot, live: (earlier?.live ?? []) + [dot], isNew: carried.isNew)
+            dot: dot, live: (earlier?.live ?? []) + [dot], isNew: carried.isNew,
+            number: SerialNumber(record.extensions))
         if hasFields { return }
         contentHashes[carried.index] = Self.hash(
             record.kind, record.key, type: record.contentType, body: record.body)

@@ -44,6 +44,45 @@ struct ReplayLookup {
         }
     }
 
+    /// Refuses a fenced request, unless it was applied: its fence was then never completed.
+    func checkFence(of parts: [RequestPart], in work: Workspace) throws(WriteRefusal) {
+        guard let naming = parts.first?.naming,
+            let reason = FenceTable.reason(against: naming, in: work), !wasApplied(parts, in: work)
+        else { return }
+        throw .fenced(reason)
+    }
+
+    /// Replaces a refusal that records which have yet to arrive could contradict.
+    func qualify(_ refusal: WriteRefusal, of parts: [RequestPart], in work: Workspace)
+        -> WriteRefusal
+    {
+        switch refusal {
+        case .floor(let shortage) where !shortage.isSoldOut: return refusal
+        case .floor(let shortage) where missing.mayAffect(shortage.lacking.scope):
+            return .outcomeUnknown(.catchingUp)
+        case .floor, .preconditionFailed, .exists, .inBatch(_, .preconditionFailed),
+            .inBatch(_, .exists):
+            return wasApplied(parts, in: work) ? .outcomeUnknown(.partlyReplicated) : refusal
+        default: return refusal
+        }
+    }
+
+    /// Whether any write of a request is known to be applied. Its server applied all the others too.
+    private func wasApplied(_ parts: [RequestPart], in work: Workspace) -> Bool {
+        for part in parts {
+            guard let naming = part.naming else { return false }
+            if work.answer(naming.key(in: part.scope))?.request == naming.hash { return true }
+            if recordedReceipts(for: part, in: work) != nil { return true }
+            for (index, write) in part.writes.enumerated() {
+                guard let increment = part.increment(at: index) else { continue }
+                if receipt(for: increment, of: write.key, scope: part.scope, in: work) != nil {
+                    return true
+                }
+            }
+        }
+        return false
+    }
+
     /// Whether a neighbour has applied a different request under the same idempotency key.
     func isKeyReusedAtNeighbour(by part: RequestPart, in work: Workspace) -> Bool {
         guard let naming = part.naming,
@@ -66,7 +105,9 @@ struct ReplayLookup {
                 carried.index == part.start + index, record.kind == write.kind,
                 record.contentType == write.contentType, record.body == write.body
             else { continue }
-            return Receipt(dot: version.dot, live: live.map(\.dot), isNew: carried.isNew)
+            return Receipt(
+                dot: version.dot, live: live.map(\.dot), isNew: carried.isNew,
+                number: SerialNumber(record.extensions))
         }
         return nil
     }

@@ -11,12 +11,15 @@ struct RequestNaming: Sendable {
     let fingerprint: RequestFingerprint
     /// Encoded once for all records of the request.
     let fingerprintField: Extensions.Field
+    /// The entry that exists if the request is fenced.
+    let fenceName: String
 
     init(_ idempotency: (name: String, request: Digest)) {
         name = RequestName.name(of: idempotency.name)
         hash = idempotency.request
         fingerprint = RequestFingerprint(of: hash)
         fingerprintField = fingerprint.field
+        fenceName = FenceTable.entryName(name, fingerprint)
     }
 
     /// Under which name this server remembers what it answered.

@@ -19,11 +19,13 @@ struct RequestWriter {
         let scope: Scope
         let policy: PolicyID
         let merge: MergeKind
+        let number: SerialNumber?
     }
 
     private let admission: WriteAdmission
     private let replays: ReplayLookup
     private let cells: CellWriter
+    private let allocator: SeriesAllocator
     private let erasures: [Scope: ErasureSet]
     private let succession: RightsSuccession
 
@@ -31,6 +33,7 @@ struct RequestWriter {
         admission = WriteAdmission(context)
         replays = ReplayLookup(missing: input.missing)
         cells = CellWriter(missing: input.missing, erasures: context.erasures)
+        allocator = SeriesAllocator(context, input: input)
         erasures = context.erasures
         succession = input.succession
     }
@@ -41,6 +44,9 @@ struct RequestWriter {
         for part in request.parts {
             for (index, write) in part.writes.enumerated() {
                 needs.keys.insert(KeyName(scope: part.scope, key: write.key))
+                if let series = write.series {
+                    SeriesAllocator.addNeeds(of: series, in: part.scope, to: &needs)
+                }
                 if let increment = part.increment(at: index) {
                     needs.idempotency.insert(
                         IncrementMemory.name(increment.name, of: write.key, in: part.scope))
@@ -52,6 +58,7 @@ struct RequestWriter {
             needs.families.insert(FamilyName(scope: part.scope, node: node))
             if let naming = request.naming {
                 needs.idempotency.insert(naming.key(in: part.scope))
+                needs.idempotency.insert(naming.fenceName)
                 needs.idempotency.insert(RequestNaming.neighbours(naming.name, in: part.scope))
             }
         }
@@ -66,7 +73,14 @@ struct RequestWriter {
             throw .limit("a batch must have 1 to \(RuleLimits.batchWrites) writes")
         }
         let parts: [RequestPart] = request.parts
-        let plans: [PartPlan] = try plan(parts, with: &writer, in: &work)
+        try replays.checkFence(of: parts, in: work)
+        var plans: [PartPlan]
+        do throws(WriteRefusal) {
+            plans = try plan(parts, with: &writer, in: &work)
+        } catch {
+            throw replays.qualify(error, of: parts, in: work)
+        }
+        try assignNumbers(to: &plans, of: parts, in: &work)
         var receipts: [Receipt] = []
         receipts.reserveCapacity(request.count)
         for (part, plan) in zip(parts, plans) {
@@ -102,6 +116,22 @@ struct RequestWriter {
         return plans
     }
 
+    /// Numbers the new entries that ask for it. Nothing may refuse the request after this.
+    private func assignNumbers(
+        to plans: inout [PartPlan], of parts: [RequestPart], in work: inout Workspace
+    ) throws(WriteRefusal) {
+        var allocator: SeriesAllocator = allocator
+        for (position, part) in parts.enumerated() {
+            guard case .write(let policy, var plan) = plans[position] else { continue }
+            for (index, write) in part.writes.enumerated() {
+                guard let series = write.series, case .record = plan.steps[index] else { continue }
+                plan.numbers[index] = try allocator.next(of: series, in: part.scope, work)
+            }
+            plans[position] = .write(policy, plan)
+        }
+        allocator.save(in: &work)
+    }
+
     private func apply(
         _ plan: WritePlan, of part: RequestPart, under policy: Workspace.NamedPolicy,
         with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
@@ -121,7 +151,8 @@ struct RequestWriter {
         receipts.reserveCapacity(plan.steps.count)
         for (index, step) in plan.steps.enumerated() {
             let target = Target(
-                key: part.writes[index].key, scope: part.scope, policy: policy.id, merge: merge)
+                key: part.writes[index].key, scope: part.scope, policy: policy.id, merge: merge,
+                number: plan.numbers[index])
             receipts.append(
                 apply(step, to: target, with: &writer, in: &work, followUps: &followUps) { isNew in
                     part.extensions(of: index, isNew: isNew, withFingerprint: plan.hasFingerprints)
@@ -172,7 +203,7 @@ struct RequestWriter {
         }
         return Receipt(
             dot: last, live: work.live(key, in: scope).map(\.dot), isNew: last != nil && isNewKey,
-            value: value)
+            value: value, number: target.number)
     }
 
     private func append(
@@ -184,6 +215,8 @@ struct RequestWriter {
             followUps: &followUps)
         let stamp: HybridTime = writer.author.nextStamp(
             for: target.key, after: erasures[target.scope])
+        let extensions: Extensions =
+            target.number.map { extensions.setting($0.field) } ?? extensions
         let record = Record(
             kind: content.kind, stamp: stamp, key: target.key, part: content.part,
             context: causalContext(

@@ -7,6 +7,8 @@ internal import MeshReplication
 struct WritePlan {
     /// One step for each write.
     var steps: [PlannedWrite] = []
+    /// The receipt numbers, by the index of their step.
+    var numbers: [Int: SerialNumber] = [:]
     var recordCount: Int = 0
     /// An upper bound of the records' size, without request fingerprints.
     var byteCount: Int = 0

@@ -33,6 +33,7 @@ struct WritePlanner {
                 plan.recordCount += records
                 plan.byteCount += size(of: step, for: write, key: key, isNamed: part.naming != nil)
                 plan.byteCount += records * (part.origin?.fieldByteCount ?? 0)
+                if write.series != nil { plan.byteCount += SerialNumber.fieldByteCountMax }
                 // No real record has this dot. It stands in for the one that is not assigned yet.
                 key.live = [Dot(author: author, sequence: Dot.sequenceMax - UInt64(index))]
                 key.holdsValue = key.fields?.holdsValue ?? (write.kind == .put)
@@ -89,6 +90,11 @@ struct WritePlanner {
         guard write.effect.isOf(merge) else {
             throw .wrongMerge(
                 "\(scope.namespace) is a \(merge.name) namespace, which does not support \(write.effect.name)"
+            )
+        }
+        guard write.series == nil || merge == .log else {
+            throw .wrongMerge(
+                "\(scope.namespace) is a \(merge.name) namespace; only the entries of a log take receipt numbers"
             )
         }
         if case .increment(let amount, let hasFloor) = write.effect {

@@ -89,6 +89,8 @@ extension FeedEvent {
             merge = (version?.merge ?? .register).name
             guard let version else { return }
             set(version.dot)
+            let serials: [SerialNumber] = state.numbers(of: version)
+            if !serials.isEmpty { numbers = serials.map { ReceiptNumber($0) } }
             writtenMs = version.record.stamp.milliseconds
             guard version.record.kind == .put else { return }
             contentType = version.record.contentType

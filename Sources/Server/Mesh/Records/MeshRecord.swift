@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Foundation
-internal import MeshAPI
+public import MeshAPI
 package import MeshCore
 internal import MeshQuery
 internal import MeshReplication
@@ -26,6 +26,8 @@ public struct MeshRecord: Sendable {
     public let version: String
     /// The number of concurrent versions beside this one.
     public let siblings: Int
+    /// The receipt numbers of a log entry: one for each server that applied its request.
+    public private(set) var numbers: [ReceiptNumber] = []
     /// Whether the key of a write-once namespace has several entries.
     package let hasOtherEntries: Bool
 
@@ -34,6 +36,7 @@ public struct MeshRecord: Sendable {
         (self.epoch, position) = (epoch, stored.position)
         (version, siblings) = (state.etag, state.versions.count - 1)
         stateOrigin = state.origin
+        numbers = state.numbers(of: stored).map { ReceiptNumber($0) }
         hasOtherEntries = state.versions.count > 1 && state.listed.count > 1
     }
 

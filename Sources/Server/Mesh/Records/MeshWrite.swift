@@ -30,6 +30,8 @@ public struct MeshWrite: Sendable {
     ///
     /// Without it, a put makes the key permanent, and a patch leaves its expiry as it is.
     public var ttl: Duration?
+    /// Gives a put to a log the next receipt number of this series. It needs an idempotency key.
+    public var series: String?
     /// Set by an adapter that has already parsed the body as JSON, to avoid a second pass.
     package var isParsedJSON = false
     /// Set by `MeshNode.put`, which has always accepted keys with percent escapes.
@@ -101,6 +103,9 @@ public struct MeshWriteOptions: Sendable {
     public var idempotencyKey: String?
     /// Marks the write in the change feed, so that a connector can skip its own writes.
     public var origin: String?
+    /// Set this if an earlier attempt with the same idempotency key got no definite result. The write
+    /// then fails with `outcomeUnknown` instead of a refusal which that attempt could contradict.
+    public var isRetry: Bool = false
 
     /// Creates options.
     public init(

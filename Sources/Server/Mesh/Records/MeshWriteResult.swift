@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+public import MeshAPI
 package import MeshCore
 package import MeshReplication
 internal import MeshRules
@@ -15,6 +16,8 @@ public struct MeshWriteResult: Sendable {
     public var versions: [String] { receipts.map(\.etag) }
     /// For each write, the counter's total as this node knows it; nil for other writes.
     public var counterValues: [Int64?] { receipts.map(\.value) }
+    /// For each write, its receipt number; nil if it named no series.
+    public var numbers: [ReceiptNumber?] { receipts.map { $0.number.map { ReceiptNumber($0) } } }
 
     /// Each write's position in its author's log; 0 if it changed nothing.
     package var sequences: [UInt64] { receipts.map { $0.dot?.sequence ?? 0 } }

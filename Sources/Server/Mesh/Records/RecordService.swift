@@ -98,7 +98,8 @@ public struct RecordService: Sendable {
         writes.flatMap { write -> [UInt8] in
             let (verb, content) = write.operation.fingerprint
             let parts: [[UInt8]] = [
-                Array(verb.utf8), Array(write.namespace.utf8), write.key, content,
+                Array((verb + write.seriesFingerprint).utf8), Array(write.namespace.utf8),
+                write.key, content,
             ]
             return parts.flatMap { part -> [UInt8] in Array("\(part.count):".utf8) + part }
         }

@@ -38,11 +38,15 @@ package struct RecordWriter: Sendable {
         try add(checked, to: &part, access)
         try checkSchema(&part)
         var request = WriteRequest(part)
+        request.isRetry = options.isRetry
+        try options.requireKey(for: [write])
         request.origin = try Self.origin(options)
         if let key = options.idempotencyKey {
             let (verb, content) = write.operation.fingerprint
             request.idempotency = try Self.idempotency(
-                key, of: access, subject: "\(verb) \(part.scope) \(checked.key)", content: content)
+                key, of: access,
+                subject: "\(verb)\(write.seriesFingerprint) \(part.scope) \(checked.key)",
+                content: content)
         } else if case .increment = write.operation {
             throw StoreError.unnamed(checked.key)
         }
@@ -84,6 +88,8 @@ package struct RecordWriter: Sendable {
         for index in parts.indices { try checkSchema(&parts[index]) }
         guard let first = parts.first else { throw MeshError(.limit, "the batch has no writes") }
         var request = WriteRequest(first, Array(parts.dropFirst()))
+        request.isRetry = options.isRetry
+        try options.requireKey(for: writes)
         request.origin = try Self.origin(options)
         if let key = options.idempotencyKey {
             let scopes = parts.map(\.scope.description).joined(separator: " ")

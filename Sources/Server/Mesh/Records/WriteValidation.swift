@@ -26,6 +26,7 @@ extension RecordKey {
 extension MeshWrite {
     /// Checks the key, the media type and the syntax of a JSON value.
     func validated() throws -> Write {
+        let series: String? = try validatedSeries()
         let effect: Write.Effect
         switch operation {
         case .put(let body, let type):
@@ -37,7 +38,9 @@ extension MeshWrite {
         case .delete: return Write(.delete, try RecordKey(validating: key), condition: condition)
         }
         let name = allowsAmbiguousKey ? try RecordKey(validating: key) : try .unambiguous(key)
-        return Write(effect, name, condition: condition)
+        var write = Write(effect, name, condition: condition)
+        write.series = series
+        return write
     }
 
     private var condition: Write.Condition {
@@ -68,6 +71,22 @@ extension MeshWrite {
                 .badJSON,
                 "the value has type \(type) but is not valid JSON: byte \(error.offset): \(error.reason)"
             )
+        }
+    }
+}
+
+extension MeshWriteOptions {
+    /// Refuses a retry or a numbered write that has no idempotency key.
+    func requireKey(for writes: [MeshWrite]) throws(MeshError) {
+        guard idempotencyKey == nil else { return }
+        if isRetry {
+            throw MeshError(
+                .idempotencyKeyNeeded, "a retry needs the Idempotency-Key of its first attempt")
+        }
+        if writes.contains(where: { $0.series != nil }) {
+            throw MeshError(
+                .idempotencyKeyNeeded,
+                "a series needs an Idempotency-Key, so that a retry gets the same number")
         }
     }
 }

@@ -118,11 +118,17 @@ extension Parameter {
 }
 
 extension MeshWriteOptions {
-    /// Reads the parameters `site`, `ack` and `wait`, and the headers `Idempotency-Key` and
-    /// `Mesh-Origin`.
+    /// Reads the parameters `site`, `ack` and `wait`, and the headers `Idempotency-Key`,
+    /// `Mesh-Origin` and `Mesh-Retry`.
     init(_ call: Call) throws {
         self.init(site: call.site, idempotencyKey: call.request.headers[.idempotencyKey])
         origin = call.request.headers[.writeOrigin]
+        if let text = call.request.headers[.writeRetry] {
+            guard let flag = Bool(text) else {
+                throw Problem(.badRetry, "Mesh-Retry must be true or false, not '\(text)'")
+            }
+            isRetry = flag
+        }
         if let text = call.request.parameter("ack") {
             guard let level = AckLevel(name: text) else {
                 throw Problem(

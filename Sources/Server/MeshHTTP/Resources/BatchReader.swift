@@ -94,6 +94,7 @@ struct BatchReader {
                 }
                 var write = MeshWrite(try operation(one), key: one.key ?? [], in: name)
                 write.conditions = try conditions(one)
+                write.series = one.series
                 write.isParsedJSON = one.usualType == "application/json"
                 currentWrite = nil
                 return write
@@ -112,6 +113,7 @@ struct BatchReader {
         var usualType = ""
         var by: Int64?
         var floor: Int64?
+        var series: String?
         var ifMatch: String?
         var ifAbsent = false
 
@@ -125,7 +127,7 @@ struct BatchReader {
     /// Members that may be null, which means that they are not there.
     private static let optional: Set = [
         "namespace", "content_type", "text", "base64", "if_match", "if_absent",
-        "floor",
+        "floor", "series",
     ]
 
     private mutating func members() throws -> Members {
@@ -146,6 +148,7 @@ struct BatchReader {
             case "value": found.take(try json.raw(), of: "application/json")
             case "by": found.by = try json.integer()
             case "floor": found.floor = try json.integer()
+            case "series": found.series = try json.text()
             case "if_match": found.ifMatch = try json.text()
             case "if_absent": found.ifAbsent = try json.bool()
             default: throw json.failure("it has an unknown member '\(name)'")

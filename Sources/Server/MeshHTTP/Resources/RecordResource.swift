@@ -178,5 +178,6 @@ extension RecordView {
             writtenMs: record.writtenMilliseconds, siblings: record.siblings,
             twin: record.hasOtherEntries ? true : nil, field: record.field, cursor: record.cursor)
         isJSON = record.isJSON
+        if !record.numbers.isEmpty { numbers = record.numbers }
     }
 }

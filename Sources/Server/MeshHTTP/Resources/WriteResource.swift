@@ -59,7 +59,7 @@ struct WriteResource: Sendable {
         let prepared = try writer.prepare(
             batch: batch.writes, content: call.request.body, options, as: call.access)
         // A bulk loader does not want a result for each write.
-        let isMinimal = call.prefersMinimal
+        let isMinimal = call.prefersMinimal && batch.writes.allSatisfy { $0.series == nil }
         let isOverridden: Bool = call.site != nil && call.site != options.site
         let warning: String? =
             try sites.warning(about: options.site)
@@ -80,6 +80,7 @@ struct WriteResource: Sendable {
 
     private func write(_ operation: MeshWrite.Operation, _ call: Call) throws -> Answer {
         var write = MeshWrite(operation, key: try call.key().utf8, in: call.name)
+        write.series = call.request.parameter("series")
         write.conditions = try Self.conditions(of: call.request)
         let prepared = try writer.prepare(write, try MeshWriteOptions(call), as: call.access)
         let isPut = call.request.method == .PUT
@@ -142,6 +143,7 @@ struct WriteResource: Sendable {
             reached: ack.reached,
             durableOn: ack.durableOn, ask: url)
         view.warning = headers[.warning]
+        if result.numbers.contains(where: { $0 != nil }) { view.numbers = result.numbers }
         view.write(to: &json)
         return .json(
             bytes: ByteBuffer(bytes: json.bytes), status: ack.reached ? status : .accepted,
@@ -156,7 +158,7 @@ extension WriteResource {
             summary:
                 "Write the value of a key, with any media type. It is durable on this server when the response arrives.",
             permission: .authenticated, placement: .site,
-            parameters: keyParameters + [idempotencyKey, origin],
+            parameters: keyParameters + [idempotencyKey, origin, series],
             body: RequestBody(content: valueTypes, limit: .record),
             responses: [
                 written(200, "An existing value was replaced."),
@@ -197,7 +199,7 @@ extension WriteResource {
             summary: "Apply several writes of one site atomically, in one or more namespaces.",
             permission: .authenticated, placement: .site, traits: [.siteInBody, .conditionsInBody],
             parameters: [
-                .site, .ack, .wait, idempotencyKey, origin,
+                .site, .ack, .wait, idempotencyKey, retry, origin,
                 .header(
                     "Prefer", "With `return=minimal`, the response has no per-write results.",
                     schema: .anyText),
@@ -211,7 +213,7 @@ extension WriteResource {
     ]
 
     private static let keyParameters: [Parameter] = [
-        .site, .ack, .wait,
+        .site, .ack, .wait, retry,
         .header(
             "If-Match",
             "Write only if the key's current entity tag is one of these. `*` matches any value.",
@@ -228,6 +230,14 @@ extension WriteResource {
     private static let origin: Parameter = .header(
         "Mesh-Origin", "Marks the write in the change feed.", schema: .string(matching: Syntax.name)
     )
+    private static let retry: Parameter = .header(
+        "Mesh-Retry",
+        "`true` if an earlier attempt got no definite response. A refusal then rules out that attempt too. It needs an `Idempotency-Key`.",
+        schema: .string(matching: "(true|false)"))
+    private static let series: Parameter = .query(
+        "series",
+        "Give the log entry the next receipt number of this series. It needs an `Idempotency-Key`.",
+        schema: .string(matching: Syntax.name))
 
     /// Any media type is accepted. Generated clients can handle these.
     private static let valueTypes: [String: Schema] = [

@@ -10,10 +10,12 @@ enum StoreImport {
         let store: SQL = transaction.store
         transaction.queue("UPDATE holdfast.store SET holder = NULL WHERE store = \(store)")
         // The original may have closed these gaps, and a duplicate must not be cancelled twice.
+        // It may also have issued further receipt numbers.
         transaction.queue(
             """
             DELETE FROM holdfast.mark
-            WHERE store = \(store) AND name = \(Array(HistoryGaps.mark.utf8))
+            WHERE store = \(store) AND name IN
+            (\(Array(HistoryGaps.mark.utf8)), \(Array(SeriesAllocator.headerMark.utf8)))
             """)
     }
 

@@ -17,6 +17,11 @@ struct AnswerTable {
         var neighbours = 0
     }
 
+    private enum Flag {
+        static let isNew: UInt8 = 1
+        static let hasNumber: UInt8 = 2
+    }
+
     let session: Session
 
     private static func hash(_ name: String) -> [UInt8] { Blake2b.hash(Array(name.utf8)).array }
@@ -107,10 +112,12 @@ struct AnswerTable {
         for receipt in answer.receipts {
             write(receipt.dot.map { [$0] } ?? [])
             write(receipt.live)
-            writer.u8(receipt.isNew ? 1 : 0)
+            writer.u8(
+                (receipt.isNew ? Flag.isNew : 0) | (receipt.number == nil ? 0 : Flag.hasNumber))
             writer.u8(receipt.value == nil ? 0 : 1)
             if let value = receipt.value { writer.signed(value) }
             writer.short((receipt.etag == EntityTag.of(receipt.live) ? "" : receipt.etag).utf8)
+            receipt.number?.encode(to: &writer)
         }
         return writer.bytes
     }
@@ -133,13 +140,14 @@ struct AnswerTable {
                     origin: HybridTime(try reader.u64()), marks: try dots())
             var receipts: [Receipt] = []
             while reader.left > 0 {
-                let (own, live, isNew) = (try dots(), try dots(), try reader.u8() != 0)
+                let (own, live, flags) = (try dots(), try dots(), try reader.u8())
                 let value = try reader.u8() == 0 ? nil : try reader.signed()
                 let tag = String(decoding: try reader.short(), as: UTF8.self)
+                let number = flags & Flag.hasNumber == 0 ? nil : try SerialNumber(from: &reader)
                 receipts.append(
                     Receipt(
-                        dot: own.first, live: live, isNew: isNew, value: value,
-                        tag: tag.isEmpty ? nil : tag))
+                        dot: own.first, live: live, isNew: flags & Flag.isNew != 0, value: value,
+                        tag: tag.isEmpty ? nil : tag, number: number))
             }
             return StoredAnswer(request: request, receipts: receipts, trace: trace)
         } catch { return nil }

@@ -86,6 +86,10 @@ struct FactLoader {
             let rows = records.unproven(limit: needs.unproven)
             steps.append(step(rows.map { $0.map(\.kept) }, into: \.unproven))
         }
+        for name in needs.marks {
+            steps.append(
+                step(MarkTable(session: session).queueValue(of: name), into: \.marks[name]))
+        }
         if needs.oldestAnswer { steps.append(step(answers.oldest(), into: \.oldestAnswer)) }
         return steps
     }

@@ -6,10 +6,23 @@ internal import MeshStore
 struct MarkTable {
     let session: Session
 
-    func value(of name: String) throws -> [UInt8]? {
-        try session.rows(
+    func value(of name: String) throws -> [UInt8]? { try queueValue(of: name).get() }
+
+    func queueValue(of name: String) -> Deferred<[UInt8]?> {
+        session.queue(
             "SELECT value FROM holdfast.mark WHERE store = \(session.store) AND name = \(Array(name.utf8))"
-        ).first?.bytes(0)
+        ).map { $0.first?.bytes(0) }
+    }
+
+    /// Names the cluster, its timeline and the table. A failover, a point-in-time recovery and a
+    /// restored dump each change one of them.
+    static func copyDescription(in transaction: Transaction) throws -> String {
+        try transaction.rows(
+            """
+            SELECT concat_ws(' ', system_identifier, left(pg_walfile_name(pg_current_wal_lsn()), 8),
+            'holdfast.mark'::regclass::oid) FROM pg_control_system()
+            """
+        ).map { $0.text(0) }.joined()
     }
 
     /// Hashes, for each namespace, the marks `erased/SCOPE` that `Eraser.confirm` writes.

@@ -47,6 +47,7 @@ package enum SQLiteRestore {
             try Meta.remove(db, "epoch")
             // The original may have closed them, and a duplicate must not be cancelled twice.
             try Meta.remove(db, "mark/" + HistoryGaps.mark)
+            try Meta.remove(db, "mark/" + SeriesAllocator.headerMark)
         }
     }
 

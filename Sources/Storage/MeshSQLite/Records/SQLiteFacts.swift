@@ -39,6 +39,7 @@ struct SQLiteFacts {
         }
         if needs.unproven > 0 { facts.unproven = try unproven(needs.unproven) }
         for name in needs.idempotency { facts.idempotency[name] = try answer(name) }
+        for name in needs.marks { facts.marks[name] = try snapshot.mark(name) }
         if needs.oldestAnswer { facts.oldestAnswer = try oldestAnswer() }
         for name in needs.losers {
             let loser = try SQLiteChanges.loser(name, snapshot.seal, db: db)

@@ -18,6 +18,8 @@ enum StoredReceipts {
         static let hasTag: UInt8 = 16
         /// A trace, before the receipts.
         static let isTrace: UInt8 = 32
+        static let hasNumber: UInt8 = 64
+        static let optionalFields: UInt8 = hasValue | hasTag | hasNumber
     }
 
     /// Receipts whose own place is all that lives, at places that follow each other.
@@ -27,7 +29,9 @@ enum StoredReceipts {
         var count: Int
 
         init?(_ receipt: Receipt) {
-            guard let dot = receipt.dot, receipt.live == [dot], receipt.value == nil else {
+            guard let dot = receipt.dot, receipt.live == [dot], receipt.value == nil,
+                receipt.number == nil
+            else {
                 return nil
             }
             first = dot
@@ -66,13 +70,15 @@ enum StoredReceipts {
                 let value = receipt.value == nil ? 0 : Flag.hasValue
                 let isWhole = receipt.etag == EntityTag.of(receipt.live)
                 let tag = isWhole ? 0 : Flag.hasTag
-                writer.u8((receipt.isNew ? Flag.isNew : 0) | dot | value | tag)
+                let number: UInt8 = receipt.number == nil ? 0 : Flag.hasNumber
+                writer.u8((receipt.isNew ? Flag.isNew : 0) | dot | value | tag | number)
                 writer.count(receipt.live.count)
                 for dot in receipt.live + [receipt.dot].compactMap(\.self) {
                     write(dot, to: &writer)
                 }
                 if let value = receipt.value { writer.signed(value) }
                 if !isWhole { writer.short(receipt.etag.utf8) }
+                receipt.number?.encode(to: &writer)
             }
         }
         return writer.bytes
@@ -89,8 +95,8 @@ enum StoredReceipts {
             let flags = try reader.u8()
             let isNew = flags & Flag.isNew != 0
             let count = try reader.count("receipt", limit: 1 << 20)
-            switch flags & ~(Flag.isNew | Flag.hasValue | Flag.hasTag) {
-            case Flag.isRun where flags & (Flag.hasValue | Flag.hasTag) == 0:
+            switch flags & ~(Flag.isNew | Flag.optionalFields) {
+            case Flag.isRun where flags & Flag.optionalFields == 0:
                 let first = try dot(&reader)
                 guard count <= CommitHeader.recordsMax,
                     first.sequence <= Dot.sequenceMax - UInt64(count)
@@ -106,10 +112,11 @@ enum StoredReceipts {
                 let own = flags & Flag.hasDot == 0 ? nil : try dot(&reader)
                 let value = flags & Flag.hasValue == 0 ? nil : try reader.signed()
                 let tag = flags & Flag.hasTag == 0 ? nil : try reader.short()
+                let number = flags & Flag.hasNumber == 0 ? nil : try SerialNumber(from: &reader)
                 receipts.append(
                     Receipt(
                         dot: own, live: live, isNew: isNew, value: value,
-                        tag: tag.map { String(decoding: $0, as: UTF8.self) }))
+                        tag: tag.map { String(decoding: $0, as: UTF8.self) }, number: number))
             default: throw .invalid("receipt")
             }
         }

@@ -56,6 +56,7 @@ enum FeedSchemas {
                 "life": .text("That server's writer generation, in decimal digits."),
                 "sequence": .count("The sequence number, or the last valid one."),
                 "written_ms": .count("The time of the write, in milliseconds since 1970."),
+                "numbers": RecordSchemas.numbers,
                 "origin": .text("The `Mesh-Origin` of the write."), "erased": erased,
             ], required: ["type", "id", "scope", "namespace"]))
 

@@ -33,6 +33,7 @@ enum RecordSchemas {
                 "id": .text("In the feed: identifies the log entry or the state on every server."),
                 "life": .text("In the feed: the author's writer generation, in decimal digits."),
                 "merge": .text("In the feed: the merge kind."),
+                "numbers": numbers,
                 "origin": .text("In the feed: the `Mesh-Origin` of the write."),
                 "removal": .text(
                     "In the feed: `expired` or `erased`, if no client deleted the key."),
@@ -77,6 +78,18 @@ enum RecordSchemas {
                 ], required: ["v", "conflicts"]))
     }()
 
+    private static let receiptNumber: Schema = .named(
+        "ReceiptNumber",
+        .object(
+            [
+                "series": .text("`NAME/SITE/SERVER/RUN`."),
+                "number": .count("Counts from 1, without gaps."),
+            ],
+            required: ["series", "number"]))
+
+    static let numbers: Schema = .list(
+        receiptNumber, "The receipt numbers of a log entry: one for each server that applied it.")
+
     static let written: Schema = .named(
         "Written",
         .object(
@@ -88,6 +101,9 @@ enum RecordSchemas {
                 "values": .list(
                     ["type": ["integer", "null"]],
                     "The value of each incremented counter on this server."),
+                "numbers": .list(
+                    ["oneOf": [receiptNumber, ["type": "null"]]],
+                    "The receipt number of each write that named a series."),
                 "ask": .text(
                     "A URL to poll for the acknowledgement. Absent once the level is reached."),
                 "warning": .text("A probable mistake in the request, such as an unknown site."),
@@ -173,8 +189,13 @@ enum RecordSchemas {
             "type": ["string", "null"], "maxLength": 127, "pattern": "^[ -~]*$",
             "description": "The media type. The default depends on how the value is given.",
         ]
+        let series: Schema = [
+            "oneOf": [.string(matching: Syntax.name), ["type": "null"]],
+            "description": "Give the log entry the next receipt number of this series.",
+        ]
         return batchWrite(
-            ["op": ["const": "put"], name: value, "content_type": type], required: [name])
+            ["op": ["const": "put"], name: value, "content_type": type, "series": series],
+            required: [name])
     }
 
     /// One write of a batch, which has at most one condition.

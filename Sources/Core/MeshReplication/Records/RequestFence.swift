@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Names a refused request, which a server that stores the fence will never apply.
+///
+/// The article `RecordFormat` has the layout and the protocol.
+package struct RequestFence: Hashable, Sendable {
+    /// Why the request was refused. Later attempts are refused for the same reason.
+    package enum Reason: UInt8, Sendable {
+        case floor = 1
+        case precondition, exists
+    }
+
+    private static let scopesMax: Int = 16
+
+    /// The request id, as in `RequestName`.
+    package let name: [UInt8]
+    package let fingerprint: RequestFingerprint
+    package let reason: Reason
+    /// The scopes to which the request writes.
+    package let scopes: [Scope]
+
+    package init(name: [UInt8], fingerprint: RequestFingerprint, reason: Reason, scopes: [Scope]) {
+        (self.name, self.fingerprint) = (name, fingerprint)
+        (self.reason, self.scopes) = (reason, scopes)
+    }
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.append(name)
+        writer.u64(fingerprint.bits)
+        writer.u8(reason.rawValue)
+        writer.count(scopes.count)
+        for scope in scopes { writer.scope(scope) }
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        name = try reader.take(RequestName.byteCount)
+        fingerprint = RequestFingerprint(bits: try reader.u64())
+        guard let reason = Reason(rawValue: try reader.u8()) else { throw .invalid("reason") }
+        var scopes: [Scope] = []
+        for _ in 0..<(try reader.count("scopes", limit: Self.scopesMax)) {
+            scopes.append(try reader.scope())
+        }
+        guard !scopes.isEmpty else { throw .invalid("scopes") }
+        try reader.finish()
+        (self.reason, self.scopes) = (reason, scopes)
+    }
+}

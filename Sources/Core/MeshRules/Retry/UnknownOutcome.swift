@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshReplication
+
+/// Why a server that has not applied a request cannot refuse it for good.
+package enum UnknownOutcome: Hashable, Sendable {
+    /// Enough is left, so the holder of the rights can apply another attempt.
+    case rightsElsewhere(FloorShortage)
+    case partlyReplicated
+    case catchingUp
+    case attemptWaiting
+    case notFenced
+}
+
+extension UnknownOutcome: CustomStringConvertible {
+    package var description: String {
+        let cause: String =
+            switch self {
+            case .rightsElsewhere(let shortage): "\(shortage)"
+            case .partlyReplicated:
+                "another server has applied this request, and only part of it has arrived here"
+            case .catchingUp: "this server is catching up, and may not know the counter's value"
+            case .attemptWaiting: "another attempt of this request is waiting at this server"
+            case .notFenced:
+                "this server would refuse the request, but not every server of the site has ruled out an earlier attempt (run: meshctl peers)"
+            }
+        return cause + "; retry with the same idempotency key"
+    }
+}
+
+extension FloorShortage {
+    /// Whether the counter itself is too low, and not just this server's rights.
+    package var isSoldOut: Bool { value < own + lacking.amount }
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// Assigns the receipt numbers of one request. Nothing is used up before `save`.
+///
+/// Each series has a mark with its last number, which changes in the write's transaction and
+/// outlives the records. It is valid only in the epoch that the header names. A new epoch begins
+/// whenever the marks may be outdated, and each series then restarts under a new random name.
+package struct SeriesAllocator {
+    /// A restore or a rebuild removes this mark, which ends every series.
+    package static let headerMark: String = "series"
+    private static let seriesMax: UInt64 = 10_000
+
+    /// A stored count. The header counts series, and its owner is the copy of the database. A series
+    /// counts numbers, and its owner is the header's id.
+    private struct Tally {
+        let owner: UInt64
+        let id: UInt64
+        var count: UInt64 = 0
+
+        var encoded: [UInt8] {
+            var writer = WireWriter(reserving: 24)
+            for field in [owner, id, count] { writer.u64(field) }
+            return writer.bytes
+        }
+    }
+
+    private let ticket: Ticket?
+    private let copyID: UInt64
+    private let nonce: UInt64
+    private var changed: [String: Tally] = [:]
+
+    init(_ context: RuleContext, input: RuleInput) {
+        ticket = context.certificates.first?.ticket
+        (copyID, nonce) = (input.copyID, input.spareLife.value)
+    }
+
+    /// Adds what `next` reads.
+    static func addNeeds(of series: String, in scope: Scope, to needs: inout Needs) {
+        needs.marks.formUnion([headerMark, mark(of: series, in: scope)])
+    }
+
+    static func endAllSeries(in work: inout Workspace) { work.setMark(headerMark, to: [0]) }
+
+    /// Shortens a text to 64 bits.
+    package static func hash(_ text: String) -> UInt64 {
+        Blake2b.hash(Array(text.utf8)).array.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+    }
+
+    mutating func next(of name: String, in scope: Scope, _ work: Workspace) throws(WriteRefusal)
+        -> SerialNumber
+    {
+        guard let ticket else { throw .notGranted(scope) }
+        let mark: String = Self.mark(of: name, in: scope)
+        var header: Tally = tally(Self.headerMark, owner: copyID, in: work)
+        var series: Tally = tally(mark, owner: header.id, in: work)
+        if series.count == 0 {
+            guard header.count < Self.seriesMax else {
+                throw .limit(
+                    "cannot start the series '\(name)': this server has reached its limit of \(Self.seriesMax); use an existing one"
+                )
+            }
+            header.count += 1
+            changed[Self.headerMark] = header
+        }
+        series.count += 1
+        changed[mark] = series
+        var run = WireWriter(reserving: 8)
+        run.u64(series.id)
+        return SerialNumber(
+            series: "\(name)/\(ticket.site)/\(ticket.node)/\(Hex.encode(run.bytes))",
+            number: series.count)
+    }
+
+    func save(in work: inout Workspace) {
+        for (mark, tally) in changed.sorted(by: { $0.key < $1.key }) {
+            work.setMark(mark, to: tally.encoded)
+        }
+    }
+
+    private static func mark(of series: String, in scope: Scope) -> String {
+        "\(headerMark)/\(scope)/\(series)"
+    }
+
+    /// A mark that is missing, corrupt or of another owner restarts at zero with a new id.
+    private func tally(_ mark: String, owner: UInt64, in work: Workspace) -> Tally {
+        if let known = changed[mark] { return known }
+        var reader = WireReader(work.mark(mark) ?? [])
+        guard let stored = try? Tally(owner: reader.u64(), id: reader.u64(), count: reader.u64()),
+            stored.owner == owner, stored.count < SerialNumber.numberMax
+        else { return Tally(owner: owner, id: Self.hash("\(nonce) \(mark)")) }
+        return stored
+    }
+}

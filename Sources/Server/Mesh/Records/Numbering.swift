@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshReplication
+
+extension MeshWrite {
+    /// The same write with a `series`.
+    public func numbered(in series: String) -> MeshWrite {
+        var write = self
+        write.series = series
+        return write
+    }
+
+    /// What the series adds to the request's hash, so that another series makes another request.
+    var seriesFingerprint: String { series.map { "[\($0)]" } ?? "" }
+
+    func validatedSeries() throws(MeshError) -> String? {
+        guard let series else { return nil }
+        guard case .put = operation else {
+            throw MeshError(.badSeries, "only a put takes a series")
+        }
+        guard Name.isValid(series) else {
+            throw MeshError(
+                .badSeries,
+                "'\(series)' is not a valid series; use a letter or digit, then up to 62 letters, digits, '.', '_' and '-'"
+            )
+        }
+        return series
+    }
+}
+
+extension ReceiptNumber {
+    init(_ serial: SerialNumber) { self.init(series: serial.series, number: serial.number) }
+}
