@@ -71,7 +71,9 @@ struct Main: AsyncParsableCommand {
         while let option = rest.popFirst() {
             // Of a number before another word nobody knows whether it is the key.
             guard option.hasPrefix("--") else { return words }
-            if option != "--floor", !option.contains("=") { _ = rest.popFirst() }
+            if !["--floor", "--retry"].contains(option), !option.contains("=") {
+                _ = rest.popFirst()
+            }
         }
         return words[..<index] + words[(index + 1)...] + ["--", words[index]]
     }

@@ -31,9 +31,11 @@ public struct NodeClient: Sendable {
     }
 
     init(
-        _ endpoint: Endpoint, patience: Duration?, requestName: String?, _ pool: ConnectionPool
+        _ endpoint: Endpoint, patience: Duration?, requestName: String?, _ pool: ConnectionPool,
+        attempts: AttemptTracker? = nil
     ) {
         connection = HTTPConnection(endpoint: endpoint, patience: patience, pool: pool)
+        connection.attempts = attempts
         self.requestName = requestName
     }
 

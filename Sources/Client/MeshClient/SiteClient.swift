@@ -57,6 +57,7 @@ public actor SiteClient {
     ) async throws -> Answer {
         let end = ContinuousClock.now + limit
         let name = UUID().uuidString
+        let attempts = AttemptTracker()
         var pause = Duration.milliseconds(50)
         while true {
             var failure: any Error = ClientError.unreachable("no server was tried")
@@ -64,7 +65,9 @@ public actor SiteClient {
             for url in urls where ContinuousClock.now < end {
                 // Of what is left of the time, so that a host without power does not take it all.
                 let patience = min(Self.patience, (end - ContinuousClock.now) / 2)
-                guard let client = client(url, patience, name: name) else { continue }
+                guard let client = client(url, patience, name: name, attempts: attempts) else {
+                    continue
+                }
                 do {
                     let answer = try await work(client)
                     answered(url)
@@ -137,9 +140,11 @@ public actor SiteClient {
         urls.append(urls.remove(at: place))
     }
 
-    private func client(_ url: String, _ patience: Duration, name: String?) -> NodeClient? {
+    private func client(
+        _ url: String, _ patience: Duration, name: String?, attempts: AttemptTracker? = nil
+    ) -> NodeClient? {
         Endpoint(url: url, token: token, authority: authority).map {
-            NodeClient($0, patience: patience, requestName: name, pool)
+            NodeClient($0, patience: patience, requestName: name, pool, attempts: attempts)
         }
     }
 

@@ -22,11 +22,16 @@ struct Durability: ParsableArguments {
         name: [.customLong("idempotency-key"), .long],
         help: "A unique ID for this write. A retry with the same ID is applied only once.")
     var name: String?
+    @Flag(
+        help:
+            "An earlier call with this idempotency key got no response. A refusal then rules out that call too."
+    )
+    var retry = false
 
     func options(_ place: Place) -> NodeClient.WriteOptions {
         var options = NodeClient.WriteOptions()
         (options.site, options.ack, options.wait) = (place.site, ack, wait)
-        options.idempotencyKey = name
+        (options.idempotencyKey, options.isRetry) = (name, retry)
         return options
     }
 
@@ -85,15 +90,24 @@ struct Put: AsyncParsableCommand {
     var type: String?
     @Option(help: "Write only if the key's current ETag is this one.") var ifMatch: String?
     @Flag(help: "Write only if the key has no value.") var ifAbsent = false
+    @Option(
+        help:
+            "Give the log entry the next receipt number of this series, and print the series and number on a second line. It needs --idempotency-key."
+    )
+    var series: String?
 
     func run() async throws {
         var options = durability.options(place)
         (options.ifMatch, options.ifAbsent) = (ifMatch, ifAbsent)
+        options.series = series
         let bytes = Input.bytes(value)
         let answer = try await connection.client().put(
             namespace, key, body: bytes, contentType: type ?? Input.mediaType(of: bytes),
             options: options)
         Console.line(answer.etags.first ?? "")
+        if let receipt = answer.numbers?.first ?? nil {
+            Console.line("\(receipt.series) \(receipt.number)")
+        }
         try Durability.check(answer)
     }
 }
@@ -129,11 +143,12 @@ struct IncrementCommand: AsyncParsableCommand {
         abstract: "Add to a counter and print its value on this server.",
         discussion: """
             The namespace must use the counter merge kind. Every call is counted, so to retry a \
-            call that timed out, give both attempts the same --idempotency-key.
+            call that timed out, give both attempts the same --idempotency-key, and the second --retry.
 
             With --floor, a decrement that would take the counter below zero is rejected, even \
             during a partition: each server holds a share of the remaining amount and requests \
-            more from the other servers of its site.
+            more from the other servers of its site. If their shares are out of reach, the error \
+            is outcome_unknown, and the call should be repeated.
 
             \(Durability.discussion)
 
