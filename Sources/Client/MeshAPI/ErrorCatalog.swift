@@ -69,6 +69,8 @@ extension ErrorCode {
         .badSeries: Entry(
             400, "Bad request", meaning: "`series` is not a valid name, or the write is not a put."),
         .badOrigin: Entry(400, "Bad request", meaning: "`Mesh-Origin` is not a valid name."),
+        .badTTL: Entry(
+            400, "Bad request", meaning: "`ttl` is invalid, or not allowed for this write."),
         .badSince: Entry(400, "Bad request", meaning: "`since` is not a valid time."),
         .badSite: Entry(400, "Bad request", meaning: "`site` is not a valid site name."),
         .badScope: Entry(

@@ -35,6 +35,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case badRetry = "bad_retry"
     case badSeries = "bad_series"
     case badOrigin = "bad_origin"
+    case badTTL = "bad_ttl"
     case badSince = "bad_since"
     case badSite = "bad_site"
     case badScope = "bad_scope"

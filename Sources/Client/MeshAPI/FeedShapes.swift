@@ -165,6 +165,10 @@ public struct FeedEvent: Codable, Sendable {
     public var writtenMs: UInt64?
     /// The `Mesh-Origin` of the write, if no other write contributes to this change.
     public var origin: String?
+    /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
+    public var expires: String?
+    /// `expired` if the key was deleted because its time to live had passed.
+    public var removal: String?
     /// The receipt numbers of a log entry: one for each server that applied its request.
     public var numbers: [ReceiptNumber]?
     /// Of an erasure without `key`: what it covers.

@@ -57,6 +57,7 @@ extension FeedEvent {
             writer.member("deleted", deleted)
             if let erased { writer.nested("erased") { erased.write(to: &$0) } }
             writer.member("etag", etag)
+            writer.member("expires", expires)
             writer.member("id", id)
             writer.member("key", key)
             writer.member("life", life)
@@ -64,6 +65,7 @@ extension FeedEvent {
             writer.member("namespace", namespace)
             if let numbers { writer.array("numbers", numbers) { $1.write(to: &$0) } }
             writer.member("origin", origin)
+            writer.member("removal", removal)
             writer.member("scope", scope)
             writer.member("sequence", sequence)
             writer.member("siblings", siblings)

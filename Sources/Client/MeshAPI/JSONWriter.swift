@@ -133,6 +133,7 @@ extension RecordView {
             writer.member("cursor", cursor)
             writer.member("deleted", deleted)
             writer.member("etag", etag)
+            writer.member("expires", expires)
             writer.member("field", field)
             writer.member("id", id)
             writer.member("key", key)

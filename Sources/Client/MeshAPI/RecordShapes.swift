@@ -100,12 +100,15 @@ public struct RecordView: Codable, Sendable {
     public var cause: String?
     /// In the feed: `expired` or `erased` if that, and no client, has removed the key.
     public var removal: String?
+    /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
+    public var expires: String?
     /// Has `write(to:)` repeat `text`, which must be valid JSON, as `value`.
     package var isJSON = false
 
     private enum CodingKeys: String, CodingKey {
         case scope, key, contentType, text, base64, etag, deleted, author, sequence, writtenMs
-        case siblings, twin, field, cursor, id, life, merge, origin, numbers, cause, removal
+        case siblings, twin, field, cursor, id, life, merge, origin, numbers, cause, removal,
+            expires
     }
 
     /// Fills in a version.
@@ -236,6 +239,8 @@ public struct BatchWrite: Codable, Sendable {
     public var ifMatch: String?
     /// Refuses to replace anything.
     public var ifAbsent: Bool?
+    /// How long after a put or patch the key expires, such as `90s`.
+    public var ttl: String?
     /// The series from which a put to a log takes its receipt number.
     public var series: String?
 

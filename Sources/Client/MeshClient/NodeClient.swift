@@ -173,6 +173,8 @@ public struct NodeClient: Sendable {
         public let etag: String
         /// How many other versions live.
         public let siblings: Int
+        /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
+        public let expires: String?
 
         /// What the bytes say, where they are JSON.
         public func decoded<Content: Decodable>(as type: Content.Type) throws -> Content {
@@ -187,7 +189,8 @@ public struct NodeClient: Sendable {
         return Value(
             body: answer.body, contentType: answer.header("Content-Type") ?? "",
             etag: (answer.header("ETag") ?? "").filter { $0 != "\"" },
-            siblings: answer.header("Mesh-Siblings").flatMap { Int($0) } ?? 0)
+            siblings: answer.header("Mesh-Siblings").flatMap { Int($0) } ?? 0,
+            expires: answer.header("Mesh-Expires"))
     }
 
     /// All live versions of a key, the shown one first.

@@ -29,6 +29,7 @@ package struct HealthIssue: Hashable, Sendable {
         case damaged
         case databaseRebuilt = "database_rebuilt"
         case notesCorrupt = "notes_corrupt"
+        case expiryFailed = "expiry_failed"
         case standbyMissing = "standby_missing"
         case backupOverdue = "backup_overdue"
         case clockWrong = "clock_wrong"
@@ -128,6 +129,7 @@ extension ServerReport.Trouble {
         case .certificateExpiring: .certificateExpiring
         case .certificateExpired: .certificateExpired
         case .linkBlocked: .linkBlocked
+        case .expiryFailed: .expiryFailed
         case .noDescriptors: .noDescriptors
         default: nil
         }

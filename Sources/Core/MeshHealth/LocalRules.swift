@@ -30,7 +30,8 @@ struct LocalRules: Sendable {
         let issues: [[HealthIssue]] = [
             rebuilds, faults, notes, identity, reported(.certificateExpired), stalls(),
             connectivity,
-            channels.compactMap { $0.issue(of: name) }, reported(.certificateExpiring, .diskLow),
+            channels.compactMap { $0.issue(of: name) },
+            reported(.expiryFailed, .certificateExpiring, .diskLow),
             standbys, backup,
         ]
         // Without the centre, the newest release is not known.

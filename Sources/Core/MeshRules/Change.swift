@@ -201,6 +201,8 @@ package struct Conclusion: Sendable {
 package struct RuleCounts: Hashable, Sendable {
     package var written = 0
     package var ingested = 0
+    /// Changes that may have given a key a lifetime, or taken one away.
+    package var lifetimeChanges = 0
     package var signatures = 0
     package var verifications = 0
     package var forks = 0
@@ -232,6 +234,7 @@ package struct RuleCounts: Hashable, Sendable {
 
     private static var all: [WritableKeyPath<RuleCounts, Int>] {
         [
+            \.lifetimeChanges,
             \.written, \.ingested, \.signatures, \.verifications, \.forks, \.rewritten, \.damaged,
             \.signedAgain, \.recordsRevoked, \.recordsRestored, \.undoDropped, \.losersDropped,
             \.contextsCut, \.sealed, \.logsForgotten,

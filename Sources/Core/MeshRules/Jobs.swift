@@ -13,6 +13,10 @@ package struct Write: Sendable {
     package var key: RecordKey
     /// What must be so of the key for the write to stand.
     package var condition: Condition
+    /// The time to live of a put or patch, within `Lifetime.validSeconds`.
+    package var ttlSeconds: UInt32?
+    /// Whether a deletion is a server's expiry of the key.
+    package var isExpiry: Bool = false
     /// The series from which a log entry takes its receipt number.
     package var series: String?
 

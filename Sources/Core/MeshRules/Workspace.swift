@@ -172,6 +172,10 @@ struct Workspace {
     mutating func change(_ change: Change) {
         changes.append(change)
         touched.add(change)
+        switch change {
+        case .revive, .removePast: counts.lifetimeChanges += 1
+        default: break
+        }
     }
 
     mutating func insert(
@@ -188,6 +192,7 @@ struct Workspace {
                     key: held.record.key, id: held.id, bytes: bytes, merge: held.merge,
                     superseded: superseded)))
         guard superseded == nil else { return }
+        if held.record.lifetime != nil { counts.lifetimeChanges += 1 }
         touched.add(scope, held.record.key)
         facts.keys[KeyName(scope: scope, key: held.record.key), default: []].append(held)
         if scope == NamespacePolicy.scope { policies = [:] }
@@ -231,6 +236,9 @@ struct Workspace {
     }
 
     private mutating func forget(_ dot: Dot, of name: KeyName) {
+        if facts.keys[name]?.contains(where: { $0.record.lifetime != nil }) == true {
+            counts.lifetimeChanges += 1
+        }
         facts.keys[name]?.removeAll { $0.dot == dot }
     }
 

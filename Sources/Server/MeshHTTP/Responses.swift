@@ -10,6 +10,7 @@ internal import NIOHTTP1
 extension FieldName {
     static let author = FieldName("Mesh-Author")
     static let cursor = FieldName("Mesh-Cursor")
+    static let expires = FieldName("Mesh-Expires")
     static let release = FieldName("Mesh-Release")
     static let siblings = FieldName("Mesh-Siblings")
     static let writeRetry = FieldName("Mesh-Retry")

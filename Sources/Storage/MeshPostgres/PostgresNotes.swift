@@ -41,10 +41,24 @@ final class PostgresNotes: NoteStore {
         remember([name], of: kind)
     }
 
-    private func insert(_ kind: NoteKind, _ notes: [Note], onConflict action: SQL) throws {
+    func update(_ kind: NoteKind, removing names: [[UInt8]], keeping notes: [Note]) throws {
+        existing.withLock { $0[kind]?.subtract(names) }
+        try insert(kind, notes, onConflict: "UPDATE SET value = excluded.value", removing: names)
+    }
+
+    private func insert(
+        _ kind: NoteKind, _ notes: [Note], onConflict action: SQL, removing names: [[UInt8]] = []
+    ) throws {
         let latest = Dictionary(notes.map { ($0.name, $0.value) }) { $1 }
         let values = latest.map { cipher.encrypt(($0.key, $0.value), of: kind) }
         try lease.write {
+            if !names.isEmpty {
+                _ = $0.queue(
+                    """
+                    DELETE FROM holdfast.note WHERE store = \($0.store)
+                    AND kind = \(kind.rawValue) AND name = ANY(\(each: names))
+                    """)
+            }
             _ = $0.queue(
                 """
                 INSERT INTO holdfast.note SELECT \($0.store), \(kind.rawValue), *
@@ -65,6 +79,21 @@ final class PostgresNotes: NoteStore {
             try cipher.read(kind, from: prefix, limit: StoreLimits.notesOfOne, in: $0)
         }
         .filter { $0.name.starts(with: prefix) }
+    }
+
+    func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [Note] {
+        try lease.read { transaction in
+            let rows: [Row] = try transaction.rows(
+                """
+                SELECT name, value FROM holdfast.note WHERE store = \(transaction.store)
+                AND kind = \(kind.rawValue) AND name = ANY(\(each: names))
+                """)
+            return cipher.decrypt(rows, of: kind)
+        }
+    }
+
+    func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [Note] {
+        try lease.read { try cipher.read(kind, from: first, limit: limit, in: $0) }
     }
 
     private func remember(_ names: [[UInt8]], of kind: NoteKind) {
@@ -108,6 +137,10 @@ final class NoteCipher: Sendable {
             SELECT name, value FROM holdfast.note WHERE store = \(transaction.store)
             AND kind = \(kind.rawValue) AND name >= \(first) ORDER BY name LIMIT \(limit)
             """)
+        return decrypt(rows, of: kind)
+    }
+
+    func decrypt(_ rows: [Row], of kind: NoteKind) -> [PostgresNotes.Note] {
         let notes: [PostgresNotes.Note] = rows.compactMap { row in
             let label = Self.label(kind, row.bytes(0))
             guard let plain = seal.open(row.bytes(1)), plain.starts(with: label) else { return nil }

@@ -35,24 +35,26 @@ package final class SQLiteNotes: NoteStore {
 
     /// Keeps a note; nil takes it away.
     package func keep(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]?) throws {
-        try opened { queue in
-            try queue.write { db in
-                guard let value else {
-                    return try db.run(
-                        "DELETE FROM note WHERE kind = ? AND name = ?", .text(kind.rawValue),
-                        .bytes(name))
-                }
-                try db.run(
-                    "INSERT OR REPLACE INTO note VALUES(?, ?, ?)", .text(kind.rawValue),
-                    .bytes(name), .bytes(value))
-            }
-        }
+        guard let value else { return try update(kind, removing: [name], keeping: []) }
+        try keep(kind, [(name, value)])
     }
 
     /// Keeps several notes at once.
     package func keep(_ kind: NoteKind, _ notes: [(name: [UInt8], value: [UInt8])]) throws {
+        try update(kind, removing: [], keeping: notes)
+    }
+
+    package func update(
+        _ kind: NoteKind, removing names: [[UInt8]],
+        keeping notes: [(name: [UInt8], value: [UInt8])]
+    ) throws {
         try opened { queue in
             try queue.write { db in
+                for name in names {
+                    try db.run(
+                        "DELETE FROM note WHERE kind = ? AND name = ?", .text(kind.rawValue),
+                        .bytes(name))
+                }
                 for (name, value) in notes {
                     try db.run(
                         "INSERT OR REPLACE INTO note VALUES(?, ?, ?)", .text(kind.rawValue),
@@ -99,6 +101,38 @@ package final class SQLiteNotes: NoteStore {
                     AND substr(name, 1, ?3) = ?2 ORDER BY name LIMIT ?4
                     """, .text(kind.rawValue), .bytes(prefix), .int(Int64(prefix.count)),
                     .int(Int64(StoreLimits.notesOfOne))
+                ) { ($0.bytes(0), $0.bytes(1)) }
+            }
+        }
+    }
+
+    package func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [(
+        name: [UInt8], value: [UInt8]
+    )] {
+        try opened { queue in
+            try queue.read { db in
+                var found: [(name: [UInt8], value: [UInt8])] = []
+                guard try db.tableExists("note") else { return found }
+                for name in names {
+                    found += try db.rows(
+                        "SELECT value FROM note WHERE kind = ? AND name = ?", .text(kind.rawValue),
+                        .bytes(name)
+                    ) { (name: name, value: $0.bytes(0)) }
+                }
+                return found
+            }
+        }
+    }
+
+    package func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [(
+        name: [UInt8], value: [UInt8]
+    )] {
+        try opened { queue in
+            try queue.read { db in
+                guard try db.tableExists("note") else { return [] }
+                return try db.rows(
+                    "SELECT name, value FROM note WHERE kind = ? AND name >= ? ORDER BY name LIMIT ?",
+                    .text(kind.rawValue), .bytes(first), .int(Int64(limit))
                 ) { ($0.bytes(0), $0.bytes(1)) }
             }
         }

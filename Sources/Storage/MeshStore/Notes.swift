@@ -24,6 +24,8 @@ package enum NoteKind: String, CaseIterable, Sendable {
     case identity
     /// A permanent record, by its hash.
     case permanent
+    /// The timers of keys that expire. There may be too many for `NoteStore.all(_:)`.
+    case expiry
 }
 
 /// Local key-value data beside the records, such as peer addresses. It is never replicated.
@@ -44,6 +46,19 @@ package protocol NoteStore: Sendable {
 
     /// The notes of a kind whose names start with `prefix`.
     func all(_ kind: NoteKind, of prefix: [UInt8]) throws -> [(name: [UInt8], value: [UInt8])]
+
+    /// Those of the named notes that exist, in any order.
+    func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [(name: [UInt8], value: [UInt8])]
+
+    /// The notes of a kind from a name on, ordered by name.
+    func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [(
+        name: [UInt8], value: [UInt8]
+    )]
+
+    /// Deletes some notes and stores others, in one transaction.
+    func update(
+        _ kind: NoteKind, removing names: [[UInt8]],
+        keeping notes: [(name: [UInt8], value: [UInt8])]) throws
 
     /// Closes the notes; later calls throw `StoreError.closed`.
     func close()

@@ -76,6 +76,18 @@ struct FailingNotes: NoteStore {
         try fault.unlessDue { try base.keep(kind, notes) }
     }
 
+    func update(_ kind: NoteKind, removing names: [[UInt8]], keeping notes: [Note]) throws {
+        try fault.unlessDue { try base.update(kind, removing: names, keeping: notes) }
+    }
+
+    func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [Note] {
+        try fault.unlessDue { try base.all(kind, named: names) }
+    }
+
+    func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [Note] {
+        try fault.unlessDue { try base.page(kind, from: first, limit: limit) }
+    }
+
     func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
         try fault.unlessDue { try base.keepFirst(kind, name, value: value) }
     }

@@ -44,6 +44,8 @@ package struct RecordOptions {
     package var isCounter = false
     /// The column that holds a counter's value.
     package var counterColumn: String?
+    /// The seconds until an exported record's `expires`; nil if that is no time.
+    package var secondsUntil: @Sendable (String) -> Int? = { _ in nil }
 
     package init(key: [String]) { self.key = key }
 

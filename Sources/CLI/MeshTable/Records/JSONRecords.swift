@@ -20,7 +20,27 @@ package final class JSONRecords: RecordReader {
     package var isArray: Bool { objects.isArray }
 
     package func next() throws -> ImportRecord? {
-        guard let object = try objects.next() else { return nil }
+        while let object = try objects.next() {
+            let record: ImportRecord = try self.record(of: object)
+            guard case .exported = record.value, try secondsLeft(of: object) ?? 1 <= 0 else {
+                return record
+            }
+            warnings.add("a record has expired since the export, and is skipped", line: object.line)
+        }
+        return nil
+    }
+
+    /// Returns nil for an exported record that is permanent.
+    private func secondsLeft(of object: JSONObject) throws(TableError) -> Int? {
+        guard let json = object["expires"], json != Array("null".utf8) else { return nil }
+        guard let seconds = object.string("expires").flatMap(options.secondsUntil) else {
+            throw TableError(
+                "'expires' must be a time such as 2030-01-31T12:00:00Z", line: object.line)
+        }
+        return seconds
+    }
+
+    private func record(of object: JSONObject) throws -> ImportRecord {
         let parts = try options.key.map { try keyPart($0, of: object) }
         let key = Array(parts.joined(separator: "/").utf8)
         if object.string("etag") != nil, object["deleted"] == Array("true".utf8) {
@@ -112,6 +132,8 @@ package final class JSONRecords: RecordReader {
             let text = object.string(member).map { Array($0.utf8) } ?? body
             return (scope, try value(of: JSONObject(text, line: object.line)))
         }
-        return (scope, .exported("\"\(member)\":".utf8 + body + ",\"content_type\":".utf8 + type))
+        var members: [UInt8] = "\"\(member)\":".utf8 + body + ",\"content_type\":".utf8 + type
+        if let seconds = try secondsLeft(of: object) { members += ",\"ttl\":\"\(seconds)s\"".utf8 }
+        return (scope, .exported(members))
     }
 }

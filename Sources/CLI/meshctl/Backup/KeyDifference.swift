@@ -18,6 +18,8 @@ struct KeyValues {
     var etag = ""
     /// Whether an erasure covers what the backup holds of the key.
     var isErased = false
+    /// How long the backup's value has left to live; nil if it is permanent.
+    var secondsLeft: Int64?
 }
 
 /// How one key differs between a backup and a server, and the writes that undo it.
@@ -59,6 +61,7 @@ struct KeyDifference {
                     base64: Data(wanted.body).base64EncodedString(), ifMatch: live?.etag,
                     ifAbsent: live == nil ? true : nil)
             ]
+            writes[0].ttl = old.secondsLeft.map { "\($0)s" }
         }
     }
 

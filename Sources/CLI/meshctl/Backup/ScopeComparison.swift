@@ -58,6 +58,8 @@ struct ScopeComparison {
                 (saved, erasedCount) = (nil, erasedCount + 1)
                 if current == nil { continue }
             }
+            // An expired value stays expired, and any renewal of it stays as it is.
+            if let left = saved?.secondsLeft, left <= 0 { continue }
             try visit(KeyDifference(key: key, old: saved, live: current, merge: merge))
         }
         // A missing record would pass for a key that was added since.
@@ -73,12 +75,14 @@ struct ScopeComparison {
         let states = try backup.list(
             scope, prefix: Array(prefix.utf8), after: after.map { try RecordKey($0) },
             limit: Self.pageSize)
+        let now = Int64(Date().timeIntervalSince1970)
         let page = states.map { state in
             KeyValues(
                 key: state.key.utf8,
                 values: state.listed.map {
                     KeyValues.Value(contentType: $0.record.contentType, body: $0.record.body)
-                }, isErased: state.stored.contains { erasures.covers($0.record, at: $0.dot) })
+                }, isErased: state.stored.contains { erasures.covers($0.record, at: $0.dot) },
+                secondsLeft: state.lifetime.map { Int64($0.last.end / 1000) - now })
         }
         return (page, states.count == Self.pageSize ? states.last?.key.description : nil)
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
+import MeshAPI
 import MeshClient
 import MeshCrypto
 import MeshTable
@@ -103,6 +104,7 @@ struct Import: AsyncParsableCommand {
         options.lowercasesNames = lowercaseNames
         options.isCounter = policy.map { $0.merge == "counter" } ?? (value != nil)
         options.counterColumn = value
+        options.secondsUntil = { ExpiryDate.secondsLeft(until: $0) }
         if value != nil, !options.isCounter {
             throw Failure(
                 "--value applies only to counters, and \(namespace) is not a counter namespace")

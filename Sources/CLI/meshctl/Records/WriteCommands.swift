@@ -90,6 +90,8 @@ struct Put: AsyncParsableCommand {
     var type: String?
     @Option(help: "Write only if the key's current ETag is this one.") var ifMatch: String?
     @Flag(help: "Write only if the key has no value.") var ifAbsent = false
+    @Option(help: "Delete the key after this time, such as 90s, 15m, 12h or 30d. Default: never.")
+    var ttl: String?
     @Option(
         help:
             "Give the log entry the next receipt number of this series, and print the series and number on a second line. It needs --idempotency-key."
@@ -99,6 +101,7 @@ struct Put: AsyncParsableCommand {
     func run() async throws {
         var options = durability.options(place)
         (options.ifMatch, options.ifAbsent) = (ifMatch, ifAbsent)
+        options.ttl = ttl
         options.series = series
         let bytes = Input.bytes(value)
         let answer = try await connection.client().put(
@@ -194,10 +197,14 @@ struct PatchCommand: AsyncParsableCommand {
     @Argument(help: "The namespace.") var namespace: String
     @Argument(help: "The key.") var key: String
     @Argument(help: "The patch. Omit it or use - to read standard input.") var patch: String?
+    @Option(help: "Delete the key after this time, such as 90s. Default: keep its expiry.")
+    var ttl: String?
 
     func run() async throws {
+        var options = durability.options(place)
+        options.ttl = ttl
         let answer = try await connection.client().patch(
-            namespace, key, patch: Input.bytes(patch), options: durability.options(place))
+            namespace, key, patch: Input.bytes(patch), options: options)
         Console.line(answer.etags.first ?? "")
         try Durability.check(answer)
     }

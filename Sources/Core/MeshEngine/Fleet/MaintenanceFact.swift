@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The state of an operator's recurring task, which the host observes and the engine reports.
+/// The state of a recurring task, which the host observes and the engine reports.
 package enum MaintenanceFact: Hashable, Sendable {
     /// The TLS certificate of the API expires at this time, in seconds since 1970.
     case certificateExpiry(UInt64)
     /// Whether the next backup is overdue; nil if none is expected.
     case backupOverdue(Bool?)
+    /// Whether the server fails to expire records.
+    case expiryFailing(Bool)
 }

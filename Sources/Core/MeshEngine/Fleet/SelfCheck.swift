@@ -20,6 +20,7 @@ struct SelfCheck {
     private var certificateExpiry: UInt64?
     /// Nil if no backup is expected.
     private var isBackupOverdue: Bool?
+    private var isExpiryFailing: Bool = false
     /// Whether the disk's condition has changed since the last report.
     private(set) var isDiskUnreported: Bool = false
     /// Whether a central server reported more records than this one held at the last count.
@@ -50,6 +51,7 @@ struct SelfCheck {
     mutating func note(_ fact: MaintenanceFact) {
         switch fact {
         case .certificateExpiry(let time): certificateExpiry = time
+        case .expiryFailing(let isFailing): isExpiryFailing = isFailing
         case .backupOverdue(let isOverdue): isBackupOverdue = isOverdue
         }
     }
@@ -138,6 +140,7 @@ struct SelfCheck {
         } else if let disk = host.disk, disk.free < disk.total / Self.lowDiskDivisor {
             troubles.append(.diskLow)
         }
+        if isExpiryFailing { troubles.append(.expiryFailed) }
         if host.lacksDescriptors { troubles.append(.noDescriptors) }
         if store?.isDamaged == true { troubles.append(.damaged) }
         if clock.verdict.error != nil { troubles.append(.clockWrong) }

@@ -10,7 +10,11 @@ struct ClockMonitor {
     private(set) var host: HostClock = HostClock()
 
     func reading(now: Instant) -> ClockReading? {
-        host.wall(now: now).map { ClockReading(wall: $0, at: now, standing: host.verdict.standing) }
+        host.wall(now: now).map {
+            ClockReading(
+                wall: $0, at: now, standing: host.verdict.standing,
+                isJudgedByCentre: host.verdict.source != nil)
+        }
     }
 
     /// Takes the host's time in milliseconds since 1970. If the clock was set, every comparison

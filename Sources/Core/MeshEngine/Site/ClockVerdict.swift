@@ -20,6 +20,8 @@ package struct ClockReading: Sendable {
     package let wall: UInt64
     package let at: Instant
     package let standing: ClockStanding
+    /// Whether the centre's time, direct or relayed, decided the standing.
+    package let isJudgedByCentre: Bool
 }
 
 /// Ranks clocks as NTP ranks strata: central servers first, then the site servers that are linked

@@ -44,11 +44,13 @@ package struct ServerReport: Hashable, Sendable {
         package static let linkBlocked = Trouble(rawValue: 13)
         /// It can open no file and accept no connection.
         package static let noDescriptors = Trouble(rawValue: 14)
+        /// It cannot delete records whose time to live has passed.
+        package static let expiryFailed = Trouble(rawValue: 15)
         /// All that this program knows.
         package static let all: [Trouble] = [
             diskFull, diskLow, clockWrong, damaged, copied, seedSilent, unsent, behind,
             diskStalled, diskReadOnly, certificateExpiring, certificateExpired, linkBlocked,
-            noDescriptors,
+            noDescriptors, expiryFailed,
         ]
 
         /// In the order of their numbers.

@@ -35,6 +35,10 @@ package struct FieldSet: Sendable {
             } else {
                 field.siblings.append(index)
             }
+            // A field that a renewal merely repeated contradicts nobody.
+            if let loser = field.siblings.last, versions[loser].record.isAutomatic {
+                field.siblings.removeLast()
+            }
             fields[version.record.part] = field
         }
     }

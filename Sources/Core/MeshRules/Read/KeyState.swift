@@ -80,7 +80,7 @@ package struct KeyState: Sendable {
             self.versions = versions
             return
         }
-        let distinct = Self.distinct(versions)
+        let distinct = Self.distinct(versions.withoutOverruledExpiries)
         var shown = distinct.filter { [.register, .log].contains($0.merge) }
         shown += Self.value(of: distinct.filter { $0.merge == .counter })
         shown += Self.object(of: distinct.filter { $0.merge == .fields })
@@ -187,6 +187,14 @@ package struct KeyState: Sendable {
 
     /// The origin that all versions share, if any.
     package let origin: WriteOrigin?
+
+    /// Nil unless the key has a value that will expire.
+    package var lifetime: KeyLifetime? { KeyLifetime(stored) }
+
+    /// Whether the key has no value because its time to live has passed.
+    package var hasExpired: Bool {
+        value == nil && stored.withoutOverruledExpiries.contains(where: \.record.isExpiry)
+    }
 
     /// The shown version, if the key holds a value.
     package var value: StoredVersion? {

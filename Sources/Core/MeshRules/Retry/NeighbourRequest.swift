@@ -54,7 +54,8 @@ struct NeighbourRequest {
             guard part.writes.indices.contains(index - part.start) else { return false }
             let write: Write = part.writes[index - part.start]
             contentHashes[index] = hash(
-                write.kind, write.key, type: write.contentType, body: write.body)
+                write.kind, write.key, type: write.contentType, body: write.body,
+                ttl: write.ttlSeconds)
         }
         return entry.request == unknownContent
             ? entry.trace?.fingerprint == fingerprint : entry.request == hash(contentHashes)
@@ -74,7 +75,8 @@ struct NeighbourRequest {
             number: SerialNumber(record.extensions))
         if hasFields { return }
         contentHashes[carried.index] = Self.hash(
-            record.kind, record.key, type: record.contentType, body: record.body)
+            record.kind, record.key, type: record.contentType, body: record.body,
+            ttl: record.lifetime?.seconds)
     }
 
     /// Nil if too few of the writes are known.
@@ -88,9 +90,13 @@ struct NeighbourRequest {
     }
 
     private static func hash(
-        _ kind: Record.Kind, _ key: RecordKey, type: String, body: [UInt8]
+        _ kind: Record.Kind, _ key: RecordKey, type: String, body: [UInt8], ttl: UInt32?
     ) -> Digest {
         var writer = WireWriter(reserving: body.count + 256)
+        if let ttl {
+            writer.u8(Lifetime.tag)
+            writer.u32(ttl)
+        }
         writer.u8(kind.rawValue)
         writer.medium(key.utf8)
         writer.short(type.utf8)

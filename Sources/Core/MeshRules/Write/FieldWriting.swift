@@ -13,6 +13,10 @@ struct FieldDraft {
     private var places: [[UInt8]: Int] = [:]
     /// Whether the key itself says that it holds a value.
     private var isMarked = false
+    /// Nil if the object is permanent.
+    private var lifetime: Lifetime?
+    /// Whether any value has a lifetime, even if a concurrent write made the object permanent.
+    private var hasLifetimes = false
 
     init(_ versions: [HeldVersion]) {
         let own = versions.filter { $0.merge == .fields }
@@ -21,6 +25,14 @@ struct FieldDraft {
             if !field.siblings.isEmpty { disputed.insert(name) }
             if let value = set.value(of: name) { values[name] = value }
             if name.isEmpty { isMarked = own[field.shown].record.kind == .put }
+        }
+        if own.contains(where: { $0.record.lifetime != nil }) {
+            lifetime = KeyLifetime(own.map { StoredVersion($0, at: .beginning) })?.last
+            hasLifetimes =
+                lifetime != nil
+                || own.contains { !$0.record.part.isEmpty && $0.record.lifetime != nil }
+            // An object that becomes empty needs a new marker, or the old lifetime would apply.
+            if !values.isEmpty { isMarked = false }
         }
         for version in own {
             places[version.record.part, default: 0] += 1 + version.record.context.dots.count
@@ -40,9 +52,34 @@ struct FieldDraft {
         max(2, values.reduce(1) { $0 + $1.key.count + $1.value.count + 4 })
     }
 
+    /// The records of a write. One that sets or clears the lifetime repeats the unchanged fields,
+    /// so that the whole object survives a concurrent expiry.
+    mutating func change(
+        _ key: RecordKey, to body: [UInt8], isPatch: Bool, lifetime wanted: Lifetime?
+    ) throws(WriteRefusal) -> [PartialWrite] {
+        let next: Lifetime? = wanted ?? (isPatch ? lifetime : nil)
+        guard next != nil || hasLifetimes else {
+            return try change(key, to: body, isPatch: isPatch)
+        }
+        let isKept: Bool = wanted == nil && next != nil
+        if !isKept { isMarked = false }
+        var writes: [PartialWrite] = try change(key, to: body, isPatch: isPatch).map {
+            $0.with(next)
+        }
+        (lifetime, hasLifetimes, isMarked) = (next, next != nil, values.isEmpty)
+        if isKept { return writes }
+        let unchanged: Set<[UInt8]> = Set(values.keys).subtracting(writes.map(\.part))
+        for name in unchanged.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+            let copy = PartialWrite(.put, part: name, body: values[name] ?? [])
+            writes.append(copy.with(next, isAutomatic: true))
+        }
+        disputed.subtract(unchanged)
+        return writes
+    }
+
     /// The records that bring the fields to what a write asks for. A field that stays as it is has
     /// none, so that nobody is overruled by it.
-    mutating func change(
+    private mutating func change(
         _ key: RecordKey, to body: [UInt8], isPatch: Bool
     ) throws(WriteRefusal) -> [PartialWrite] {
         let members = try Self.members(of: body, key)
@@ -81,7 +118,10 @@ struct FieldDraft {
     }
 
     /// The key is deleted, with all that is there.
-    mutating func delete() { (values, disputed, places, isMarked) = ([:], [], [[]: 0], false) }
+    mutating func delete() {
+        (values, disputed, places, isMarked) = ([:], [], [[]: 0], false)
+        (lifetime, hasLifetimes) = (nil, false)
+    }
 
     private static func members(
         of body: [UInt8], _ key: RecordKey

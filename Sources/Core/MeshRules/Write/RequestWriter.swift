@@ -108,9 +108,10 @@ struct RequestWriter {
             let policy = try admission.admit(part.writes, to: part.scope, in: &work)
             if let objection = part.objection { throw objection }
             writer.avoidSupersedingLostRecords(of: part.scope, in: &work)
-            let planner = WritePlanner(
+            var planner = WritePlanner(
                 author: writer.author.current, merge: policy.policy.merge, replays: replays,
                 succession: succession)
+            planner.now = writer.author.upcomingStamp
             plans.append(.write(policy, try planner.plan(part, in: work)))
         }
         return plans
@@ -217,11 +218,14 @@ struct RequestWriter {
             for: target.key, after: erasures[target.scope])
         let extensions: Extensions =
             target.number.map { extensions.setting($0.field) } ?? extensions
+        let inherited: HybridTime? = content.inheritedStamp(
+            from: work.live(target.key, in: target.scope))
         let record = Record(
-            kind: content.kind, stamp: stamp, key: target.key, part: content.part,
+            kind: content.kind, stamp: inherited ?? stamp, key: target.key, part: content.part,
             context: causalContext(
                 of: content.part, at: dot, target: target, by: writer, in: &work),
-            contentType: content.contentType, body: content.body, extensions: extensions)
+            contentType: content.contentType, body: content.body,
+            extensions: content.extensions(ofRequest: extensions))
         writer.append(
             record, at: dot, merge: target.merge, to: target.scope, in: &work, followUps: &followUps
         )

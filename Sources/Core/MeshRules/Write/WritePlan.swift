@@ -37,6 +37,12 @@ enum PlannedWrite {
     /// The next state of this node's cell.
     case increment(Increment)
 
+    var contents: [PartialWrite] {
+        if case .fields(let contents) = self { return contents }
+        if case .record(let content) = self { return [content] }
+        return []
+    }
+
     var recordCount: Int {
         switch self {
         case .nothing, .replayedIncrement, .replayedEntry: 0
@@ -53,6 +59,9 @@ struct PartialWrite {
     let part: [UInt8]
     let contentType: String
     let body: [UInt8]
+    var lifetime: Lifetime?
+    /// See `Extensions.Field.automatic`.
+    var isAutomatic: Bool = false
 
     init(
         _ kind: Record.Kind, part: [UInt8] = [], contentType: String = "", body: [UInt8] = []

@@ -9,6 +9,8 @@ struct WritePlanner {
     private let merge: MergeKind
     private let replays: ReplayLookup
     private let counters: CounterLimits
+    /// The start of the lifetimes that the writes ask for.
+    var now: HybridTime = HybridTime(0)
 
     init(author: Author, merge: MergeKind, replays: ReplayLookup, succession: RightsSuccession) {
         self.author = author
@@ -34,6 +36,9 @@ struct WritePlanner {
                 plan.byteCount += size(of: step, for: write, key: key, isNamed: part.naming != nil)
                 plan.byteCount += records * (part.origin?.fieldByteCount ?? 0)
                 if write.series != nil { plan.byteCount += SerialNumber.fieldByteCountMax }
+                if write.ttlSeconds != nil || write.isExpiry || merge == .fields {
+                    plan.byteCount += step.contents.reduce(0) { $0 + $1.expiryByteCount }
+                }
                 // No real record has this dot. It stands in for the one that is not assigned yet.
                 key.live = [Dot(author: author, sequence: Dot.sequenceMax - UInt64(index))]
                 key.holdsValue = key.fields?.holdsValue ?? (write.kind == .put)
@@ -115,18 +120,23 @@ struct WritePlanner {
             return .replayedEntry(receipt)
         }
         try checkCondition(of: write, on: key, in: scope)
+        let lifetime: Lifetime? = write.ttlSeconds.map { Lifetime(seconds: $0, start: now) }
         switch write.effect {
         // A tombstone for a key without a value would delete nothing, and be stored for ever.
         case .delete where !key.holdsValue: return .nothing
         case .delete:
             key.fields?.delete()
-            return .record(PartialWrite(.delete))
+            return .record(PartialWrite(.delete).with(nil, isAutomatic: write.isExpiry))
         case .put(let type, let body) where merge != .fields:
-            return .record(PartialWrite(.put, contentType: type, body: body))
+            return .record(PartialWrite(.put, contentType: type, body: body).with(lifetime))
         case .put(_, let body):
-            return .fields(try key.fields?.change(write.key, to: body, isPatch: false) ?? [])
+            return .fields(
+                try key.fields?.change(write.key, to: body, isPatch: false, lifetime: lifetime)
+                    ?? [])
         case .patch(let body):
-            return .fields(try key.fields?.change(write.key, to: body, isPatch: true) ?? [])
+            return .fields(
+                try key.fields?.change(write.key, to: body, isPatch: true, lifetime: lifetime) ?? []
+            )
         case .increment: return .nothing
         }
     }

@@ -65,7 +65,8 @@ struct EngineLoop {
         return NodeSnapshot(
             at: now, peers: engine.peers, overdue: engine.overdue(at: now),
             members: engine.membership.byNode, exchanges: engine.allExchanges,
-            reports: engine.reports, clockError: engine.clockError, hasTwin: engine.hasTwin(now),
+            reports: engine.reports, clockError: engine.clockError,
+            clock: engine.clockReading(now: now), hasTwin: engine.hasTwin(now),
             addresses: engine.addresses, gateway: engine.membership.gateway,
             successor: engine.successor(of: own), doubles: engine.doubles,
             waiting: engine.waitingBoxes(now), locked: engine.lockedServers(now),

@@ -46,6 +46,7 @@ package enum LogCode: String, CaseIterable, Sendable {
 
     // Records and their disk.
     case retentionFailed = "retention_failed"
+    case expiryFailed = "expiry_failed"
     case diskFailed = "disk_failed"
     case diskStalled = "disk_stalled"
     case diskReadOnly = "disk_read_only"
@@ -117,7 +118,8 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .diskFailed, .writtenTwice, .folderUnused: .records
         case .diskStalled, .diskReadOnly, .diskFull, .diskRecovered: .records
         case .databaseCorrupt, .databaseRebuilt, .writesLost, .retryUnverified,
-            .retentionFailed, .housekeepingFailed, .storeOperationFailed, .notesCorrupt:
+            .expiryFailed, .retentionFailed, .housekeepingFailed, .storeOperationFailed,
+            .notesCorrupt:
             .records
         case .erasureDone, .erasureDelayed: .records
         case .backupSent, .backupFailed: .records
@@ -152,7 +154,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .settingsWrong:
             .error
         case .databaseRebuilt, .retryUnverified, .retentionFailed, .housekeepingFailed: .warning
-        case .gatewayBypassed, .storeOperationFailed, .notesCorrupt: .warning
+        case .gatewayBypassed, .storeOperationFailed, .notesCorrupt, .expiryFailed: .warning
         case .gatewayRestored: .notice
         case .addressCacheFailed, .peerOutdated: .warning
         case .keepAliveShortened: .notice

@@ -148,9 +148,11 @@ struct NodeRunner: Sendable {
             store: store, index: index, files: files, engine: engine, clock: parts.clock,
             logger: logger)
         let catchUp = CatchUpMonitor(store: store, configuration: configuration, logger: logger)
+        let expiry = ExpiryWorker(store: store, engine: engine, clock: parts.clock, logger: logger)
         let readers: Readers = store.readers
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
         tasks.addTask(executorPreference: readers) { await retention.run() }
+        tasks.addTask(executorPreference: readers) { await expiry.run() }
         tasks.addTask(executorPreference: readers) { await storageMonitor.run() }
         tasks.addTask(executorPreference: readers) { await catchUp.run { await engine.snapshot() } }
         tasks.addTask(executorPreference: readers) { await fleetRecorder.run() }

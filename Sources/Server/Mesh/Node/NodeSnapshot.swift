@@ -21,6 +21,8 @@ package struct NodeSnapshot: Sendable {
     package var reports = ReportBook(now: Instant(nanoseconds: 0))
     /// How far peers agree that their clocks are before this host's; nil where it is well.
     package var clockError: Duration?
+    /// This host's clock; nil before its first reading.
+    package var clock: ClockReading?
     /// Whether another process runs with this node's key.
     package var hasTwin = false
     /// Every address that was ever to be dialled.

@@ -21,6 +21,8 @@ public struct MeshRecord: Sendable {
     package var cause: Dot?
     /// In the change feed: `expired` or `erased` if that, and no client, has removed the key.
     public private(set) var removal: String?
+    /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
+    public private(set) var expires: String?
 
     /// Identifies the state of the key, for a conditional write. It is the HTTP API's entity tag.
     public let version: String
@@ -38,6 +40,8 @@ public struct MeshRecord: Sendable {
         stateOrigin = state.origin
         numbers = state.numbers(of: stored).map { ReceiptNumber($0) }
         hasOtherEntries = state.versions.count > 1 && state.listed.count > 1
+        expires = state.lifetime.map { ExpiryDate.text(milliseconds: $0.last.end) }
+        if state.hasExpired { removal = Removal.expired.rawValue }
     }
 
     init(removed change: StoredChange, epoch: [UInt8]) {

@@ -96,7 +96,7 @@ public struct RecordService: Sendable {
     /// An unambiguous encoding, which tells a retry from another batch with the same key.
     private static func encode(_ writes: [MeshWrite]) -> [UInt8] {
         writes.flatMap { write -> [UInt8] in
-            let (verb, content) = write.operation.fingerprint
+            let (verb, content) = write.fingerprint
             let parts: [[UInt8]] = [
                 Array((verb + write.seriesFingerprint).utf8), Array(write.namespace.utf8),
                 write.key, content,

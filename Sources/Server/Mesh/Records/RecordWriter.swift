@@ -42,7 +42,7 @@ package struct RecordWriter: Sendable {
         try options.requireKey(for: [write])
         request.origin = try Self.origin(options)
         if let key = options.idempotencyKey {
-            let (verb, content) = write.operation.fingerprint
+            let (verb, content) = write.fingerprint
             request.idempotency = try Self.idempotency(
                 key, of: access,
                 subject: "\(verb)\(write.seriesFingerprint) \(part.scope) \(checked.key)",
@@ -195,6 +195,10 @@ package struct RecordWriter: Sendable {
                 write.condition = .both(write.condition, .holdsNone)
             }
         case .read, nil: throw Self.denied(namespace)
+        }
+        if write.ttlSeconds != nil {
+            try TimeToLive.requireSupport(
+                in: namespace, policy: ScopeResolver(store: store).policy(of: namespace))
         }
         part.writes.append(write)
     }

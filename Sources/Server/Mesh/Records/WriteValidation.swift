@@ -27,6 +27,7 @@ extension MeshWrite {
     /// Checks the key, the media type and the syntax of a JSON value.
     func validated() throws -> Write {
         let series: String? = try validatedSeries()
+        let ttlSeconds: UInt32? = try TimeToLive.seconds(of: self)
         let effect: Write.Effect
         switch operation {
         case .put(let body, let type):
@@ -41,6 +42,14 @@ extension MeshWrite {
         var write = Write(effect, name, condition: condition)
         write.series = series
         return write
+    }
+
+    /// The operation's fingerprint, with any time to live as a part of the verb.
+    var fingerprint: (verb: String, content: [UInt8]) {
+        let (verb, content) = operation.fingerprint
+        // Invalid durations, which may not fit an integer, are refused anyway.
+        guard let seconds = try? TimeToLive.seconds(of: self) else { return (verb, content) }
+        return ("\(verb);ttl=\(seconds)", content)
     }
 
     private var condition: Write.Condition {

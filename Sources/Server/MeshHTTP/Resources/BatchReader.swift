@@ -95,6 +95,7 @@ struct BatchReader {
                 var write = MeshWrite(try operation(one), key: one.key ?? [], in: name)
                 write.conditions = try conditions(one)
                 write.series = one.series
+                write.ttl = try one.ttl.map { try TimeToLive.parse($0) }
                 write.isParsedJSON = one.usualType == "application/json"
                 currentWrite = nil
                 return write
@@ -116,6 +117,7 @@ struct BatchReader {
         var series: String?
         var ifMatch: String?
         var ifAbsent = false
+        var ttl: String?
 
         mutating func take(_ body: [UInt8]?, of type: String) {
             self.body = body
@@ -127,7 +129,7 @@ struct BatchReader {
     /// Members that may be null, which means that they are not there.
     private static let optional: Set = [
         "namespace", "content_type", "text", "base64", "if_match", "if_absent",
-        "floor", "series",
+        "floor", "ttl", "series",
     ]
 
     private mutating func members() throws -> Members {
@@ -149,6 +151,7 @@ struct BatchReader {
             case "by": found.by = try json.integer()
             case "floor": found.floor = try json.integer()
             case "series": found.series = try json.text()
+            case "ttl": found.ttl = try json.text()
             case "if_match": found.ifMatch = try json.text()
             case "if_absent": found.ifAbsent = try json.bool()
             default: throw json.failure("it has an unknown member '\(name)'")

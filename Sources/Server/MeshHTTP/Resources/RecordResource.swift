@@ -47,6 +47,7 @@ struct RecordResource: Sendable {
             .eTag: "\"\(record.version)\"", .siblings: "\(record.siblings)",
             .author: record.dot?.author.node.description ?? "", .cacheControl: "no-cache",
         ]
+        if let time = record.expires { headers[.expires] = time }
         if try request.isNotModified(record.version) {
             return Response(status: .notModified, headers: headers)
         }
@@ -177,6 +178,7 @@ extension RecordView {
             author: record.dot?.author.node.description ?? "", sequence: record.dot?.sequence ?? 0,
             writtenMs: record.writtenMilliseconds, siblings: record.siblings,
             twin: record.hasOtherEntries ? true : nil, field: record.field, cursor: record.cursor)
+        expires = record.expires
         isJSON = record.isJSON
         if !record.numbers.isEmpty { numbers = record.numbers }
     }

@@ -82,6 +82,7 @@ struct WriteResource: Sendable {
         var write = MeshWrite(operation, key: try call.key().utf8, in: call.name)
         write.series = call.request.parameter("series")
         write.conditions = try Self.conditions(of: call.request)
+        write.ttl = try call.request.parameter("ttl").map { try TimeToLive.parse($0) }
         let prepared = try writer.prepare(write, try MeshWriteOptions(call), as: call.access)
         let isPut = call.request.method == .PUT
         let warning = try sites.warning(about: call.site)
@@ -158,7 +159,7 @@ extension WriteResource {
             summary:
                 "Write the value of a key, with any media type. It is durable on this server when the response arrives.",
             permission: .authenticated, placement: .site,
-            parameters: keyParameters + [idempotencyKey, origin, series],
+            parameters: keyParameters + [idempotencyKey, origin, series, .ttl],
             body: RequestBody(content: valueTypes, limit: .record),
             responses: [
                 written(200, "An existing value was replaced."),
@@ -176,7 +177,7 @@ extension WriteResource {
             .PATCH, "/v1/records/\(.namespace)/\(rest: .key)",
             summary: "Update some fields of an object in a `fields` namespace.",
             permission: .authenticated, placement: .site,
-            parameters: keyParameters + [idempotencyKey, origin],
+            parameters: keyParameters + [idempotencyKey, origin, .ttl],
             body: RequestBody(
                 content: ["application/merge-patch+json": RecordSchemas.fields], limit: .record),
             responses: [written(200, "The patch was applied."), pending],

@@ -35,6 +35,9 @@ struct Parameter: Sendable {
         "namespace", "Only these namespaces, comma-separated (at most 64).",
         schema: .string(matching: "\(Syntax.namespace)(,\(Syntax.namespace)){0,63}"))
     static let prefix: Parameter = .query("prefix", "Only keys with this prefix.", schema: .anyText)
+    static let ttl: Parameter = .query(
+        "ttl", "Delete the key after this time, such as `90s`: from 1s to 3650d.",
+        schema: .string(matching: Syntax.ttl))
     static let limit: Parameter = .query(
         "limit", "The maximum number of records.", schema: .integer(in: 1...1000))
     static let values: Parameter = .query(
@@ -55,6 +58,8 @@ enum Syntax {
     static let name: String = "[A-Za-z0-9][A-Za-z0-9_.-]{0,62}"
     static let namespace: String = "[a-z0-9_][a-z0-9_-]{0,62}"
     static let scope: String = "\(namespace)@(all|(site|group)/\(name))"
+    /// Larger numbers are accepted too, up to 3650 days.
+    static let ttl: String = "([1-9][0-9]{0,5}[sm]|[1-9][0-9]{0,3}h|[1-9][0-9]{0,2}d)"
     static let logPosition: String = "[0-9a-f]{1,16}-[1-9][0-9]{0,17}"
     static let cursor: String = "([0-9a-f]{2})+-[0-9]{1,18}(-[A-Za-z0-9_-]{1,5500})?"
     static let entityTags: String = "(|\\*|\(entityTag)(, ?\(entityTag))*)"

@@ -89,7 +89,10 @@ struct NotesFile {
     func readableRows() throws -> [[SQLValue]] {
         let queue: DatabaseQueue
         do { queue = try DatabaseQueue(path: path) } catch  where isCorruption(error) { return [] }
-        let filters: [String] = [""] + NoteKind.allCases.map { "WHERE kind = '\($0.rawValue)'" }
+        // Expiry rebuilds its timers only if all are gone, and would not miss a few.
+        let filters: [String] =
+            ["WHERE kind <> '\(NoteKind.expiry.rawValue)'"]
+            + NoteKind.allCases.filter { $0 != .expiry }.map { "WHERE kind = '\($0.rawValue)'" }
         var rows: [[SQLValue]] = []
         for filter in filters {
             for order in ["kind, name", "kind DESC, name DESC"] {

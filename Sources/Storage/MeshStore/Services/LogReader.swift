@@ -58,7 +58,8 @@ package struct LogReader: Sendable {
                 let commit = try snapshot.commits(of: log, after: position, limit: 1).commits.first,
                 let row = try snapshot.rows(of: log, in: commit.header.range).first
             else { return nil }
-            return try Record(decoding: row.bytes).stamp
+            // An automatic record has the timestamp of the version that it replaced.
+            return row.held.record.isAutomatic ? nil : row.held.record.stamp
         }
     }
 

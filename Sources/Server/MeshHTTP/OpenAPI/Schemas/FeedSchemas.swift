@@ -50,6 +50,8 @@ enum FeedSchemas {
                 "content_type": .text("The media type of the value."),
                 "text": .text("The value, if it is valid UTF-8."),
                 "base64": .text("The value in Base64, if it is not valid UTF-8."),
+                "expires": .text("When the key expires by its writer's clock, in RFC 3339."),
+                "removal": .text("`expired` if the key was deleted because its ttl had passed."),
                 "etag": .text("The entity tag of the key."),
                 "siblings": .count("The number of other concurrent versions of the key."),
                 "author": .text("The server that wrote it, or that was revoked."),

@@ -35,6 +35,7 @@ enum RecordSchemas {
                 "merge": .text("In the feed: the merge kind."),
                 "numbers": numbers,
                 "origin": .text("In the feed: the `Mesh-Origin` of the write."),
+                "expires": .text("When the key expires by its writer's clock, in RFC 3339."),
                 "removal": .text(
                     "In the feed: `expired` or `erased`, if no client deleted the key."),
                 "cause": .text("In the feed: the record that arrived, as AUTHOR/LIFE/SEQUENCE."),
@@ -138,7 +139,7 @@ enum RecordSchemas {
                         "floor": ["type": ["integer", "null"], "minimum": 0, "maximum": 0],
                     ], required: ["by"]),
                 batchWrite(
-                    ["op": ["const": "patch"], "value": fields], required: ["value"]),
+                    ["op": ["const": "patch"], "value": fields, "ttl": ttl], required: ["value"]),
             ]
         ]
         return .named(
@@ -178,6 +179,11 @@ enum RecordSchemas {
             .object(["by": amount, "floor": floor], required: ["by"], isClosed: true))
     }()
 
+    private static let ttl: Schema = [
+        "type": ["string", "null"], "pattern": .string("^\(Syntax.ttl)$"),
+        "description": "Delete the key after this time, such as `90s`.",
+    ]
+
     private static let amount: Schema = [
         "type": "integer", "minimum": .integer(-Int(CounterSpecification.amountMax)),
         "maximum": .integer(Int(CounterSpecification.amountMax)), "not": ["const": 0],
@@ -194,7 +200,10 @@ enum RecordSchemas {
             "description": "Give the log entry the next receipt number of this series.",
         ]
         return batchWrite(
-            ["op": ["const": "put"], name: value, "content_type": type, "series": series],
+            [
+                "op": ["const": "put"], name: value, "content_type": type, "ttl": ttl,
+                "series": series,
+            ],
             required: [name])
     }
 

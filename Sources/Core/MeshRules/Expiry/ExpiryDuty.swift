@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Decides whether it is this server's turn to expire a key, so that one tombstone is the norm.
+///
+/// The servers of the key's home site take turns, its writer first. The centre is the last resort.
+package struct ExpiryDuty: Sendable {
+    /// Another current member of the mesh.
+    package struct Peer: Sendable {
+        let node: NodeID
+        let isAlive: Bool
+        /// How long ago it proved to hold the same records as this server.
+        let syncAge: Duration?
+
+        package init(_ node: NodeID, isAlive: Bool, syncAge: Duration?) {
+            (self.node, self.isAlive, self.syncAge) = (node, isAlive, syncAge)
+        }
+    }
+
+    private static let turn: Duration = .seconds(5)
+    private static let centralDelay: Duration = .seconds(60)
+
+    private let node: NodeID
+    private let site: String
+    private let uptime: Duration
+    private let peers: [String: [Peer]]
+
+    /// - Parameter peers: The other servers by site, except those that left or were revoked.
+    package init(of node: NodeID, at site: String, uptime: Duration, peers: [String: [Peer]]) {
+        (self.node, self.site, self.uptime, self.peers) = (node, site, uptime, peers)
+    }
+
+    /// - Parameter home: The site of the key's scope, or in a shared scope that of its writer.
+    package func mayExpire(writtenBy writer: NodeID, home: String, overdue: Duration) -> Bool {
+        var left: Duration = overdue
+        if home != site, let servers = peers[home] {
+            // A site that was not heard since the deadline may have renewed the key.
+            guard servers.contains(where: { ($0.syncAge ?? overdue) < overdue }) else {
+                return false
+            }
+            left -= Self.centralDelay
+        }
+        let neighbours: [Peer] = peers[site] ?? []
+        // After a start, the neighbours get a moment to send the renewals that this server missed.
+        if !neighbours.isEmpty, uptime < Self.turn { return false }
+        let ahead: Int = neighbours.count { $0.isAlive && ($0.node == writer || $0.node < node) }
+        return left >= Self.turn * (writer == node ? 0 : ahead)
+    }
+}

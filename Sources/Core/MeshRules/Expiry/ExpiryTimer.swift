@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// The two measures of time that expiry trusts, in milliseconds.
+package struct ExpiryTime: Sendable {
+    /// How long this server has run, summed over its restarts. No clock setting changes it.
+    package var running: UInt64
+    /// The time since 1970, if the centre and a second server agree on it.
+    package var confirmed: UInt64?
+
+    package init(running: UInt64, confirmed: UInt64?) {
+        self.running = running
+        self.confirmed = confirmed
+    }
+}
+
+/// One server's countdown for one key. It starts when the server sees the value, so the writer's
+/// clock plays no part.
+package struct ExpiryTimer: Equatable, Sendable {
+    /// A confirmed clock may be two minutes slow at one reading and two minutes fast at the next.
+    private static let clockMargin: UInt64 = 300_000
+    private static let retryDelays: ClosedRange<UInt64> = 1000...600_000
+
+    package let scope: Scope
+    /// This leads to the key, which must not be stored where an erasure does not reach.
+    package private(set) var dot: Dot
+    private let lifetime: [UInt8]
+    /// The running time at which the time to live has certainly passed.
+    private var due: UInt64
+    /// The running time at which to look at the key.
+    package private(set) var wake: UInt64
+    /// The confirmed time at which to look at it, which accounts for time spent switched off.
+    /// It is zero until the clock is confirmed, and nil once the timer is due.
+    package private(set) var date: UInt64?
+
+    /// Continues `earlier` unless the key was renewed.
+    package init(
+        _ key: KeyLifetime, in scope: Scope, continuing earlier: ExpiryTimer?, at time: ExpiryTime
+    ) {
+        let id: [UInt8] = key.id
+        (self.scope, dot, lifetime) = (scope, key.dot, id)
+        if let earlier, earlier.lifetime == id {
+            (due, wake, date) = (earlier.due, earlier.wake, earlier.date)
+        } else {
+            let end: UInt64 = time.running + key.milliseconds
+            (due, wake, date) = (end, end, 0)
+        }
+        advance(to: time)
+    }
+
+    private mutating func advance(to time: ExpiryTime) {
+        if due <= time.running { date = nil }
+        guard let now = time.confirmed, let end = date else { return }
+        if end == 0 {
+            date = now + (due - time.running) + Self.clockMargin
+        } else if end <= now {
+            (due, wake, date) = (time.running, time.running, nil)
+        }
+    }
+
+    /// How long the timer has been due; nil before that.
+    package func overdue(at time: ExpiryTime) -> Duration? {
+        due <= time.running ? .milliseconds(time.running - due) : nil
+    }
+
+    /// Backs off exponentially, so that an offline site's keys cost the centre little.
+    package mutating func postpone(at time: ExpiryTime) {
+        let delay: UInt64 = (time.running - min(due, time.running)) / 2
+        wake =
+            time.running + min(max(delay, Self.retryDelays.lowerBound), Self.retryDelays.upperBound)
+    }
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter()
+        writer.scope(scope)
+        writer.author(dot.author)
+        writer.u64(dot.sequence)
+        writer.short(lifetime)
+        writer.varint(due)
+        writer.varint(wake)
+        if let date { writer.varint(date) }
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        scope = try reader.scope()
+        dot = Dot(author: try reader.author(), sequence: try reader.sequence())
+        lifetime = try reader.short()
+        due = try reader.varint()
+        wake = try reader.varint()
+        date = reader.left > 0 ? try reader.varint() : nil
+        try reader.finish()
+    }
+}

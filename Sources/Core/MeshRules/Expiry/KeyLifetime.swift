@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+package import MeshReplication
+
+/// The lifetimes of a key that expires, which it does only if all its live values have one.
+package struct KeyLifetime: Sendable {
+    private let all: Set<Lifetime>
+    /// The lifetime that ends last on its writer's clock.
+    package let last: Lifetime
+    /// A record with that lifetime. Its author is the first to expire the key.
+    package let dot: Dot
+
+    /// Returns nil if the key has no value or is permanent.
+    package init?(_ versions: [StoredVersion]) {
+        guard versions.contains(where: { $0.record.lifetime != nil }) else { return nil }
+        let puts: [StoredVersion] = versions.filter { $0.record.kind == .put }
+        let hasFields: Bool = puts.contains { !$0.record.part.isEmpty }
+        var found: [(Lifetime, Dot)] = []
+        for version in puts {
+            // A renewal does not rewrite the record that created the object.
+            if hasFields, version.merge == .fields, version.record.part.isEmpty { continue }
+            guard version.merge.supportsExpiry, let lifetime = version.record.lifetime else {
+                return nil
+            }
+            found.append((lifetime, version.dot))
+        }
+        guard let latest = found.max(by: { $0 < $1 }) else { return nil }
+        all = Set(found.map { $0.0 })
+        (last, dot) = latest
+    }
+
+    /// The longest time to live.
+    var milliseconds: UInt64 { UInt64(all.map(\.seconds).max() ?? last.seconds) * 1000 }
+
+    /// A renewal changes this. A reassertion, or a patch that keeps the lifetime, does not.
+    var id: [UInt8] {
+        let bytes: [UInt8] = all.sorted().flatMap { $0.field.bytes }
+        return Array(Blake2b.hash(bytes).array.prefix(8))
+    }
+}
+
+extension MergeKind {
+    /// Expiry needs tombstones, which logs and counters lack.
+    package var supportsExpiry: Bool { self == .register || self == .fields }
+}
+
+extension [StoredVersion] {
+    /// The versions that readers see. An expiry yields to a concurrent value or deletion, and
+    /// several expiries count as one.
+    var withoutOverruledExpiries: [StoredVersion] {
+        let expiries: [StoredVersion] = filter(\.record.isExpiry)
+        guard let first = expiries.min(by: { $0.precedes($1) }) else { return self }
+        let others: [StoredVersion] = filter { !$0.record.isExpiry }
+        return others.contains { $0.record.kind == .put || $0.record.part.isEmpty }
+            ? others : [first]
+    }
+}

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Logging
+internal import MeshCore
+internal import MeshEngine
+internal import MeshMembership
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Runs an `Expirer` on a reader thread, gives it the engine's evidence and reports its failures.
+struct ExpiryWorker: Sendable {
+    private static let interval: Duration = .seconds(1)
+    /// How often a server with timers asks whether its clock has been confirmed.
+    private static let clockInterval: Duration = .seconds(5)
+    /// A shorter failure, such as a busy moment, is no health issue.
+    private static let failureGrace: Duration = .seconds(3)
+
+    let store: Store
+    let engine: EngineHandle
+    let clock: NodeClock
+    let logger: Logger
+
+    /// Runs until the task is cancelled.
+    func run() async {
+        var expirer = Expirer(store) { [clock] in clock.now }
+        var lastRound: Instant = clock.now
+        var failingSince: Instant?
+        var isReported: Bool = false
+        var isBusy: Bool = false
+        while !Task.isCancelled {
+            if !isBusy { try? await Task.sleep(for: Self.interval, tolerance: Self.interval / 4) }
+            isBusy = false
+            let needsClock: Bool =
+                expirer.hasTimers && expirer.confirmedClock == nil
+                && clock.now.since(lastRound) >= Self.clockInterval
+            do {
+                if expirer.hasWork || needsClock {
+                    lastRound = clock.now
+                    isBusy = try await runRound(&expirer)
+                }
+                failingSince = nil
+            } catch {
+                if failingSince == nil, !Task.isCancelled {
+                    logger.log(
+                        .expiryFailed, "Could not expire records; trying again.",
+                        metadata: ["error": "\(error)"])
+                }
+                failingSince = failingSince ?? clock.now
+            }
+            let isFailing: Bool = clock.now.since(failingSince ?? clock.now) >= Self.failureGrace
+            if isFailing != isReported { engine.post(.maintenance(.expiryFailing(isFailing))) }
+            isReported = isFailing
+            store.attempt("save the progress of expiry") {
+                try expirer.saveProgress(isStopping: Task.isCancelled)
+            }
+        }
+    }
+
+    /// - Returns: Whether work is left, which needs fresh evidence.
+    private func runRound(_ expirer: inout Expirer) async throws -> Bool {
+        let snapshot: NodeSnapshot = await engine.snapshot()
+        // A node that stops has an empty snapshot.
+        guard let reading = snapshot.clock else { return false }
+        // The servers of one site may share a wrong time, as after a power cut.
+        let isTrusted: Bool =
+            reading.isJudgedByCentre || store.identity.certificate.ticket.isCentral
+        expirer.confirmedClock =
+            isTrusted && reading.standing == .confirmed ? (reading.wall, reading.at) : nil
+        let duty: ExpiryDuty = duty(in: snapshot)
+        while !Task.isCancelled, try await expirer.step(duty) {
+            if clock.now.since(snapshot.at) >= Self.interval { return true }
+            await Task.yield()
+        }
+        return false
+    }
+
+    private func duty(in snapshot: NodeSnapshot) -> ExpiryDuty {
+        let own: NodeID = store.identity.certificate.node
+        var peers: [String: [ExpiryDuty.Peer]] = [:]
+        for (node, member) in snapshot.members
+        where node != own && member.state != .left && member.state != .revoked {
+            let age: Duration? = snapshot.exchanges[node]?.inStep.map { snapshot.at.since($0) }
+            peers[member.site, default: []].append(
+                ExpiryDuty.Peer(node, isAlive: member.state == .alive, syncAge: age))
+        }
+        return ExpiryDuty(of: own, at: store.site, uptime: clock.uptime, peers: peers)
+    }
+}

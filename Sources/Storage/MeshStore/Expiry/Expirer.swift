@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshRules
+
+/// Keeps a timer for each expiring key, and writes the tombstones that are due.
+///
+/// It reads the change feed only after transactions that touched a lifetime, and after a start
+/// from the position that it last saved. The article `ExpiryFormat` has the design.
+package struct Expirer {
+    private typealias Updates = [ExpiryQueue.ID: ExpiryQueue.Update]
+
+    private static let saveIntervals: ClosedRange<UInt64> = 2000...600_000
+
+    private let store: Store
+    private let keys: ExpiringKeys
+    private let now: @Sendable () -> Instant
+    private var queue: ExpiryQueue
+    /// Nil until the queue is open.
+    private var opened: (running: UInt64, at: Instant)?
+    private var saved = ExpiryQueue.Progress()
+    private var position: FeedPosition = .beginning
+    /// `RuleCounts.lifetimeChanges` when the feed was last read to its end.
+    private var followedChanges: Int?
+    /// A confirmed reading of the clock, in milliseconds since 1970. Time runs on from it
+    /// monotonically, so setting the clock has no effect before the peers have judged it.
+    package var confirmedClock: (wall: UInt64, at: Instant)?
+
+    /// - Parameter now: A monotonic clock.
+    package init(_ store: Store, now: @escaping @Sendable () -> Instant) {
+        (self.store, self.now) = (store, now)
+        keys = ExpiringKeys(store: store)
+        queue = ExpiryQueue(store.notes)
+    }
+
+    package var hasTimers: Bool { queue.nextWake != nil }
+
+    /// Whether `step` has anything to do. This reads no disk.
+    package var hasWork: Bool { followedChanges != changes || queue.mayHaveWoken(at: time) }
+
+    private var changes: Int { store.statistics.counts.lifetimeChanges }
+
+    private var time: ExpiryTime {
+        func elapsed(since start: Instant) -> UInt64 {
+            UInt64(clamping: now().since(start).nanoseconds / 1_000_000)
+        }
+        return ExpiryTime(
+            running: opened.map { $0.running + elapsed(since: $0.at) } ?? 0,
+            confirmed: confirmedClock.map { $0.wall + elapsed(since: $0.at) })
+    }
+
+    /// Handles one page of the feed and one of the timers. It may be called again after an error.
+    ///
+    /// - Returns: Whether more work may be waiting.
+    package mutating func step(_ duty: ExpiryDuty) async throws -> Bool {
+        do {
+            if opened == nil { try open() }
+            let isBehind: Bool = try follow()
+            return try await expire(duty) || isBehind
+        } catch let error as ExpiryQueue.Corruption {
+            (opened, followedChanges) = (nil, nil)
+            try queue.removeAll()
+            throw error
+        }
+    }
+
+    /// Saves the progress often enough that a crash delays the next timer by a tenth at most.
+    package mutating func saveProgress(isStopping: Bool) throws {
+        guard opened != nil, store.writeRefusal == nil else { return }
+        // The store counts a transaction before it advances the feed, so the order matters.
+        let end: FeedPosition = store.lastPosition
+        if followedChanges == changes { position = max(position, end) }
+        guard hasTimers || position != saved.position else { return }
+        let wait: UInt64 = max(queue.nextWake ?? .max, saved.running) - saved.running
+        let interval: UInt64 = min(
+            max(wait / 10, Self.saveIntervals.lowerBound), Self.saveIntervals.upperBound)
+        if isStopping || time.running >= saved.running + interval { try commit([:], at: position) }
+    }
+
+    private mutating func open() throws {
+        saved = try queue.open()
+        // A rebuild invalidates the position. The scan that follows keeps the running timers.
+        position = try store.resume(saved.position, of: saved.epoch) ?? .beginning
+        opened = (saved.running, now())
+    }
+
+    private mutating func follow() throws -> Bool {
+        let count: Int = changes
+        guard count != followedChanges else { return false }
+        guard let (names, end) = try keys.changed(after: position) else {
+            followedChanges = count
+            return false
+        }
+        let timers: [ExpiryQueue.ID: ExpiryTimer] = try queue.timers(names.map(ExpiryQueue.id))
+        var updates: Updates = [:]
+        for name in names {
+            let id: ExpiryQueue.ID = ExpiryQueue.id(of: name)
+            let timer: ExpiryTimer? = try keys.key(named: name).map {
+                ExpiryTimer($0.lifetime, in: name.scope, continuing: timers[id], at: time)
+            }
+            if timer != timers[id] { updates[id] = (timers[id], timer) }
+        }
+        if !updates.isEmpty { try commit(updates, at: end) }
+        position = end
+        return true
+    }
+
+    private mutating func expire(_ duty: ExpiryDuty) async throws -> Bool {
+        var updates: Updates = [:]
+        var due: [ExpiringKeys.Key] = []
+        for (id, old) in try queue.woken(at: time) {
+            updates[id] = (old, nil)
+            guard let key = try keys.key(of: old) else { continue }
+            var timer = ExpiryTimer(key.lifetime, in: old.scope, continuing: old, at: time)
+            if let overdue = timer.overdue(at: time) {
+                timer.postpone(at: time)
+                if duty.mayExpire(
+                    writtenBy: timer.dot.author.node, home: key.home, overdue: overdue)
+                {
+                    due.append(key)
+                }
+            }
+            updates[id] = (old, timer)
+        }
+        if updates.isEmpty { return false }
+        var failure: StoreError?
+        for (name, error) in await keys.expire(due) {
+            let id: ExpiryQueue.ID = ExpiryQueue.id(of: name)
+            switch error?.cause {
+            case nil: updates[id]?.new = nil
+            // The key was written meanwhile, or an operator has taken away the right to write.
+            case .preconditionFailed?, .notGranted?, .revoked?: break
+            // The timer stays due, so the failure lasts until its cause is fixed.
+            default: (updates[id], failure) = (nil, error)
+            }
+        }
+        if !updates.isEmpty { try commit(updates, at: position) }
+        if let failure { throw failure }
+        return true
+    }
+
+    private mutating func commit(_ updates: Updates, at position: FeedPosition) throws {
+        let progress = ExpiryQueue.Progress(
+            running: time.running, position: position, epoch: store.epoch)
+        try queue.commit(updates, progress: progress)
+        saved = progress
+    }
+}

@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshTrust
+
+/// Reads and deletes the keys that this server may have to expire.
+struct ExpiringKeys: Sendable {
+    struct Key: Sendable {
+        let name: KeyName
+        let etag: String
+        let lifetime: KeyLifetime
+        /// The site that expires the key first.
+        let home: String
+    }
+
+    let store: Store
+
+    /// The keys in one page of the feed whose lifetime may have changed; nil at the feed's end.
+    func changed(after position: FeedPosition) throws -> (Set<KeyName>, end: FeedPosition)? {
+        let entries: [FeedEntry] = try store.read {
+            try $0.feed(after: position, limit: ExpiryQueue.pageSize)
+        }
+        var names: Set<KeyName> = []
+        for entry in entries {
+            switch entry {
+            case .went(let name, _): names.insert(name)
+            case .came(let scope, let held, _):
+                guard held.record.kind == .delete || held.record.lifetime != nil else { continue }
+                names.insert(KeyName(scope: scope, key: held.record.key))
+            }
+        }
+        return entries.last.map { (names.filter { !$0.scope.isOfMesh }, $0.position) }
+    }
+
+    /// Returns nil if the key does not expire, or if that is up to another site.
+    func key(named name: KeyName) throws -> Key? {
+        guard let state = try store.read({ try $0.state(of: name) }), let lifetime = state.lifetime
+        else { return nil }
+        let own: Ticket = store.identity.certificate.ticket
+        let home: String
+        // Partitions share the scopes of the centre's applications.
+        if case .site(let site) = name.scope.audience, !own.isCentral || site != own.appSite {
+            home = site
+        } else {
+            let writer: Certificate? = try store.certificates.latest(of: lifetime.dot.author.node)
+            home = writer?.ticket.site ?? own.site
+        }
+        guard home == own.site || own.serves(site: home) else { return nil }
+        return Key(name: name, etag: state.etag, lifetime: lifetime, home: home)
+    }
+
+    func key(of timer: ExpiryTimer) throws -> Key? {
+        let log = LogName(scope: timer.scope, author: timer.dot.author)
+        let sequence: UInt64 = timer.dot.sequence
+        let row: StoredRow? = try store.read { try $0.rows(of: log, in: sequence...sequence) }.first
+        return try row.flatMap {
+            try key(named: KeyName(scope: timer.scope, key: $0.held.record.key))
+        }
+    }
+
+    /// Writes a tombstone for each key that is unchanged since it was read. Each has a request of
+    /// its own, so that one renewal holds up no other key; the store commits them together.
+    func expire(_ keys: [Key]) async -> [(KeyName, StoreError?)] {
+        await withTaskGroup(of: (KeyName, StoreError?).self) { group in
+            for key in keys { group.addTask { (key.name, await delete(key)) } }
+            var results: [(KeyName, StoreError?)] = []
+            for await result in group { results.append(result) }
+            return results
+        }
+    }
+
+    private func delete(_ key: Key) async -> StoreError? {
+        var write = Write(Write.Effect.delete, key.name.key, condition: .matches([key.etag]))
+        write.isExpiry = true
+        do throws(StoreError) {
+            _ = try await store.write(WriteRequest(scope: key.name.scope, writes: [write]))
+            return nil
+        } catch { return error }
+    }
+}

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshRules
+
+/// The expiry timers, as a priority queue in the server's notes.
+///
+/// Each key has one timer, and an entry in each of two indexes that sort by time. One more note
+/// holds the progress, which changes in the same transaction as the timers.
+struct ExpiryQueue {
+    /// The name of a timer's note.
+    typealias ID = [UInt8]
+    typealias Update = (old: ExpiryTimer?, new: ExpiryTimer?)
+
+    struct Corruption: Error, CustomStringConvertible {
+        let description: String = "the expiry timers are corrupt, and start again"
+    }
+
+    struct Progress: Equatable {
+        /// See `ExpiryTime.running`.
+        var running: UInt64 = 0
+        /// The timers reflect the change feed up to here.
+        var position: FeedPosition = .beginning
+        var epoch: [UInt8] = []
+    }
+
+    /// The raw value is the first byte of an entry's name.
+    private enum Index: UInt8, CaseIterable {
+        case running = 2
+        case confirmed = 3
+
+        func time(of timer: ExpiryTimer?) -> UInt64? {
+            self == .running ? timer?.wake : timer?.date
+        }
+        func now(_ time: ExpiryTime) -> UInt64? { self == .running ? time.running : time.confirmed }
+
+        func name(_ id: ID, at time: UInt64) -> [UInt8] {
+            [rawValue] + withUnsafeBytes(of: time.bigEndian) { [UInt8]($0) } + id
+        }
+    }
+
+    static let pageSize: Int = 256
+    private static let progressName: [UInt8] = [0]
+    private static let timerPrefix: [UInt8] = [1]
+    private static let checksumLength: Int = 8
+
+    private let notes: any NoteStore
+    /// A lower bound of the times in each index that has entries.
+    private var earliest: [Index: UInt64] = [:]
+
+    init(_ notes: any NoteStore) { self.notes = notes }
+
+    static func id(of name: KeyName) -> ID {
+        var writer = WireWriter()
+        writer.scope(name.scope)
+        writer.append(name.key.utf8)
+        return timerPrefix + Blake2b.hash(writer.bytes).array.prefix(16)
+    }
+
+    /// No timer wakes before this running time. It is nil if there are no timers.
+    var nextWake: UInt64? { earliest[.running] }
+
+    /// Reads no disk.
+    func mayHaveWoken(at time: ExpiryTime) -> Bool {
+        earliest.contains { index, first in index.now(time).map { first <= $0 } ?? false }
+    }
+
+    mutating func open() throws -> Progress {
+        guard let note = try notes.all(.expiry, named: [Self.progressName]).first else {
+            try removeAll()
+            return Progress()
+        }
+        for index in Index.allCases { earliest[index] = try head(of: index).first?.time }
+        var reader = WireReader(try Self.verified(note.value))
+        let (running, epoch, text) = (try reader.u64(), try reader.short(), try reader.short())
+        guard let position = FeedPosition(String(decoding: text, as: UTF8.self)) else {
+            throw Corruption()
+        }
+        return Progress(running: running, position: position, epoch: epoch)
+    }
+
+    /// The progress goes first, so that `open` finishes an interrupted removal.
+    mutating func removeAll() throws {
+        while case let page = try notes.page(.expiry, from: Self.progressName, limit: 4096),
+            !page.isEmpty
+        {
+            try notes.update(.expiry, removing: page.map(\.name), keeping: [])
+        }
+        earliest = [:]
+    }
+
+    func timers(_ ids: [ID]) throws -> [ID: ExpiryTimer] {
+        guard !ids.isEmpty, !earliest.isEmpty else { return [:] }
+        var timers: [ID: ExpiryTimer] = [:]
+        for (id, value) in try notes.all(.expiry, named: ids) {
+            timers[id] = try ExpiryTimer(decoding: Self.verified(value))
+        }
+        return timers
+    }
+
+    /// Returns a page of the timers whose time has come. They stay until they are updated.
+    mutating func woken(at time: ExpiryTime) throws -> [ID: ExpiryTimer] {
+        for index in Index.allCases {
+            guard let now = index.now(time), earliest[index] ?? .max <= now else { continue }
+            let entries: [(time: UInt64, id: ID)] = try head(of: index)
+            earliest[index] = entries.first?.time
+            let due: [(time: UInt64, id: ID)] = entries.filter { $0.time <= now }
+            let found: [ID: ExpiryTimer] = try timers(due.map(\.id))
+            guard due.allSatisfy({ index.time(of: found[$0.id]) == $0.time }) else {
+                throw Corruption()
+            }
+            if !found.isEmpty { return found }
+        }
+        return [:]
+    }
+
+    mutating func commit(_ updates: [ID: Update], progress: Progress) throws {
+        var writer = WireWriter()
+        writer.u64(progress.running)
+        writer.short(progress.epoch)
+        writer.short(progress.position.description.utf8)
+        var kept: [(name: [UInt8], value: [UInt8])] = [
+            (Self.progressName, Self.withChecksum(writer.bytes))
+        ]
+        var removed: [[UInt8]] = []
+        for (id, (old, new)) in updates {
+            if let new {
+                kept.append((id, Self.withChecksum(new.encoded)))
+            } else {
+                removed.append(id)
+            }
+            for index in Index.allCases where index.time(of: old) != index.time(of: new) {
+                if let time = index.time(of: old) { removed.append(index.name(id, at: time)) }
+                guard let time = index.time(of: new) else { continue }
+                kept.append((index.name(id, at: time), [0]))
+                earliest[index] = min(earliest[index] ?? time, time)
+            }
+        }
+        try notes.update(.expiry, removing: removed, keeping: kept)
+    }
+
+    private func head(of index: Index) throws -> [(time: UInt64, id: ID)] {
+        let names: [[UInt8]] = try notes.page(.expiry, from: [index.rawValue], limit: Self.pageSize)
+            .map(\.name)
+        return names.filter { $0.first == index.rawValue }.map { name in
+            let time = UInt64(littleEndianBytes: name.dropFirst().prefix(8).reversed())
+            return (time, Array(name.dropFirst(9)))
+        }
+    }
+
+    /// Notes have no checksums of their own, and a flipped bit must not expire a key early.
+    private static func withChecksum(_ bytes: [UInt8]) -> [UInt8] {
+        bytes + Blake2b.hash(bytes).array.prefix(checksumLength)
+    }
+
+    private static func verified(_ value: [UInt8]) throws -> [UInt8] {
+        let bytes: [UInt8] = Array(value.dropLast(checksumLength))
+        guard withChecksum(bytes) == value else { throw Corruption() }
+        return bytes
+    }
+}
