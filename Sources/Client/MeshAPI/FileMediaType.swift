@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The media types of published files. They are built in, so that every server gives the same.
-enum MediaType {
+/// The media types of file name extensions. They are built in, so that every server gives the same.
+package enum FileMediaType {
     /// The type for a path's extension; nil if it has none that is known.
-    static func of(_ path: String) -> String? {
+    package static func of(_ path: String) -> String? {
         guard let dot = path.lastIndex(of: ".") else { return nil }
         let suffix = path[dot...].dropFirst().lowercased()
         return text[suffix].map { $0 + "; charset=utf-8" } ?? other[suffix]
