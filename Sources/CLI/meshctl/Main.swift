@@ -30,7 +30,8 @@ struct Main: AsyncParsableCommand {
             CommandGroup(
                 name: "Data",
                 subcommands: [
-                    NamespaceCommand.self, Put.self, Get.self, Delete.self, IncrementCommand.self,
+                    NamespaceCommand.self, Put.self, Get.self, Delete.self, FileCommand.self,
+                    IncrementCommand.self,
                     PatchCommand.self, List.self, Watch.self, Conflicts.self, Import.self,
                     Export.self, ContentCommand.self,
                     Erase.self, Erasures.self,

@@ -91,7 +91,7 @@ extension NodeClient {
         return (String(parts.first ?? ""), parts.count > 1 ? "?" + String(parts[1]) : "")
     }
 
-    private func write(
+    func write(
         _ method: String, _ path: String, body: [UInt8], type: String?,
         options: WriteOptions
     ) async throws -> WriteView {

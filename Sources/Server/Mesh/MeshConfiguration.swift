@@ -52,6 +52,8 @@ public struct MeshConfiguration: Sendable {
     public var allowVolatile = false
     /// The seconds after which a backup is overdue; 0 for never, and nil for the default.
     package var backupMaxAge: UInt64?
+    /// The chunks of a replaced or deleted file are kept for this long.
+    package var fileGrace: Duration = .seconds(600)
 
     /// The defaults for a data directory.
     public init(dataDirectory: String) {

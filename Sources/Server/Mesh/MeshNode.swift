@@ -14,6 +14,8 @@ package import Logging
 public final class MeshNode: Sendable {
     /// Reads and writes records.
     public let records: RecordService
+    /// Reads and writes values of up to 64 MiB.
+    public let files: FileService
     /// Follows the changes of records.
     public let changes: ChangeService
     /// Finds records by their content.
@@ -43,6 +45,10 @@ public final class MeshNode: Sendable {
         let (store, engine) = (parts.store, parts.engine)
         (fleet, partitions, activity) = (parts.fleet, parts.partitions, parts.activity)
         records = RecordService(store: store, writes: parts.runtime.writes)
+        let fileWriter = FileWriter(
+            store: store, records: records.writer, uploads: parts.uploads,
+            directory: configuration.dataDirectory)
+        files = FileService(writer: fileWriter, reader: records.reader, store: store)
         changes = ChangeService(store: store, hub: parts.changeHub)
         queries = QueryService(store: store, queryEngine: parts.queryEngine, changes: changes)
         namespaces = Namespaces(store: store, partitions: partitions)

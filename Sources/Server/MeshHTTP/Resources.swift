@@ -16,7 +16,7 @@ struct Resources: Sendable {
         TokenResource.routes, EnrolmentResource.routes, ErasureResource.routes,
         FleetChangeResource.routes, RootResource.routes, RevocationResource.routes,
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
-        ActivityResource.routes, TLSResource.routes,
+        ActivityResource.routes, TLSResource.routes, FileResource.routes,
     ]
 
     private let node: MeshNode
@@ -55,9 +55,11 @@ struct Resources: Sendable {
     var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }
     var metrics: MetricsResource { MetricsResource(fleet: node.fleet, meter: meter) }
     var records: RecordResource { RecordResource(records: node.records, changes: node.changes) }
+    var files: FileResource { FileResource(files: node.files, writes: writes) }
     var writes: WriteResource {
         WriteResource(
-            writer: node.records.writer, acknowledgements: acknowledgements, sites: sites,
+            writer: node.records.writer, files: node.files, acknowledgements: acknowledgements,
+            sites: sites,
             isLegacy: isLegacy)
     }
     var acknowledgements: AcknowledgementResource {

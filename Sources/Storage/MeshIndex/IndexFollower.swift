@@ -213,7 +213,7 @@ package final class IndexFollower: Sendable {
                 indexes[$0.namespace] != nil
             }
             if hasMissedPurge(position) { return deleteDatabase() }
-            let reached = page.changes.isEmpty ? target : page.position
+            let reached = page.position == position ? target : page.position
             let changed = page.changes.filter { indexes[$0.scope.namespace] != nil }
             try database.write { db in
                 var writers = indexes.mapValues { IndexWriter($0.tables, db) }

@@ -140,7 +140,7 @@ package struct IndexRebuild {
             try writer.put(change.state, of: change.key, in: change.scope)
         }
         try writer.finish()
-        return page.changes.isEmpty ? end : page.position
+        return page.position == position ? end : page.position
     }
 
     private func swap(_ old: IndexTables, for new: IndexTables, _ db: Database) throws {

@@ -39,13 +39,18 @@ extension RecordSnapshot {
         let last = after?.utf8 ?? []
         var start = prefix.lexicographicallyPrecedes(last) ? last : prefix
         var including = start != last
+        // The parts of files sort before nearly all other keys, and are too large to read in vain.
+        var isAtParts: Bool = try hasFileParts(in: scope, from: start)
         while states.count < limit {
+            if isAtParts { (start, including, isAtParts) = (FilePart.end, true, false) }
             let count = min(StoreLimits.keysPerRead, limit - states.count)
             let found = try statesSkippingTombstones(
                 in: scope, from: start, including: including, limit: count)
             for (bytes, versions) in found {
                 guard bytes.starts(with: prefix) else { return states }
                 start = bytes
+                isAtParts = bytes.starts(with: FilePart.prefix)
+                if isAtParts { continue }
                 guard let key = try? RecordKey(validating: bytes), !versions.isEmpty else {
                     continue
                 }
@@ -75,9 +80,10 @@ extension RecordSnapshot {
             return state
         }
         var (changes, bytes): ([StoredChange], Int) = ([], 0)
-        for entry in try feed(after: position, limit: limit) {
+        let page = try feedWithoutFileParts(after: position, limit: limit)
+        for entry in page.entries {
             // Keys may hold many versions.
-            if bytes > StoreLimits.pageBytes { break }
+            if bytes > StoreLimits.pageBytes { return (changes, reached) }
             reached = entry.position
             let change: StoredChange
             switch entry {
@@ -99,7 +105,22 @@ extension RecordSnapshot {
             bytes += change.state?.versions.reduce(0) { $0 + $1.record.body.count } ?? 0
             changes.append(change)
         }
-        return (changes, reached)
+        return (changes, page.end)
+    }
+
+    /// Reads in short steps, because a whole page of chunks would take tens of megabytes.
+    private func feedWithoutFileParts(
+        after position: FeedPosition, limit: Int
+    ) throws -> (entries: [FeedEntry], end: FeedPosition) {
+        var (entries, end, left): ([FeedEntry], FeedPosition, Int) = ([], position, limit)
+        while left > 0 {
+            let count: Int = min(left, StoreLimits.changesPerRead)
+            let step: [FeedEntry] = try feed(after: end, limit: count)
+            entries += step.filter { !FilePart.isPart($0.parts.key) }
+            end = step.last?.position ?? end
+            left = step.count < count ? 0 : left - count
+        }
+        return (entries, end)
     }
 
     /// Looks each key up for itself, as a store may that has no better way.
@@ -230,7 +251,8 @@ extension Store: SnapshotSource {
             for (index, bytes) in look.keys.enumerated() {
                 guard let key = try? RecordKey(validating: bytes) else { continue }
                 var isFull = index + 1 == StoreLimits.statesPerLook
-                if let state = try snapshot.state(of: KeyName(scope: scope, key: key)),
+                if !FilePart.isPart(key),
+                    let state = try snapshot.state(of: KeyName(scope: scope, key: key)),
                     state.isContested || (includesLogs && state.listed.count > 1)
                 {
                     states.append(state)
@@ -242,7 +264,8 @@ extension Store: SnapshotSource {
         }
     }
 
-    /// What changed after a position of the feed, in order.
+    /// What changed after a position of the feed, in order. It omits the parts of files, so an
+    /// empty page can advance the position.
     ///
     /// - Parameter showsState: of which scopes the present state of each key is looked up too, in
     ///   the same snapshot: a page of changes is one read, not one for each change.

@@ -234,7 +234,7 @@ class Values(QueryCase):
         self.assertEqual((response.status, response.json()["detail"]), (400, "integer overflow"))
         failed = self.sql(failing, "--csv", check=False)
         self.assertEqual((failed.returncode, failed.stdout), (1, ""))
-        self.assertEqual(list(self.server.data.glob("csv-*")), [])
+        self.assertEqual(list(self.server.data.glob("spool-*")), [])
 
     def test_csv_guards_formulas(self):
         formulas = ["=2+3", "+4930555010", "-10% off", "@counter", "-3-4", " =1"]

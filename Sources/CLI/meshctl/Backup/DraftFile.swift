@@ -48,7 +48,7 @@ final class DraftFile {
         else { return }
         let start = try OpenFile(open(path, O_RDONLY), name: path).read(BackupCipher.magic.count)
         guard start == BackupCipher.magic || start.starts(with: BackupManifest.path.utf8) else {
-            throw Failure("\(path) belongs to a running server; give the backup another name")
+            throw Failure("\(path) belongs to a running server; choose another name")
         }
     }
 
@@ -68,6 +68,7 @@ final class DraftFile {
     }
 
     func commit() throws {
+        if unsynced > 0 { try flush() }
         if !isNamed {
             let source = "/proc/self/fd/\(file.descriptor)"
             guard linkat(AT_FDCWD, source, AT_FDCWD, temporary, AT_SYMLINK_FOLLOW) == 0 else {

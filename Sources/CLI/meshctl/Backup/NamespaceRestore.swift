@@ -102,7 +102,7 @@ struct NamespaceRestore {
             ).run { difference in
                 counts[difference.kind, default: 0] += 1
                 guard undoes(difference.kind) else { return }
-                for write in difference.writes { try plan.add(write, site: scope.siteName) }
+                for write in difference.writes { try plan.add(write, to: scope, from: backup) }
             }
             if erasedCount > 0 {
                 let keys = erasedCount == 1 ? "key" : "keys"
@@ -184,7 +184,7 @@ struct NamespaceRestore {
     }
 
     private func apply(_ plan: RestorePlan) async throws {
-        var writer = PlanWriter(client: client)
+        var writer = PlanWriter(client: client, files: plan.files)
         var outcome: String { "made \(writer.writtenCount) of \(Self.writes(plan.writeCount))" }
         do {
             try await plan.forEachBatch {

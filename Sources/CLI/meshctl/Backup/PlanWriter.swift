@@ -2,22 +2,23 @@
 
 import Foundation
 import MeshClient
+import MeshReplication
 
 /// Sends the batches of a restore. A key that the server refuses is reported, and the rest go on.
 struct PlanWriter {
     private static let reportsMax = 20
 
     private let client: NodeClient
+    private let files: RestoredFiles
     private(set) var writtenCount = 0
     private(set) var refusedCount = 0
     private var reportCount = 0
 
-    init(client: NodeClient) { self.client = client }
+    init(client: NodeClient, files: RestoredFiles) { (self.client, self.files) = (client, files) }
 
     mutating func send(_ batch: BatchRequest) async throws {
         do {
-            let key = "restore-\(UUID())"
-            _ = try await retryingWhileBusy { try await client.batch(batch, idempotencyKey: key) }
+            try await transmit(batch)
             writtenCount += batch.writes.count
         } catch let problem as Problem where problem.code == "not_granted" {
             refuse(batch, "\(problem.detail); run this against a server that may")
@@ -29,6 +30,24 @@ struct PlanWriter {
                 problem.status == 412
                 ? "it has changed since the preview" : problem.detail.trimmingPrefix("write 0: ")
             refuse(batch, "'\(write.key)' was not restored: \(reason)")
+        }
+    }
+
+    private func transmit(_ batch: BatchRequest) async throws {
+        let key = "restore-\(UUID())"
+        guard let write = batch.writes.first, let head = write.fileHead,
+            let namespace = batch.namespace
+        else {
+            _ = try await retryingWhileBusy { try await client.batch(batch, idempotencyKey: key) }
+            return
+        }
+        var options = NodeClient.WriteOptions()
+        (options.site, options.idempotencyKey) = (batch.site, key)
+        (options.ifMatch, options.ifAbsent) = (write.ifMatch, write.ifAbsent == true)
+        let content: [UInt8] = try files.next(head)
+        _ = try await retryingWhileBusy {
+            try await client.putFile(
+                namespace, write.key, body: content, contentType: head.type, options: options)
         }
     }
 

@@ -3,12 +3,16 @@
 import Foundation
 import Glibc
 import MeshClient
+import MeshCore
+import MeshReplication
+import MeshStore
 
 /// The writes that a preview has shown, in batches. They wait in an unlinked file, so a namespace
 /// of any size needs little memory.
 final class RestorePlan {
     private static let (writesMax, byteCountMax) = (500, 512 << 10)
 
+    let files: RestoredFiles
     private let namespace: String
     private let file: OpenFile
     private var batch: BatchRequest
@@ -19,11 +23,23 @@ final class RestorePlan {
     init(namespace: String, in directory: String) throws {
         self.namespace = namespace
         batch = BatchRequest(writes: [])
+        files = try RestoredFiles(in: directory)
         file = try OpenFile(creating: directory + "/plan")
         unlink(file.name)
     }
 
-    func add(_ write: BatchWrite, site: String?) throws {
+    /// A file gets a batch of its own, because it is uploaded separately.
+    func add(_ write: BatchWrite, to scope: Scope, from backup: Store) throws {
+        guard let head = write.fileHead else { return try add(write, site: scope.siteName) }
+        guard try files.add(head, key: write.key, from: FileParts(of: scope, in: backup)) else {
+            return Console.complain("leaving out '\(write.key)': the backup lacks its content")
+        }
+        try flush()
+        try add(write, site: scope.siteName)
+        try flush()
+    }
+
+    private func add(_ write: BatchWrite, site: String?) throws {
         if batch.site != site || batch.writes.count == Self.writesMax
             || batchByteCount >= Self.byteCountMax
         {
@@ -39,6 +55,7 @@ final class RestorePlan {
     func forEachBatch(_ visit: (BatchRequest) async throws -> Bool) async throws {
         try flush()
         try file.rewind()
+        try files.rewind()
         for count in batchByteCounts {
             let batch = try JSONDecoder().decode(BatchRequest.self, from: Data(file.read(count)))
             guard try await visit(batch) else { return }

@@ -3,6 +3,7 @@
 import ArgumentParser
 import MeshClient
 import MeshCore
+import MeshReplication
 
 /// Prints a namespace.
 struct Export: AsyncParsableCommand {
@@ -49,6 +50,7 @@ struct Export: AsyncParsableCommand {
         }
         var progress = ExportProgress()
         var isEmpty = true
+        var fileCount: Int = 0
         for (site, start) in try await parts(client) {
             var next = start
             repeat {
@@ -56,10 +58,16 @@ struct Export: AsyncParsableCommand {
                 for record in page.records { try Console.json(record) }
                 progress.show(more: page.records.count)
                 isEmpty = isEmpty && page.records.isEmpty
+                fileCount += page.records.count { $0.contentType == FileHead.contentType }
                 next = page.next
             } while next != nil
         }
         progress.end()
+        if fileCount > 0 {
+            Console.complain(
+                "warning: the export lacks the content of \(Console.count(fileCount, "file")); use 'meshctl file get', --signed or a backup"
+            )
+        }
         if isEmpty, after == nil { await place.hint(of: namespace, client) }
         await warnOfHiddenRecords(client)
     }

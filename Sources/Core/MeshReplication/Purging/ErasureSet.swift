@@ -38,7 +38,9 @@ package struct ErasureSet: Sendable {
         }
     }
 
-    private func matches(_ key: RecordKey) -> [Reach] {
+    /// The parts of a file count as versions of the file's key.
+    private func matches(_ stored: RecordKey) -> [Reach] {
+        let key: RecordKey = FilePart.owner(of: stored) ?? stored
         let bytes = key.utf8
         let prefixes = prefixLengths.filter { $0 <= bytes.count }.map {
             Erasure.Target(prefix: bytes[..<$0], in: scope, mesh: mesh)

@@ -86,7 +86,7 @@ struct CommitMerger {
             if mayBeConcurrent(arriving: held.dot, with: winner, in: scope) {
                 rescue(held, of: scope, in: &work, followUps: &followUps)
             }
-            let share = UndoShare(scope, of: held.dot, by: winner)
+            let share = UndoShare(scope, of: held, by: winner)
             work.insert(held, in: scope, bytes: bytes, superseded: (winner, share))
             if isFill {
                 outcome.evidence += Self.proof(

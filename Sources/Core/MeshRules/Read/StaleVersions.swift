@@ -23,7 +23,7 @@ package enum StaleVersions {
                 changes.append(
                     .supersede(
                         LogName(scope: name.scope, author: old.dot.author), old.dot.sequence,
-                        by: winner.dot, UndoShare(name.scope, of: old.dot, by: winner.dot)))
+                        by: winner.dot, UndoShare(name.scope, of: old, by: winner.dot)))
             }
         }
         return changes

@@ -36,18 +36,20 @@ package struct UndoShare: Hashable, Sendable {
     private let pair: UInt64
 
     /// The share in which a record is kept.
-    init(_ scope: Scope, of old: Dot, by new: Dot) {
-        let (author, by) = (old.author.node, new.author.node)
+    ///
+    /// The parts of files have shares of their own, or one file would displace all other history.
+    init(_ scope: Scope, of old: HeldVersion, by new: Dot) {
+        let (author, by) = (old.dot.author.node, new.author.node)
         let undo: UndoClass = scope.namespace.hasPrefix("_") ? .mesh : author == by ? .own : .others
-        self.init(undo, author: author, by: by)
+        self.init(undo, author: author, by: by, isOfFiles: FilePart.isPart(old.record.key))
     }
 
     /// The share of the application records that a node has superseded itself.
     init(ownOf node: NodeID) { self.init(.own, author: node, by: node) }
 
-    private init(_ undo: UndoClass, author: NodeID, by: NodeID) {
+    private init(_ undo: UndoClass, author: NodeID, by: NodeID, isOfFiles: Bool = false) {
         self.undo = undo
-        let hash = Blake2b.hash(author.array + by.array).array
+        let hash = Blake2b.hash(author.array + by.array + (isOfFiles ? [1] : [])).array
         pair = hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } & Self.pairMask
     }
 

@@ -106,7 +106,7 @@ extension Workspace {
         let lives = lives(in: kept.scope)
         switch Merge.integrate(kept.held.version, into: live.map(\.version), lives: lives) {
         case .superseded(let winner):
-            let undo = UndoShare(kept.scope, of: kept.held.dot, by: winner)
+            let undo = UndoShare(kept.scope, of: kept.held, by: winner)
             change(.rekey(kept.log, kept.held.dot.sequence, by: winner, undo))
             return false
         case .lives(let superseded):

@@ -137,6 +137,7 @@ struct ErasureHolders {
         let ids = ErasureSet(erasures, of: scope, mesh: store.identity.root.meshID).ids
         // Most servers have the same receipt.
         var confirmed: [ErasureReceipt?: Set<String>] = [nil: []]
+        let hasFiles: Bool = try Eraser(store).concernsFiles(scope)
         let entries = try holders(of: scope).map { server in
             let receipts = ErasureReceipts(of: server.certificate, in: store)
             let receipt = try receipts.receipt(for: scope)
@@ -146,9 +147,12 @@ struct ErasureHolders {
                 {
                     store.fleet.certificate.allows(.read, receipts.home) ? .pending : .unknown
                 }
+            // The releases that lack copies also leave the chunks of an erased file on disk.
+            let outcome: State =
+                hasFiles && server.lacksCopies ? .tooOld : State(receipt?.outcome ?? .scrubbed)
             return Progress.Entry(
                 server: server, confirmed: confirmed[receipt] ?? [],
-                stateIfConfirmed: State(receipt?.outcome ?? .scrubbed), stateOtherwise: waiting)
+                stateIfConfirmed: outcome, stateOtherwise: waiting)
         }
         return Progress(entries: entries)
     }

@@ -21,6 +21,7 @@ final class NodeParts: Sendable {
     let activityLog = ActivityLog()
     let departureState = DepartureState()
     let files = FileLane()
+    let uploads = ActiveUploads()
     let storage: any NodeStorage
     let group: MultiThreadedEventLoopGroup
     let scheduler: LoopScheduler

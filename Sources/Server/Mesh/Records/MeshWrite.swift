@@ -21,7 +21,7 @@ public struct MeshWrite: Sendable {
         case patch([UInt8])
     }
 
-    let operation: Operation
+    var operation: Operation
     let key: [UInt8]
     let namespace: String
     /// The write fails with `preconditionFailed` unless all of these hold.
@@ -36,6 +36,8 @@ public struct MeshWrite: Sendable {
     package var isParsedJSON = false
     /// Set by `MeshNode.put`, which has always accepted keys with percent escapes.
     var allowsAmbiguousKey = false
+    /// Only `FileWriter` may write the head of a file.
+    var isFileHead = false
 
     package init(_ operation: Operation, key: [UInt8], in namespace: String) {
         self.operation = operation

@@ -81,7 +81,11 @@ package struct Namespaces: Sendable {
         try access.requireReading(namespace)
         let scopes: [ScopesView.Entry] = try store.scopes()
             .filter { $0.namespace == namespace && !store.fleet.isWithdrawn($0) }
-            .map { ScopesView.Entry(scope: $0.description, records: try store.liveCount(in: $0)) }
+            .map { scope in
+                let hidden: Int = try FileParts(of: scope, in: store).count()
+                return ScopesView.Entry(
+                    scope: scope.description, records: try store.liveCount(in: scope) - hidden)
+            }
         if scopes.isEmpty { _ = try ScopeResolver(store: store).scope(of: namespace, site: nil) }
         return ScopesView(scopes: scopes.filter { $0.records > 0 }.sorted { $0.scope < $1.scope })
     }

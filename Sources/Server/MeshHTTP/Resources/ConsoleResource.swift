@@ -28,7 +28,7 @@ enum ConsoleResource {
         uniqueKeysWithValues: ConsoleAssets.all.map { name, bytes in
             let tag = entityTag(of: bytes)
             let headers: Fields = [
-                .contentType: MediaType.of(name) ?? "application/octet-stream",
+                .contentType: FileMediaType.of(name) ?? "application/octet-stream",
                 .cacheControl: "no-cache", .eTag: "\"\(tag)\"",
             ]
             let body = Response.Body.bytes(ByteBuffer(bytes: bytes))

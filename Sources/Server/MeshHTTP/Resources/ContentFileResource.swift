@@ -54,7 +54,8 @@ struct ContentFileResource {
         if chosen.mayDiffer { fields[.vary] = "Accept-Encoding" }
         if let coding = chosen.coding { fields[.contentEncoding] = coding }
         let reply = FileReply(
-            file: chosen.file, mediaType: MediaType.of(found.path) ?? "application/octet-stream",
+            file: chosen.file,
+            mediaType: FileMediaType.of(found.path) ?? "application/octet-stream",
             fields: fields, request: request)
         do {
             let opened = try content.open(chosen.file)
@@ -99,7 +100,7 @@ struct ContentFileResource {
     /// The page for a route of a single-page app. A missing script or image stays a 404.
     private static func fallback(for path: String, in release: ServedRelease) -> ServedRelease.File?
     {
-        MediaType.of(path) == nil ? release.file(FallbackPage.path) : nil
+        FileMediaType.of(path) == nil ? release.file(FallbackPage.path) : nil
     }
 
     /// Endings of files that hold another one in a shorter form, with the names of their codings.
@@ -117,30 +118,6 @@ struct ContentFileResource {
         let taken = others.first { !$1.isDamaged && Accept.names($0, in: field) }
         return (taken?.1 ?? file, taken?.0, !others.isEmpty)
     }
-
-    enum Wanted: Equatable {
-        case whole
-        case part(Range<Int>)
-        case outside
-    }
-
-    /// Reads a `Range` field. Several ranges, and what is not understood, get the whole file, as
-    /// RFC 9110, §14.2 allows.
-    static func range(_ text: String, of size: Int) -> Wanted {
-        guard text.hasPrefix("bytes="), !text.contains(",") else { return .whole }
-        let ends = text.dropFirst(6).split(separator: "-", omittingEmptySubsequences: false)
-            .map { $0.trimmingCharacters(in: .whitespaces) }
-        guard ends.count == 2 else { return .whole }
-        let digits = (ends[0] + ends[1]).utf8
-        guard digits.allSatisfy({ (48...57).contains($0) }), !digits.isEmpty else { return .whole }
-        if ends[0].isEmpty {
-            let count = Int(ends[1]) ?? size
-            return count == 0 || size == 0 ? .outside : .part(max(0, size - count)..<size)
-        }
-        guard let first = Int(ends[0]), first < size else { return .outside }
-        let last = ends[1].isEmpty ? size - 1 : min(Int(ends[1]) ?? size - 1, size - 1)
-        return last < first ? .whole : .part(first..<(last + 1))
-    }
 }
 
 /// The response to a request for one file, once that file is open.
@@ -156,30 +133,13 @@ private struct FileReply: Sendable {
         }
         var response = Response(status: .ok, headers: fields)
         response.headers[.contentType] = mediaType
-        var range = 0..<file.byteCount
-        // A range of another version of the file would be of use to nobody (If-Range).
-        let isSame = request.headers[.ifRange].map { $0 == "\"\(file.etag)\"" } ?? true
-        if let text = request.headers[.range], isSame, request.method == .GET {
-            switch ContentFileResource.range(text, of: file.byteCount) {
-            case .whole: break
-            case .part(let part):
-                range = part
-                response.status = .partialContent
-                response.headers[.contentRange] =
-                    "bytes \(part.lowerBound)-\(part.upperBound - 1)/\(file.byteCount)"
-            case .outside:
-                response.status = .rangeNotSatisfiable
-                response.headers[.contentRange] = "bytes */\(file.byteCount)"
-                return response
-            }
-        }
-        response.headers[.contentLength] = "\(range.count)"
-        if request.method == .HEAD || range.isEmpty { return response }
+        guard let range = response.selectRange(for: request, size: file.byteCount, tag: file.etag)
+        else { return response }
         if range.count <= VerifiedFile.pieceBytes {
             response.body = .bytes(ByteBuffer(bytes: try opened.read(range)))
         } else {
             // Damage that appears now closes the connection short of the announced length.
-            response.body = .stream { [range] writer in
+            response.body = .stream { writer in
                 var buffer = ByteBuffer()
                 try await opened.read(range) { piece in
                     buffer.clear()

@@ -313,7 +313,7 @@ package struct PagedFeed: Sendable {
     private func versions(
         of key: RecordKey, in scope: Scope, from snapshot: any RecordSnapshot
     ) throws -> [StoredVersion]? {
-        guard filter.includesKey(scope, key) else { return nil }
+        guard !FilePart.isPart(key), filter.includesKey(scope, key) else { return nil }
         return try snapshot.versions(of: KeyName(scope: scope, key: key)).map {
             StoredVersion($0.held, at: $0.position)
         }
@@ -321,7 +321,7 @@ package struct PagedFeed: Sendable {
 }
 
 extension FeedEntry {
-    fileprivate var parts: (scope: Scope, key: RecordKey, version: StoredVersion?) {
+    var parts: (scope: Scope, key: RecordKey, version: StoredVersion?) {
         switch self {
         case .came(let scope, let held, let position):
             (scope, held.record.key, StoredVersion(held, at: position))

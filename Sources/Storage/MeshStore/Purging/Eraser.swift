@@ -18,8 +18,19 @@ package struct Eraser: Sendable {
         let all = store.purging.erasures.sorted { $0.key < $1.key }
         if all.isEmpty { return [] }
         return try store.read { snapshot in
-            try all.filter { try Self.isPending($0.value, of: $0.key, snapshot) }
-                .map { ($0.key, $0.value) }
+            try all.filter { scope, erasures in
+                if try Self.isPending(erasures, of: scope, snapshot) { return true }
+                // Release 0.2.0 confirms an erasure without removing the parts of files.
+                return try snapshot.mark(Self.partsMark(of: scope)) != Self.hash(of: erasures)
+                    && snapshot.hasFileParts(in: scope)
+            }.map { ($0.key, $0.value) }
+        }
+    }
+
+    /// Whether a scope has files, or had some when it was erased here.
+    package func concernsFiles(_ scope: Scope) throws -> Bool {
+        try store.read {
+            try $0.mark(Self.hadFilesMark(of: scope)) != nil || $0.hasFileParts(in: scope)
         }
     }
 
@@ -32,6 +43,9 @@ package struct Eraser: Sendable {
     package func removeRows(
         of scope: Scope, _ erasures: ErasureSet, pause: @escaping () throws -> Void
     ) throws {
+        if try concernsFiles(scope) {
+            try store.purges.run(.mark(Self.hadFilesMark(of: scope), [1]))
+        }
         let scan = try ScopeScan(scope, in: store, pause: pause)
         for (log, head) in scan.logs {
             try scan.read(log, through: head.frontier) { page in
@@ -49,6 +63,7 @@ package struct Eraser: Sendable {
 
     /// Records that these erasures are done, in the database that they were done to.
     package func confirm(_ erasures: ErasureSet, of scope: Scope) throws {
+        try store.purges.run(.mark(Self.partsMark(of: scope), Self.hash(of: erasures)))
         try store.purges.run(.mark(Self.mark(of: scope), Self.hash(of: erasures)))
     }
 
@@ -77,6 +92,10 @@ package struct Eraser: Sendable {
     ) throws -> Bool { try snapshot.mark(mark(of: scope)) != hash(of: erasures) }
 
     private static func mark(of scope: Scope) -> String { "erased/\(scope)" }
+
+    private static func partsMark(of scope: Scope) -> String { "parts-erased/\(scope)" }
+
+    private static func hadFilesMark(of scope: Scope) -> String { "had-files/\(scope)" }
 
     private static func hash(of erasures: ErasureSet) -> [UInt8] {
         Blake2b.hash(erasures.ids.flatMap(\.utf8)).array

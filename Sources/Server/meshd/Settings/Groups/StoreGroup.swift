@@ -36,6 +36,10 @@ enum StoreGroup: SettingGroup {
             help:
                 "Report a health issue after this many hours without a backup; 0 for never. Default: 50 on a central server that has had a backup, otherwise 0."
         ) { $0.mesh.backupMaxAge = UInt64($1) * 3600 },
+        .number(
+            "files.grace", default: 600, in: 1...86_400, unit: "seconds",
+            help: "Keep a replaced or deleted file for this many seconds, so that downloads finish."
+        ) { $0.mesh.fileGrace = .seconds($1) },
     ]
 
     static func finish(_ settings: inout Settings) throws {

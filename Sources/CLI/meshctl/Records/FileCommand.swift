@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Glibc
+import MeshAPI
+import MeshClient
+import MeshReplication
+
+/// Uploads and downloads files.
+struct FileCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "file", abstract: "Store and read files of up to 64 MiB.",
+        discussion: """
+            A file is listed, deleted and erased like any other key.
+
+            Example:
+              meshctl file put receipts 1042 receipt.pdf
+            """, subcommands: [Upload.self, Download.self])
+
+    struct Upload: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "put", abstract: "Store a file under a key and print its ETag.",
+            discussion: """
+                \(Durability.discussion)
+
+                Example:
+                  meshctl file put receipts 1042 receipt.pdf
+                """)
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var place: Place
+        @OptionGroup var durability: Durability
+        @Argument(help: "The namespace.") var namespace: String
+        @Argument(help: "The key.") var key: String
+        @Argument(help: "The file to read, or - for standard input.") var path: String
+        @Option(help: "The media type. Default: by the file's extension.") var type: String?
+        @Option(help: "Write only if the key's current ETag is this one.") var ifMatch: String?
+        @Flag(help: "Write only if the key has no value.") var ifAbsent = false
+
+        func run() async throws {
+            var options: NodeClient.WriteOptions = durability.options(place)
+            (options.ifMatch, options.ifAbsent) = (ifMatch, ifAbsent)
+            let input =
+                path == "-"
+                ? try OpenFile(dup(STDIN_FILENO), name: "standard input")
+                : try OpenFile(open(path, O_RDONLY), name: path)
+            let bytes: [UInt8] = try input.read(FileHead.sizeMax + 1)
+            guard bytes.count <= FileHead.sizeMax else {
+                throw Failure("\(input.name) is larger than 64 MiB, the limit for a file")
+            }
+            let written: WriteView = try await connection.client().putFile(
+                namespace, key, body: bytes,
+                contentType: type ?? FileMediaType.of(path) ?? "application/octet-stream",
+                options: options)
+            Console.line(written.etags.first ?? "")
+            try Durability.check(written)
+        }
+    }
+
+    struct Download: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "get", abstract: "Read a file.",
+            discussion: """
+                The output file is replaced only once the download is complete.
+
+                Example:
+                  meshctl file get receipts 1042 receipt.pdf
+                """)
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var place: Place
+        @Argument(help: "The namespace.") var namespace: String
+        @Argument(help: "The key.") var key: String
+        @Argument(help: "The file to write, or - for standard output.") var path: String = "-"
+        @Option(help: "Read the concurrent version whose head has this upload ID.")
+        var upload: String?
+
+        func run() async throws {
+            if path == "-" { return try await download { Console.write($0) } }
+            guard DraftFile.canReplace(path) else {
+                let device = try OpenFile(open(path, O_WRONLY), name: path, verb: "write")
+                return try await download { try device.write($0[...]) }
+            }
+            let draft = try DraftFile(replacing: path)
+            try await download { try draft.write($0) }
+            try draft.commit()
+        }
+
+        private func download(_ receive: ([UInt8]) throws -> Void) async throws {
+            try await connection.client().getFile(
+                namespace, key, site: place.site, upload: upload, receive: receive)
+        }
+    }
+}

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// The marker and the chunks that one attempt of an upload writes. See the article `FileFormat`.
+///
+/// Attempts share no record, so deleting one copy never damages another.
+package struct FileCopy: Hashable, Sendable {
+    /// The body of a marker.
+    package enum State: UInt8, Sendable {
+        /// The head may still follow.
+        case open = 0
+        /// The head precedes this version of the marker.
+        case closed = 1
+    }
+
+    package static let contentType: String = "application/vnd.holdfast.file-part"
+    /// The keys of all markers start with these bytes.
+    package static let markerPrefix: [UInt8] = FilePart.prefix + Array("m:".utf8)
+
+    /// The key of the file.
+    package let owner: RecordKey
+    /// See `FileHead.upload`.
+    package let upload: String
+    private let attempt: String
+
+    /// Returns nil unless `attempt` has 8 bytes and the key is short enough for a file.
+    package init?(of owner: RecordKey, upload: String, attempt: [UInt8]) {
+        guard owner.utf8.count <= FilePart.ownerBytesMax, Hex.decode(upload)?.count == 16,
+            attempt.count == 8
+        else { return nil }
+        (self.owner, self.upload, self.attempt) = (owner, upload, Hex.encode(attempt))
+    }
+
+    /// Returns nil if the key is not that of a marker.
+    package init?(marker key: RecordKey) {
+        let fields: [String] = key.utf8.prefix(FilePart.headerBytes)
+            .split(separator: UInt8(ascii: ":")).map { String(decoding: $0, as: UTF8.self) }
+        guard fields.count == 5, let owner = FilePart.owner(of: key),
+            let copy = Self(of: owner, upload: fields[2], attempt: Hex.decode(fields[3]) ?? []),
+            copy.marker == key
+        else { return nil }
+        self = copy
+    }
+
+    package var marker: RecordKey { key(kind: "m", index: 0) }
+
+    package func chunk(_ index: Int) -> RecordKey { key(kind: "c", index: index) }
+
+    /// The keys of this copy's chunks start with these bytes.
+    package var chunkPrefix: [UInt8] { prefix(kind: "c") }
+
+    private func prefix(kind: String) -> [UInt8] {
+        FilePart.prefix + Array("\(kind):\(upload):\(attempt):".utf8)
+    }
+
+    private func key(kind: String, index: Int) -> RecordKey {
+        let number: [UInt8] = [UInt8(index >> 8), UInt8(index & 0xff)]
+        let header: [UInt8] = prefix(kind: kind) + Array("\(Hex.encode(number)):".utf8)
+        guard let key = try? RecordKey(validating: header + owner.utf8) else {
+            preconditionFailure("the initializer has left room for the header")
+        }
+        return key
+    }
+}

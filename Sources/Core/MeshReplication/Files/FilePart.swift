@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// The keys of the hidden records that hold a file's content. See the article `FileFormat`.
+package enum FilePart {
+    /// No release accepts a key with a percent escape over HTTP, so no client has such a key.
+    package static let prefix: [UInt8] = Array("%00file:".utf8)
+    /// The lowest byte string that follows the keys of all parts.
+    package static let end: [UInt8] = Array("%00file;".utf8)
+    /// The length of a part's key before the key of its file.
+    package static let headerBytes: Int = 65
+    /// The longest key of a file.
+    package static let ownerBytesMax: Int = RecordKey.byteCountMax - headerBytes
+
+    /// Whether a key is reserved for the parts of files.
+    package static func isPart(_ key: RecordKey) -> Bool { key.utf8.starts(with: prefix) }
+
+    /// The key of the file that a part belongs to; nil for any other key.
+    package static func owner(of key: RecordKey) -> RecordKey? {
+        isPart(key) ? try? RecordKey(validating: Array(key.utf8.dropFirst(headerBytes))) : nil
+    }
+}

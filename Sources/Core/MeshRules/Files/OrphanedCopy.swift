@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Decides when a server deletes a copy of a file that no head needs. See the article `FileFormat`.
+package struct OrphanedCopy: Sendable {
+    /// Who wrote the copy's marker.
+    package enum Writer: Sendable {
+        case thisGeneration
+        /// This server may have been restored since, and lack a head that its peers have.
+        case earlierGeneration
+        case otherServer
+        /// The server has left or was revoked.
+        case formerServer
+    }
+
+    /// Other servers wait longer than the writer, so that usually only one writes tombstones.
+    private static let takeoverFactor: Int = 6
+
+    private let writer: Writer
+    private let isClosed: Bool
+
+    package init(writer: Writer, isClosed: Bool) {
+        (self.writer, self.isClosed) = (writer, isClosed)
+    }
+
+    /// - Parameters:
+    ///   - age: For how long this server has seen it without a head, on a monotonic clock.
+    ///   - hasSynced: Whether this server has had everything that its peers hold since then.
+    package func isDue(age: Duration, grace: Duration, hasSynced: Bool) -> Bool {
+        switch writer {
+        case .thisGeneration: age >= grace
+        case .earlierGeneration: age >= grace && (isClosed || hasSynced)
+        case .otherServer: age >= grace * Self.takeoverFactor && isClosed
+        case .formerServer: age >= grace * Self.takeoverFactor && (isClosed || hasSynced)
+        }
+    }
+}

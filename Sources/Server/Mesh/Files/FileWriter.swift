@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Stores a file as a marker, chunks and a head, in that order. Call it on a reader thread.
+package struct FileWriter: Sendable {
+    /// Orders wait for the transaction in progress, so only this many chunks are queued at a time.
+    private static let chunksInFlight: Int = 8
+    /// Uploads leave this much disk space to other records.
+    private static let diskReserve: Int = 64 << 20
+
+    private let store: Store
+    private let records: RecordWriter
+    private let uploads: ActiveUploads
+    private let space: SpoolSpace
+
+    init(store: Store, records: RecordWriter, uploads: ActiveUploads, directory: String) {
+        (self.store, self.records, self.uploads) = (store, records, uploads)
+        space = SpoolSpace(
+            directory: directory, subject: "the upload", bytesMax: .max, reserve: Self.diskReserve,
+            refusal: MeshError(
+                .diskFull, "an upload needs free disk space of twice its size, plus 64 MiB"))
+    }
+
+    /// Writes a put whose value comes from `source`. Access is checked before the first read.
+    package func write(
+        _ put: MeshWrite, _ options: MeshWriteOptions, as access: Access,
+        from source: FileService.Source
+    ) async throws -> MeshWriteResult {
+        guard case .put(_, let type) = put.operation, FileHead.isValid(type: type) else {
+            throw MeshError(
+                .badContentType, "a file needs a content type of 1 to 127 bytes of printable ASCII")
+        }
+        let empty = FileHead(size: 0, type: type, hash: .zero, request: [])
+        _ = try records.prepare(put.storing(empty), options, as: access)
+        let (name, isLog) = try target(of: put, site: options.site)
+        try uploads.enter()
+        defer { uploads.leave() }
+
+        let spool: UploadSpool = try await UploadSpool.receive(from: source, in: space)
+        let request: [UInt8] =
+            options.idempotencyKey.map { Array("\(access.owner) \($0)".utf8) } ?? Sodium.random(16)
+        let head = FileHead(size: spool.size, type: type, hash: spool.hash, request: request)
+        let write: PreparedWrite = try records.prepare(put.storing(head), options, as: access)
+
+        // A log cannot delete the chunks of an upload that loses the race for its key.
+        if isLog { try await uploads.lock(name) }
+        defer { if isLog { uploads.unlock(name) } }
+        // A log accepts a key that it has only from a retry.
+        guard try await records.wouldApply(write),
+            try !isLog || store.get(name.key, in: name.scope) == nil
+        else { return try await records.submit(write) }
+
+        guard let copy = FileCopy(of: name.key, upload: head.upload, attempt: Sodium.random(8))
+        else { preconditionFailure("the length of the key was checked") }
+        uploads.begin(copy)
+        defer { uploads.end(copy) }
+        let author: Author = try await save(spool, as: copy, of: head, in: name.scope)
+        let result: MeshWriteResult = try await records.submit(write)
+        if !isLog, store.author == author {
+            // An open marker only delays the collection of the copy.
+            store.write(Self.mark(copy, .closed, in: name.scope)) { [store] closing in
+                guard case .failure(let error) = closing else { return }
+                store.report(operation: "mark an upload as complete", error: error)
+            }
+        }
+        return result
+    }
+
+    private func target(of put: MeshWrite, site: String?) throws -> (name: KeyName, isLog: Bool) {
+        guard put.key.count <= FilePart.ownerBytesMax else {
+            throw MeshError(
+                .badKey,
+                "the key has \(put.key.count) bytes; a file's limit is \(FilePart.ownerBytesMax)")
+        }
+        let resolver = ScopeResolver(store: store)
+        let merge: MergeKind = try resolver.policy(of: put.namespace).merge
+        guard merge == .register || merge == .log else {
+            throw MeshError(
+                .wrongMerge,
+                "\(put.namespace) is a \(merge.name) namespace; files need a register or a log")
+        }
+        let scope: Scope = try resolver.scope(of: put.namespace, site: site)
+        return (KeyName(scope: scope, key: try RecordKey(validating: put.key)), merge == .log)
+    }
+
+    /// Writes the marker and the chunks, and returns the author of their log.
+    private func save(
+        _ content: UploadSpool, as copy: FileCopy, of head: FileHead, in scope: Scope
+    ) async throws -> Author {
+        let marked: [Receipt] = try await store.write(Self.mark(copy, .open, in: scope))
+        try await withThrowingTaskGroup(of: Void.self) { [store] group in
+            var spool: UploadSpool = content
+            for index in 0..<head.chunkCount {
+                if index >= Self.chunksInFlight { try await group.next() }
+                let request = Self.put(try spool.nextChunk(), at: copy.chunk(index), in: scope)
+                group.addTask { _ = try await store.write(request) }
+            }
+            try await group.waitForAll()
+        }
+        // An acknowledgement of the head covers only the chunks in its own log.
+        guard let author = marked.first?.dot?.author, author == store.author,
+            try FileParts(of: scope, in: store).completeCopy(of: head, at: copy.owner) != nil
+        else {
+            throw MeshError(
+                .busy, "a clock change, repair or erasure interrupted the upload; try again")
+        }
+        return author
+    }
+
+    private static func mark(
+        _ copy: FileCopy, _ state: FileCopy.State, in scope: Scope
+    ) -> WriteRequest { put([state.rawValue], at: copy.marker, in: scope) }
+
+    private static func put(_ body: [UInt8], at key: RecordKey, in scope: Scope) -> WriteRequest {
+        WriteRequest(
+            scope: scope, writes: [Write(.put, key, contentType: FileCopy.contentType, body: body)])
+    }
+}
+
+extension MeshWrite {
+    fileprivate func storing(_ head: FileHead) -> MeshWrite {
+        var write: MeshWrite = self
+        write.operation = .put(head.encoded, contentType: FileHead.contentType)
+        write.isFileHead = true
+        return write
+    }
+
+    /// Refuses a client's write to the parts of a file, and a head that has no content.
+    func refuseFileRecords() throws(MeshError) {
+        guard !key.starts(with: FilePart.prefix) else {
+            throw MeshError(.badKey, "keys that start with '%00file:' are reserved for files")
+        }
+        guard case .put(_, FileHead.contentType) = operation, !isFileHead else { return }
+        throw MeshError(
+            .badContentType,
+            "this value only describes a file; upload its content with PUT /v1/files or 'meshctl file put'"
+        )
+    }
+}

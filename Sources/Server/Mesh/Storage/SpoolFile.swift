@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import MeshAPI
+internal import Synchronization
+
+/// The disk space that temporary files of one kind share.
+final class SpoolSpace: Sendable {
+    fileprivate let directory: String
+    private let subject: String
+    private let bytesMax: Int
+    private let reserve: Int
+    private let refusal: MeshError
+    private let used = Mutex(0)
+
+    /// - Parameter reserve: These free bytes do not count as free.
+    init(directory: String, subject: String, bytesMax: Int, reserve: Int, refusal: MeshError) {
+        (self.directory, self.subject, self.refusal) = (directory, subject, refusal)
+        (self.bytesMax, self.reserve) = (bytesMax, reserve)
+    }
+
+    /// The files never take more than half of the free space, which records need more.
+    func claim(_ count: Int) throws(MeshError) {
+        var disk = statvfs()
+        let free =
+            statvfs(directory, &disk) == 0 ? Int(clamping: disk.f_bavail &* disk.f_frsize) : 0
+        let isGranted = used.withLock { used in
+            guard used + count <= min(bytesMax, free - reserve) else { return false }
+            used += count
+            return true
+        }
+        guard isGranted else { throw refusal }
+    }
+
+    /// Describes `errno`.
+    fileprivate func failure() -> MeshError {
+        let reason = String(cString: strerror(errno))
+        return MeshError(.diskFull, "cannot buffer \(subject) in the data directory: \(reason)")
+    }
+
+    func release(_ count: Int) { used.withLock { $0 -= count } }
+}
+
+/// An unnamed temporary file, which disappears with this object.
+final class SpoolFile: Sendable {
+    private let descriptor: Int32
+    private let space: SpoolSpace
+    private let size = Atomic(0)
+
+    init(in space: SpoolSpace) throws(MeshError) {
+        var path = Array("\(space.directory)/spool-XXXXXX".utf8CString)
+        let descriptor = mkstemp(&path)
+        guard descriptor >= 0 else { throw space.failure() }
+        unlink(path)
+        // A reload executes the program again.
+        _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+        (self.descriptor, self.space) = (descriptor, space)
+    }
+
+    deinit {
+        close(descriptor)
+        space.release(size.load(ordering: .relaxed))
+    }
+
+    func append(_ bytes: [UInt8]) throws(MeshError) {
+        try space.claim(bytes.count)
+        size.add(bytes.count, ordering: .relaxed)
+        var rest = bytes[...]
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
+            guard count > 0 || errno == EINTR else { throw space.failure() }
+            rest = rest.dropFirst(max(count, 0))
+        }
+    }
+
+    /// Empty at the end of the file.
+    func read(at offset: Int, count: Int) throws(MeshError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: count)
+        let found = pread(descriptor, &bytes, count, offset)
+        guard found >= 0 else { throw space.failure() }
+        bytes.removeLast(count - found)
+        return bytes
+    }
+}

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshReplication
+internal import MeshRules
+
+/// Reads the hidden records of the files in one scope. Every method reads the database.
+package struct FileParts: Sendable {
+    /// A copy that no live head needs.
+    package struct Orphan: Hashable, Sendable {
+        package let copy: FileCopy
+        package let author: Author
+        package let isClosed: Bool
+        /// The servers that have replaced or deleted the file.
+        package let successors: Set<NodeID>
+    }
+
+    private static let chunksMax: Int = FileHead.sizeMax / FileHead.chunkBytes
+    private static let markersPerRead: Int = 32
+
+    private let store: Store
+    package let scope: Scope
+
+    package init(of scope: Scope, in store: Store) { (self.store, self.scope) = (store, scope) }
+
+    /// Finds a copy of a file's content of which this server has every chunk.
+    package func completeCopy(of head: FileHead, at key: RecordKey) throws -> FileCopy? {
+        try store.read { snapshot in
+            let prefix: [UInt8] = FileCopy.markerPrefix + Array(head.upload.utf8)
+            return try keys(withPrefix: prefix, snapshot).compactMap { FileCopy(marker: $0) }
+                .first { try $0.owner == key && isComplete($0, for: head, snapshot) }
+        }
+    }
+
+    /// Returns nil if the chunk is missing or has the wrong size. It bypasses the cache of keys.
+    package func chunk(_ index: Int, of copy: FileCopy, head: FileHead) throws -> [UInt8]? {
+        let body: [UInt8]? = try store.read { try value(of: copy.chunk(index), $0) }
+        return body?.count == head.range(ofChunk: index).count ? body : nil
+    }
+
+    /// The keys of a copy's chunks in ascending order, including deleted ones.
+    package func chunkKeys(of copy: FileCopy) throws -> [RecordKey] {
+        try store.read { try keys(withPrefix: copy.chunkPrefix, $0) }
+            .filter { FilePart.owner(of: $0) == copy.owner }
+    }
+
+    /// Counts the keys of parts, including deleted ones. It reads each of them from an index.
+    package func count() throws -> Int {
+        var count: Int = 0
+        try store.read { try scan(prefix: FilePart.prefix, $0) { count += $0.count } }
+        return count
+    }
+
+    /// Examines one page of markers.
+    ///
+    /// - Returns: The orphans, and the key after which the next page starts, if there is one.
+    package func orphans(after start: [UInt8]) throws -> (found: [Orphan], next: [UInt8]?) {
+        try store.read(allOf: scope) { snapshot -> (found: [Orphan], next: [UInt8]?) in
+            guard try snapshot.hasFileParts(in: scope) else { return ([], nil) }
+            let page = try snapshot.statesSkippingTombstones(
+                in: scope, from: start, including: false, limit: Self.markersPerRead
+            ).filter { $0.key.starts(with: FileCopy.markerPrefix) }
+            let found: [Orphan] = try page.compactMap { entry in
+                guard let key = entry.versions.first?.held.record.key else { return nil }
+                return try orphan(marker: KeyState(key, held: entry.versions), snapshot)
+            }
+            // A head that could not be read is not absent.
+            guard snapshot.damage.isEmpty else { throw StoreError.repairing(scope) }
+            return (found, page.count == Self.markersPerRead ? page.last?.key : nil)
+        }
+    }
+
+    private func orphan(marker state: KeyState, _ snapshot: any RecordSnapshot) throws -> Orphan? {
+        guard let copy = FileCopy(marker: state.key),
+            let marker = state.stored.first(where: { $0.record.kind == .put }),
+            marker.merge == .register
+        else { return nil }
+        let isClosed: Bool = marker.record.body == [FileCopy.State.closed.rawValue]
+        let versions = try snapshot.versions(of: KeyName(scope: scope, key: copy.owner)).map(\.held)
+        for record in versions.map(\.record) where record.contentType == FileHead.contentType {
+            // A later release may write heads that this one cannot read.
+            guard let head = FileHead(contentType: record.contentType, body: record.body) else {
+                return nil
+            }
+            guard head.upload == copy.upload else { continue }
+            if try isClosed || isComplete(copy, for: head, snapshot) { return nil }
+        }
+        // The head may be among the records that this server has to fetch again.
+        let log: LogHead = try snapshot.head(of: LogName(scope: scope, author: marker.dot.author))
+        guard log.firstHole == nil, isClosed || log.forksAt == nil else { return nil }
+        return Orphan(
+            copy: copy, author: marker.dot.author, isClosed: isClosed,
+            successors: Set(versions.map(\.dot.author.node)))
+    }
+
+    /// Chunks are deleted in ascending order, so only the first one needs to be read.
+    private func isComplete(
+        _ copy: FileCopy, for head: FileHead, _ snapshot: any RecordSnapshot
+    ) throws -> Bool {
+        if head.size > 0, try value(of: copy.chunk(0), snapshot) == nil { return false }
+        var count: Int = 0
+        try scan(prefix: copy.chunkPrefix, snapshot) { count += $0.count }
+        return count == head.chunkCount
+    }
+
+    private func value(of key: RecordKey, _ snapshot: any RecordSnapshot) throws -> [UInt8]? {
+        try snapshot.state(of: KeyName(scope: scope, key: key))?.value?.record.body
+    }
+
+    private func keys(
+        withPrefix prefix: [UInt8], _ snapshot: any RecordSnapshot
+    ) throws -> [RecordKey] {
+        var found: [[UInt8]] = []
+        try scan(prefix: prefix, snapshot) { found += $0.prefix(Self.chunksMax - found.count) }
+        return try found.map { try RecordKey(validating: $0) }
+    }
+
+    /// Most ranges are short, so the pages start small.
+    private func scan(
+        prefix: [UInt8], _ snapshot: any RecordSnapshot, visit: ([[UInt8]]) -> Void
+    ) throws {
+        var (start, limit): ([UInt8], Int) = (prefix, 4)
+        while true {
+            let page: [[UInt8]] =
+                try snapshot.keys(in: scope, from: start, including: false, limit: limit)
+                .filter { $0.starts(with: prefix) }
+            visit(page)
+            guard page.count == limit, let last = page.last else { return }
+            (start, limit) = (last, min(limit * 16, Self.chunksMax))
+        }
+    }
+}
+
+extension RecordSnapshot {
+    /// Whether the first key from `start` on belongs to a part of a file. It reads no value.
+    func hasFileParts(in scope: Scope, from start: [UInt8] = FilePart.prefix) throws -> Bool {
+        guard !scope.isOfMesh, start.lexicographicallyPrecedes(FilePart.end) else { return false }
+        return try keys(in: scope, from: start, including: true, limit: 1)
+            .contains { $0.starts(with: FilePart.prefix) }
+    }
+}
