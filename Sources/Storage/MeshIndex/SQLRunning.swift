@@ -54,7 +54,7 @@ extension FieldIndex {
             try Insight(path, [:], within: call.timeout).checkSyntax(of: call.sql)
             throw InsightRefusal(
                 reason:
-                    "the statement uses no indexed namespace that you may read (see: meshctl index create)"
+                    "the statement uses no indexed namespace that this server holds and you may read (see: meshctl index create)"
             )
         }
         try catchUp()

@@ -125,7 +125,7 @@ package struct SQLStatements: Sendable {
     ) async throws -> Outcome<Sink> {
         let namespaces = try Indexes(store: store, queryEngine: queryEngine).all(as: job.reader)
             .map(\.namespace)
-            .filter { try !ScopeResolver(store: store).isWithdrawn($0) }
+            .filter { try ScopeResolver(store: store).holds($0) }
         let index = queryEngine.index
         do {
             return try await index.turns.take(isOperator: job.client.isAdmin) {

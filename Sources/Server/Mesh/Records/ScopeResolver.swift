@@ -74,7 +74,13 @@ struct ScopeResolver {
         return store.fleet.isWithdrawn(policy.scope(of: namespace, site: store.site))
     }
 
-    /// Refuses such a namespace, whose records are still on disk.
+    /// Whether this node replicates a namespace, which may be that of another group.
+    func holds(_ namespace: String) throws -> Bool {
+        guard let policy = try store.policies.current(of: namespace) else { return false }
+        return store.fleet.certificate.allows(.read, policy.scope(of: namespace, site: store.site))
+    }
+
+    /// Refuses a withdrawn namespace, whose records are still on disk.
     func refuseWithdrawn(_ namespace: String) throws {
         if try isWithdrawn(namespace) { _ = try scope(of: namespace, site: nil) }
     }
