@@ -155,6 +155,11 @@ let consoleAssets: [String] = [
     "summary.js", "topology.js", "values.js", "widgets.js",
 ]
 
+let shopPage: [String] = [
+    "index.html", "shop.css", "site.js", "catalogue.js", "till.js", "receipts.js", "view.js",
+    "worker.js", "demo.js", "demo.css",
+]
+
 let server = Layer(folder: "Sources/Server")
 targets += [
     server.library("MeshTransport", list(trust, ["MeshLink"], nio("Core", "Posix"))),
@@ -175,12 +180,15 @@ targets += [
             records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshConsole"],
             ["MeshHTTPServer", "MeshTLS", "MeshX509"], logging, nio("Core", "HTTP1")),
         embed: ["client.js"]),
+    server.library(
+        "MeshExampleShop", embed: shopPage.map { "Page/" + $0 } + ["products.json", "picture.svg"]),
     server.program(
         "meshd",
         list(
             store, ["Mesh", "MeshHTTP", "MeshClient", "MeshSQLite", "MeshIdentity", "MeshSetup"],
             ["MeshTLS", "MeshProcess", "CDispatchGuard"],
-            postgres, arguments, logging, signals, yaml, nio("Core")), with: postgresDefine),
+            ["MeshContent", "MeshHTTPServer", "MeshExampleShop"], nio("Core", "Posix", "HTTP1"),
+            postgres, arguments, logging, signals, yaml), with: postgresDefine),
 ]
 
 let cli = Layer(folder: "Sources/CLI")
@@ -217,6 +225,7 @@ targets += [
     simulation.library("MeshSimulator", list(node, ["MeshOracle"], sqlite)),
     simulation.program("meshsim", list(["MeshSimulator", "MeshOracle", "MeshCrypto"], arguments)),
     support.library("MeshTesting", list(store, ["MeshSQLite"], sqlite)),
+    support.program("conformance-driver", ["MeshClient"]),
     support.program("evilpeer", list(store, protocols, ["MeshTransport"], nio("Core", "Posix"))),
     Layer(folder: "tools/benchmarks").program(
         "meshbench", list(node, ["Mesh", "MeshTransport"], grdb, nio("Core", "Posix"))),

@@ -3,9 +3,17 @@
 internal import MeshTLS
 internal import NIOCore
 internal import NIOHTTP1
+internal import NIOPosix
 
 /// A request, and what takes its answer.
 struct Exchange: Sendable {
+    /// Tells a quiet feed from a server that has stopped, sooner than its heartbeats would.
+    struct Probe: Sendable {
+        /// The silence after which the server is probed.
+        let interval: Duration
+        let isAlive: @Sendable () async -> Bool
+    }
+
     let head: HTTPRequestHead
     let body: ByteBuffer
     let parts: AsyncThrowingStream<HTTPConnection.Part, any Error>.Continuation
@@ -16,6 +24,8 @@ struct Exchange: Sendable {
     let isOnKept: Bool
     /// Takes the connection where it can carry another.
     let keep: (@Sendable (any Channel) -> Void)?
+    let upload: FileUpload?
+    let probe: Probe?
 
     /// Closes the connection once nobody wants the answer any more.
     func end(with channel: any Channel) {
@@ -66,9 +76,61 @@ final class ExchangeHandler: ChannelDuplexHandler {
         (self.exchange, hasHead, lastProgress, backlog) = (exchange, false, .now(), 0)
         exchange.flow.begin(context.channel)
         context.write(wrapOutboundOut(.head(exchange.head)), promise: nil)
-        context.write(wrapOutboundOut(.body(.byteBuffer(exchange.body))), promise: nil)
-        context.write(wrapOutboundOut(.end(nil)), promise: promise)
+        if let upload = exchange.upload {
+            send(upload, from: 0, context: context)
+            promise?.succeed(())
+        } else {
+            context.write(wrapOutboundOut(.body(.byteBuffer(exchange.body))), promise: nil)
+            context.write(wrapOutboundOut(.end(nil)), promise: promise)
+        }
         if let timeout = exchange.patience { watch(context, timeout: timeout) }
+        if let probe = exchange.probe { schedule(probe, context: context) }
+    }
+
+    /// Reads each piece once the kernel has taken the one before. A failed write closes the channel.
+    private func send(_ upload: FileUpload, from offset: Int, context: ChannelHandlerContext) {
+        guard offset < upload.size else {
+            return context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
+        }
+        let piece: EventLoopFuture<[UInt8]> = NIOThreadPool.singleton.runIfActive(
+            eventLoop: context.eventLoop
+        ) { try upload.piece(at: offset) }
+        piece.assumeIsolated().whenComplete { result in
+            guard self.exchange != nil, !self.hasHead else { return }
+            switch result {
+            case .failure(let error):
+                self.end(context, error as? ClientError ?? .unexpected("\(error)"))
+            case .success(let bytes):
+                let part: NIOAny = self.wrapOutboundOut(
+                    .body(.byteBuffer(ByteBuffer(bytes: bytes))))
+                context.writeAndFlush(part).assumeIsolated().whenSuccess { _ in
+                    self.lastProgress = .now()
+                    self.send(upload, from: offset + bytes.count, context: context)
+                }
+            }
+        }
+    }
+
+    private func schedule(
+        _ probe: Exchange.Probe, context: ChannelHandlerContext, after start: NIODeadline = .now()
+    ) {
+        let due: NIODeadline = start + TimeAmount(probe.interval)
+        _ = context.eventLoop.assumeIsolated().scheduleTask(deadline: due) {
+            guard self.exchange != nil else { return }
+            if self.lastProgress > start {
+                return self.schedule(probe, context: context, after: self.lastProgress)
+            }
+            let result: EventLoopFuture<Bool> = context.eventLoop.makeFutureWithTask {
+                await probe.isAlive()
+            }
+            result.assumeIsolated().whenSuccess { isAlive in
+                guard self.exchange != nil else { return }
+                if isAlive || self.lastProgress > start {
+                    return self.schedule(probe, context: context)
+                }
+                self.end(context, .unreachable("the server stopped responding"), isSilent: true)
+            }
+        }
     }
 
     /// Ends the exchange once neither the request nor the response has advanced for `timeout`.

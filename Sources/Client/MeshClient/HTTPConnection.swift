@@ -25,10 +25,16 @@ struct Call: Sendable {
     var body: [UInt8] = []
     /// How long the server was asked to wait before it answers.
     var wait = Duration.zero
+    /// Is sent instead of `body`.
+    var upload: FileUpload?
+    /// Whether the caller knows of an attempt that may have reached another server.
+    var isRetry: Bool = false
+
+    var idempotencyKey: String? { headers.first { $0.name == "Idempotency-Key" }?.value }
 
     /// Whether it does no more if it is sent twice.
     var mayBeRepeated: Bool {
-        method == "GET" || headers.contains { $0.name == "Idempotency-Key" }
+        method == "GET" || idempotencyKey != nil
     }
 }
 
@@ -60,6 +66,9 @@ struct HTTPConnection: Sendable {
     var onWarning: (@Sendable (String) -> Void)?
     var onPartial: (@Sendable (String) -> Void)?
     var partition: String?
+    /// Is shared by the connections that try one write at different servers.
+    var attempts: WriteAttempts?
+    var probe: Exchange.Probe?
 
     /// What a failed connection says to a person.
     private static func reason(_ error: any Error, at endpoint: Endpoint) -> String {
@@ -86,18 +95,20 @@ struct HTTPConnection: Sendable {
         }
     }
 
-    /// Passes the body of a 200 response to `receive` and returns its head. Throws any other.
-    func download(_ call: Call, receive: ([UInt8]) throws -> Void) async throws -> Answer {
+    /// Passes the body of a successful response to `receive` and returns its head, or throws.
+    func download(_ call: Call, expecting status: Int = 200, receive: ([UInt8]) throws -> Void)
+        async throws -> Answer
+    {
         var (head, problem) = (Answer(status: 0, headers: [], body: []), [UInt8]())
         for try await part in try await parts(call) {
             switch part {
             case .head(let code, let headers):
                 head = Answer(status: code, headers: headers, body: [])
-            case .bytes(let bytes) where head.status == 200: try receive(bytes)
+            case .bytes(let bytes) where head.status == status: try receive(bytes)
             case .bytes(let bytes): if problem.count < 1 << 20 { problem += bytes }
             }
         }
-        guard head.status == 200 else {
+        guard head.status == status else {
             throw Answer(status: head.status, headers: [], body: problem).problem
         }
         return head
@@ -135,7 +146,8 @@ struct HTTPConnection: Sendable {
     ) -> (AnswerParts, Exchange) {
         let (stream, continuation) = AsyncThrowingStream.makeStream(of: Part.self)
         var headers = HTTPHeaders([
-            ("Host", endpoint.authority), ("Content-Length", "\(call.body.count)"),
+            ("Host", endpoint.authority),
+            ("Content-Length", "\(call.upload?.size ?? call.body.count)"),
         ])
         if !keeps { headers.add(name: "Connection", value: "close") }
         if let token = endpoint.token {
@@ -143,6 +155,9 @@ struct HTTPConnection: Sendable {
         }
         if let partition { headers.add(name: "Mesh-Partition", value: partition) }
         for (name, value) in call.headers { headers.add(name: name, value: value) }
+        if call.isRetry || (call.idempotencyKey != nil && attempts?.isRetry(at: endpoint) == true) {
+            headers.add(name: "Mesh-Retry", value: "true")
+        }
         let flow = Flow()
         let keep: @Sendable (any Channel) -> Void = { [pool, endpoint] channel in
             pool.give(channel, to: endpoint)
@@ -153,7 +168,7 @@ struct HTTPConnection: Sendable {
                 headers: headers),
             body: ByteBuffer(bytes: call.body), parts: continuation, flow: flow,
             patience: patience.map { TimeAmount($0 + call.wait) }, isOnKept: isOnKept,
-            keep: keeps ? keep : nil)
+            keep: keeps ? keep : nil, upload: call.upload, probe: probe)
         return (AnswerParts(stream: stream, flow: flow), exchange)
     }
 
@@ -162,6 +177,9 @@ struct HTTPConnection: Sendable {
         var waited = Duration.zero
         while true {
             let answer = try await send(call)
+            if answer.status >= 400, call.idempotencyKey != nil {
+                attempts?.record(answer.problem, from: endpoint)
+            }
             if try await waitToRetry(answer, &waited) { continue }
             if answer.status >= 400 { throw answer.problem }
             return answer
@@ -170,17 +188,20 @@ struct HTTPConnection: Sendable {
 
     private func send(_ call: Call) async throws -> Answer {
         // What may have come about already is asked for again only where that changes nothing.
-        if call.mayBeRepeated, mayUseKept, let kept = pool.take(endpoint) {
+        if call.mayBeRepeated, call.upload == nil, mayUseKept, let kept = pool.take(endpoint) {
             let (parts, exchange) = prepare(call, isOnKept: true, keeps: true)
             exchange.end(with: kept)
+            if let key = call.idempotencyKey { attempts?.recordSending(key: key, to: endpoint) }
             kept.writeAndFlush(exchange).whenFailure { _ in
                 // Where the connection has told more of it, that was told before.
                 exchange.parts.finish(throwing: StaleConnection())
             }
             do { return try await collect(parts) } catch is StaleConnection {}
         }
-        let (parts, exchange) = prepare(call, isOnKept: false, keeps: true)
+        // A response can overtake an upload, which leaves the connection unusable.
+        let (parts, exchange) = prepare(call, isOnKept: false, keeps: call.upload == nil)
         try await open(exchange)
+        if let key = call.idempotencyKey { attempts?.recordSending(key: key, to: endpoint) }
         return try await collect(parts)
     }
 

@@ -19,7 +19,7 @@ public enum ClientError: Error, Sendable {
 ///
 /// Connections stay open for the next call. Errors of the node are thrown as `Problem`.
 public struct NodeClient: Sendable {
-    private(set) var connection: HTTPConnection
+    var connection: HTTPConnection
     /// The name of writes that are given none.
     let requestName: String?
 
@@ -213,8 +213,18 @@ public struct NodeClient: Sendable {
         _ namespace: String, prefix: String = "", after: String? = nil, limit: Int = 500,
         site: String? = nil
     ) async throws -> RecordsView {
+        try await list(
+            namespace, prefix: prefix, after: after, limit: limit, site: site, values: true)
+    }
+
+    /// The same page, whose records have only keys and metadata if `values` is false.
+    public func list(
+        _ namespace: String, prefix: String = "", after: String? = nil, limit: Int = 500,
+        site: String? = nil, values: Bool
+    ) async throws -> RecordsView {
         var path =
             "/v1/records/\(Self.escape(namespace))?limit=\(limit)&prefix=\(Self.escape(prefix))"
+        if !values { path += "&values=false" }
         if let after { path += "&after=\(Self.escape(after))" }
         if let site { path += "&site=\(Self.escape(site))" }
         return try await get(path)
@@ -332,9 +342,11 @@ public struct NodeClient: Sendable {
         }
     }
 
-    static func path(_ namespace: String, _ key: String, site: String?) -> String {
+    static func path(
+        _ namespace: String, _ key: String, site: String?, under route: String = "records"
+    ) -> String {
         let parts = key.split(separator: "/", omittingEmptySubsequences: false).map(Self.escape)
-        let path = "/v1/records/\(Self.escape(namespace))/" + parts.joined(separator: "/")
+        let path = "/v1/\(route)/\(Self.escape(namespace))/" + parts.joined(separator: "/")
         return site.map { "\(path)?site=\(Self.escape($0))" } ?? path
     }
 

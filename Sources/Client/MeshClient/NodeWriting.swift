@@ -20,6 +20,12 @@ extension NodeClient {
         public var idempotencyKey: String?
         /// Marks the write in the change feed, so that a connector can skip its own writes.
         public var origin: String?
+        /// How long the record lasts, such as `90s`, `15m`, `2h` or `7d`.
+        public var ttl: String?
+        /// The series from which a put takes the next receipt number. It needs an idempotency key.
+        public var series: String?
+        /// Whether an earlier attempt may have reached another server. `SiteClient` tracks this.
+        public var isRetry: Bool = false
 
         /// Asks for nothing more.
         public init() {}
@@ -95,14 +101,22 @@ extension NodeClient {
         _ method: String, _ path: String, body: [UInt8], type: String?,
         options: WriteOptions
     ) async throws -> WriteView {
-        var path = path
-        for (name, value) in [("ack", options.ack), ("wait", options.wait)] {
-            guard let value else { continue }
-            path += (path.contains("?") ? "&" : "?") + "\(name)=\(Self.escape(value))"
-        }
         var call = Call(method: method, path: path, body: body)
-        call.wait = options.wait.flatMap { Duration(wait: $0) } ?? .zero
         if let type { call.headers.append(("Content-Type", type)) }
+        return try await write(call, options: options)
+    }
+
+    func write(_ call: Call, options: WriteOptions) async throws -> WriteView {
+        var call: Call = call
+        let parameters: [(String, String?)] = [
+            ("ack", options.ack), ("wait", options.wait), ("ttl", options.ttl),
+            ("series", options.series),
+        ]
+        for case (let name, let value?) in parameters {
+            call.path += (call.path.contains("?") ? "&" : "?") + "\(name)=\(Self.escape(value))"
+        }
+        call.wait = options.wait.flatMap { Duration(wait: $0) } ?? .zero
+        call.isRetry = options.isRetry
         if let tag = options.ifMatch { call.headers.append(("If-Match", "\"\(tag)\"")) }
         if let origin = options.origin { call.headers.append(("Mesh-Origin", origin)) }
         if options.ifAbsent { call.headers.append(("If-None-Match", "*")) }

@@ -16,6 +16,7 @@ public actor SiteClient {
     private static let interval = Duration.seconds(30)
     private static let serversMax = 64
 
+    private let patience: Duration
     private let token: String?
     private let authority: String?
     private let pool = ConnectionPool()
@@ -35,11 +36,19 @@ public actor SiteClient {
     ///     knows.
     /// - Throws: `ClientError.badURL`.
     public init(_ urls: [String], token: String?, authority: String? = nil) throws {
+        try self.init(urls, token: token, authority: authority, patience: Self.patience)
+    }
+
+    /// The same, with the time for which one server may be silent before the next is tried.
+    public init(_ urls: [String], token: String?, authority: String? = nil, patience: Duration)
+        throws
+    {
         if let wrong = urls.first(where: { Endpoint(url: $0, token: nil) == nil }) {
             throw ClientError.badURL(wrong)
         }
         precondition(!urls.isEmpty, "a client has to begin somewhere")
         (self.urls, self.token, self.authority) = (urls, token, authority)
+        self.patience = patience
         isEncrypted = urls.allSatisfy { $0.hasPrefix("https:") }
     }
 
@@ -49,14 +58,54 @@ public actor SiteClient {
     /// once in a call, by `batch` where it is more.
     ///
     /// - Parameter limit: after so long it is given up; the last failure is thrown. A write may
-    ///   have
-    ///   come about all the same.
+    ///   have taken effect even so, which `write` reports.
     public func ask<Answer: Sendable>(
         within limit: Duration = .seconds(10),
         _ work: @Sendable (NodeClient) async throws -> Answer
     ) async throws -> Answer {
+        try await run(
+            WriteAttempts(key: UUID().uuidString), within: limit, judge: { Verdict($0) }, work)
+    }
+
+    /// Makes one write or batch with failover, and tells a refusal from an unknown outcome.
+    ///
+    /// - Parameter key: that of an `OutcomeUnknown`, to repeat its write.
+    /// - Throws: `OutcomeUnknown` if the write may have taken effect. After any other error, it has
+    ///   no effect.
+    public func write(
+        repeating key: String? = nil, within limit: Duration = .seconds(10),
+        _ work: @Sendable (NodeClient) async throws -> WriteView
+    ) async throws -> WriteView {
+        let end: ContinuousClock.Instant = .now + limit
+        var earlier: [Endpoint] = []
+        if let key {
+            do { learn(try await ask(within: limit) { try await $0.servers() }) } catch {
+                throw OutcomeUnknown(idempotencyKey: key, cause: error)
+            }
+            earlier = urls.compactMap { Endpoint(url: $0, token: token, authority: authority) }
+        }
+        let attempts: WriteAttempts = WriteAttempts(key: key ?? UUID().uuidString, earlier: earlier)
+        let isInDoubt: @Sendable (any Error) -> Bool = { error in
+            attempts.mayHaveLanded && (error as? Problem)?.holdsAtEveryServer != true
+        }
+        do {
+            return try await run(
+                attempts, within: end - .now,
+                judge: { $0 is Problem && isInDoubt($0) ? Verdict.later : Verdict($0) }, work)
+        } catch {
+            guard isInDoubt(error) || (attempts.isUndecided && Verdict(error) == .later) else {
+                throw error
+            }
+            throw OutcomeUnknown(idempotencyKey: attempts.key, cause: error)
+        }
+    }
+
+    private func run<Answer: Sendable>(
+        _ attempts: WriteAttempts, within limit: Duration, judge: (any Error) -> Verdict,
+        _ work: @Sendable (NodeClient) async throws -> Answer
+    ) async throws -> Answer {
         let end = ContinuousClock.now + limit
-        let name = UUID().uuidString
+        let name: String = attempts.key
         let attempts = AttemptTracker()
         var pause = Duration.milliseconds(50)
         while true {
@@ -64,7 +113,7 @@ public actor SiteClient {
             var mayChange = false
             for url in urls where ContinuousClock.now < end {
                 // Of what is left of the time, so that a host without power does not take it all.
-                let patience = min(Self.patience, (end - ContinuousClock.now) / 2)
+                let patience = min(self.patience, (end - ContinuousClock.now) / 2)
                 guard let client = client(url, patience, name: name, attempts: attempts) else {
                     continue
                 }
@@ -73,8 +122,11 @@ public actor SiteClient {
                     answered(url)
                     return answer
                 } catch {
-                    let verdict = Verdict(error)
-                    if verdict == .final { throw error }
+                    let verdict = judge(error)
+                    if verdict == .final {
+                        if error is Problem { answered(url) }
+                        throw error
+                    }
                     mayChange = mayChange || verdict == .later
                     failure = error
                     passOver(url)
@@ -134,6 +186,19 @@ public actor SiteClient {
         }.first
     }
 
+    /// The same, with a probe that ends the feed soon after the server has stopped responding.
+    func firstWithProbe() -> (url: String, client: NodeClient)? {
+        guard var server = first(), let prober = client(server.url, Self.patience, name: nil)
+        else { return nil }
+        server.client.connection.probe = Exchange.Probe(interval: Self.patience) {
+            do { _ = try await prober.connection.answer(Call(path: "/healthz")) } catch {
+                return error is Problem
+            }
+            return true
+        }
+        return server
+    }
+
     /// Asks a server last from now on.
     func passOver(_ url: String) {
         guard let place = urls.firstIndex(of: url) else { return }
@@ -155,13 +220,18 @@ public actor SiteClient {
         looked = ContinuousClock.now
         guard let client = client(url, Self.patience, name: nil) else { return }
         Task {
-            guard let found = try? await client.servers().servers.flatMap(\.urls) else {
+            guard let found = try? await client.servers() else {
                 // Whoever knows one server alone needs the others: the next answer asks again.
                 return looked = nil
             }
-            for url in found where !urls.contains(url) && urls.count < Self.serversMax {
-                if !isEncrypted || url.hasPrefix("https:") { urls.append(url) }
-            }
+            learn(found)
+        }
+    }
+
+    private func learn(_ site: ServersView) {
+        for url in site.servers.flatMap(\.urls)
+        where !urls.contains(url) && urls.count < Self.serversMax {
+            if !isEncrypted || url.hasPrefix("https:") { urls.append(url) }
         }
     }
 }
@@ -219,13 +289,14 @@ public struct SiteFeed: AsyncSequence, Sendable {
                         guard ContinuousClock.now < first + Self.patience else { throw error }
                     }
                 }
+                if let url = server?.url { await site.passOver(url) }
                 server = nil
                 try await Task.sleep(for: .milliseconds(200))
             }
         }
 
         private mutating func line(_ isolation: isolated (any Actor)?) async throws -> FeedLine? {
-            if server == nil, let (url, client) = await site.first() {
+            if server == nil, let (url, client) = await site.firstWithProbe() {
                 // Last next time, unless it says something.
                 await site.passOver(url)
                 let lines = try await client.changes(since: cursor, namespace: namespace)
