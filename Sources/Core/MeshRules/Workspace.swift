@@ -199,7 +199,7 @@ struct Workspace {
     }
 
     mutating func supersede(_ held: HeldVersion, in scope: Scope, by dot: Dot) {
-        let undo = UndoShare(scope, of: held.dot, by: dot)
+        let undo = UndoShare(scope, of: held, by: dot)
         let log = LogName(scope: scope, author: held.dot.author)
         records[log]?[held.dot.sequence]?.isLive = false
         changes.append(.supersede(log, held.dot.sequence, by: dot, undo))

@@ -9,6 +9,12 @@ struct KeyValues {
     struct Value: Hashable {
         let contentType: String
         let body: [UInt8]
+
+        /// The same for two uploads of one file, whose heads differ.
+        var content: Value {
+            guard let head = FileHead(contentType: contentType, body: body) else { return self }
+            return Value(contentType: contentType, body: Array("\(head.hash) \(head.type)".utf8))
+        }
     }
 
     let key: [UInt8]
@@ -45,7 +51,7 @@ struct KeyDifference {
             }
             return
         }
-        if Set(old.values).isSubset(of: live?.values ?? []) {
+        if Set(old.values.map(\.content)).isSubset(of: live?.values.map(\.content) ?? []) {
             kind = .unchanged
         } else if merge == .counter {
             let amounts = Self.increments(from: live?.values.first, to: wanted)

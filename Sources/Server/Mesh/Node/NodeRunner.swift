@@ -149,7 +149,10 @@ struct NodeRunner: Sendable {
             logger: logger)
         let catchUp = CatchUpMonitor(store: store, configuration: configuration, logger: logger)
         let expiry = ExpiryWorker(store: store, engine: engine, clock: parts.clock, logger: logger)
+        let collector = FileCollector(
+            store: store, uploads: parts.uploads, engine: engine, grace: configuration.fileGrace)
         let readers: Readers = store.readers
+        tasks.addTask(executorPreference: readers) { await collector.run() }
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
         tasks.addTask(executorPreference: readers) { await retention.run() }
         tasks.addTask(executorPreference: readers) { await expiry.run() }

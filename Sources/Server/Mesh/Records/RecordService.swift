@@ -73,10 +73,7 @@ public struct RecordService: Sendable {
         _ prepare: @escaping @Sendable () throws -> PreparedWrite
     ) async throws(MeshError) -> MeshWriteResult {
         let prepared = try await readers.perform { try prepare() }
-        let result: Result<MeshWriteResult, MeshError> = await withCheckedContinuation { done in
-            writer.submit(prepared) { done.resume(returning: $0) }
-        }
-        return try result.get()
+        return try await writer.submit(prepared)
     }
 
     /// Every increment needs an idempotency key. A caller that gives none does not retry.

@@ -127,6 +127,31 @@ package struct RecordWriter: Sendable {
         }
     }
 
+    /// Stores a write and waits for its acknowledgement level.
+    func submit(_ write: PreparedWrite) async throws(MeshError) -> MeshWriteResult {
+        let result: Result<MeshWriteResult, MeshError> = await withCheckedContinuation { done in
+            submit(write) { done.resume(returning: $0) }
+        }
+        return try result.get()
+    }
+
+    /// Tries a single write without storing it, and throws what `submit` would throw now.
+    ///
+    /// - Returns: False for a retry of a write that has been applied.
+    func wouldApply(_ write: PreparedWrite) async throws(MeshError) -> Bool {
+        let passed: String = "the trial write has passed all checks"
+        var trial: WriteRequest = write.request
+        // The rules consult the validator last, and never for a retry.
+        trial.first.validator = { write.request.first.validator?($0) ?? .objection(passed) }
+        do throws(StoreError) {
+            _ = try await store.write(trial)
+            return false
+        } catch {
+            guard error == .objection(passed) else { throw MeshError(error) }
+            return true
+        }
+    }
+
     /// Names the cause of a refusal that has several. It reads on the store's reader threads.
     private static func explain(
         _ error: any Error, in store: Store, done: @escaping @Sendable (MeshError) -> Void

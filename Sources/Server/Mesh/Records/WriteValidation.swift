@@ -28,6 +28,7 @@ extension MeshWrite {
     func validated() throws -> Write {
         let series: String? = try validatedSeries()
         let ttlSeconds: UInt32? = try TimeToLive.seconds(of: self)
+        try refuseFileRecords()
         let effect: Write.Effect
         switch operation {
         case .put(let body, let type):

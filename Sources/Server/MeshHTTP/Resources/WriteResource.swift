@@ -4,12 +4,14 @@ internal import Mesh
 internal import MeshAPI
 internal import MeshCore
 internal import MeshHTTPServer
+internal import MeshReplication
 internal import NIOCore
 internal import NIOHTTP1
 
 /// Writing records: `PUT`, `DELETE`, `PATCH`, increments and batches.
 struct WriteResource: Sendable {
     let writer: RecordWriter
+    let files: FileService
     let acknowledgements: AcknowledgementResource
     let sites: KnownSites
     /// Whether `http.legacy` is set.
@@ -17,7 +19,14 @@ struct WriteResource: Sendable {
 
     func put(_ call: Call) throws -> Answer {
         let type = call.request.headers[.contentType] ?? "application/octet-stream"
-        return try write(.put(call.request.body, contentType: type), call)
+        let put: MeshWrite.Operation = .put(call.request.body, contentType: type)
+        guard type == FileHead.contentType else { return try write(put, call) }
+        return .later {
+            let respond = try responder(to: call)
+            return respond(
+                try await files.rewrite(
+                    try parse(put, call), try MeshWriteOptions(call), as: call.access))
+        }
     }
 
     func delete(_ call: Call) throws -> Answer { try write(.delete, call) }
@@ -79,14 +88,25 @@ struct WriteResource: Sendable {
     }
 
     private func write(_ operation: MeshWrite.Operation, _ call: Call) throws -> Answer {
+        let prepared = try writer.prepare(
+            try parse(operation, call), try MeshWriteOptions(call), as: call.access)
+        return submit(prepared, respond: try responder(to: call))
+    }
+
+    /// Reads the key and the options of a single write from its request.
+    func parse(_ operation: MeshWrite.Operation, _ call: Call) throws -> MeshWrite {
         var write = MeshWrite(operation, key: try call.key().utf8, in: call.name)
         write.series = call.request.parameter("series")
         write.conditions = try Self.conditions(of: call.request)
         write.ttl = try call.request.parameter("ttl").map { try TimeToLive.parse($0) }
-        let prepared = try writer.prepare(write, try MeshWriteOptions(call), as: call.access)
+        return write
+    }
+
+    /// Returns the function that turns the result of a single write into its response.
+    func responder(to call: Call) throws -> @Sendable (MeshWriteResult) -> Response {
         let isPut = call.request.method == .PUT
         let warning = try sites.warning(about: call.site)
-        return submit(prepared) { result in
+        return { result in
             let tags = result.versions
             guard let tag = tags.first else { return Response(status: .noContent) }
             var headers: Fields = [.eTag: "\"\(tag)\""]
