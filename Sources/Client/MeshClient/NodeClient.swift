@@ -32,7 +32,7 @@ public struct NodeClient: Sendable {
 
     init(
         _ endpoint: Endpoint, patience: Duration?, requestName: String?, _ pool: ConnectionPool,
-        attempts: AttemptTracker? = nil
+        attempts: WriteAttempts? = nil
     ) {
         connection = HTTPConnection(endpoint: endpoint, patience: patience, pool: pool)
         connection.attempts = attempts

@@ -106,7 +106,6 @@ public actor SiteClient {
     ) async throws -> Answer {
         let end = ContinuousClock.now + limit
         let name: String = attempts.key
-        let attempts = AttemptTracker()
         var pause = Duration.milliseconds(50)
         while true {
             var failure: any Error = ClientError.unreachable("no server was tried")
@@ -206,7 +205,7 @@ public actor SiteClient {
     }
 
     private func client(
-        _ url: String, _ patience: Duration, name: String?, attempts: AttemptTracker? = nil
+        _ url: String, _ patience: Duration, name: String?, attempts: WriteAttempts? = nil
     ) -> NodeClient? {
         Endpoint(url: url, token: token, authority: authority).map {
             NodeClient($0, patience: patience, requestName: name, pool, attempts: attempts)
