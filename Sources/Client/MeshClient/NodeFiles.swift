@@ -9,7 +9,7 @@ extension NodeClient {
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         try await write(
-            "PUT", Self.filePath(namespace, key, site: options.site), body: body,
+            "PUT", Self.path(namespace, key, site: options.site, under: "files"), body: body,
             type: contentType, options: options)
     }
 
@@ -22,13 +22,9 @@ extension NodeClient {
         _ namespace: String, _ key: String, site: String? = nil, upload: String? = nil,
         receive: ([UInt8]) throws -> Void
     ) async throws -> String {
-        var path: String = Self.filePath(namespace, key, site: site)
+        var path: String = Self.path(namespace, key, site: site, under: "files")
         if let upload { path += "\(site == nil ? "?" : "&")upload=\(Self.escape(upload))" }
         return try await connection.download(Call(path: path), receive: receive)
             .header("Content-Type") ?? ""
-    }
-
-    private static func filePath(_ namespace: String, _ key: String, site: String?) -> String {
-        "/v1/files\(path(namespace, key, site: site).dropFirst("/v1/records".count))"
     }
 }

@@ -107,7 +107,9 @@ struct Gatekeeper: Sendable {
         guard let origin = request.headers[.origin] else { return nil }
         if configuration.origins.contains(origin) { return origin }
         let isExplicit = request.headers.has(.authorization) || request.method == .OPTIONS
-        let isOpen = RouteTable.isForAnybody(request)
+        let isContent: Bool =
+            request.path.hasPrefix("/content/") && [.GET, .HEAD].contains(request.method)
+        let isOpen = RouteTable.isForAnybody(request) || (isContent && configuration.contentOpen)
         guard isExplicit || isOpen else { return nil }
         let isOfSite: Bool = SiteOrigins(configuration: configuration).contains(
             origin, urls: try siteDirectory.urls(), authority: request.authority)

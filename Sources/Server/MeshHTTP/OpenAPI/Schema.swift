@@ -20,7 +20,10 @@ extension Schema {
 
     /// NDJSON, which OpenAPI can describe only in words. The document lists the line's schema too.
     static func lines(of line: Schema, _ description: String) -> Schema {
-        .referring(.text(description), to: line.components)
+        // Generated clients pass binary content on, and fail on text of an unknown media type.
+        .referring(
+            ["type": "string", "format": "binary", "description": .string(description)],
+            to: line.components)
     }
 
     static func text(_ description: String) -> Schema {

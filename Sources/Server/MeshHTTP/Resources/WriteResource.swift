@@ -262,7 +262,7 @@ extension WriteResource {
 
     /// Any media type is accepted. Generated clients can handle these.
     private static let valueTypes: [String: Schema] = [
-        "application/json": ["type": ["object", "array", "string", "number", "boolean", "null"]],
+        "application/json": RecordSchemas.value,
         "text/plain": .anyText, "application/octet-stream": .bytes,
     ]
 

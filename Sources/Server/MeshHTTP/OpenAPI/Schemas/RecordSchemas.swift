@@ -11,6 +11,9 @@ enum RecordSchemas {
         "pattern": .string("^[^/\\x00]+(/[^/\\x00]+){0,\(RecordKey.componentsMax - 1)}$"),
     ]
 
+    /// Any JSON. Generators make a class of this form, but fail on `{}` or a list of all types.
+    static let value: Schema = .named("Value", ["allOf": [["description": "Any JSON value."]]])
+
     static let record: Schema = .named(
         "Record",
         .object(
@@ -160,11 +163,11 @@ enum RecordSchemas {
     }()
 
     /// An object whose members are fields. Their names are limited in bytes, but `maxLength` counts
-    /// characters, which have up to four.
+    /// characters, so the server may still refuse a long name that is not ASCII.
     static let fields: Schema = [
         "type": "object",
         "propertyNames": [
-            "minLength": 1, "maxLength": .integer(FieldSpecification.nameBytesMax / 4),
+            "minLength": 1, "maxLength": .integer(FieldSpecification.nameBytesMax),
         ],
         "maxProperties": .integer(FieldSpecification.fieldsMax),
     ]
