@@ -65,6 +65,8 @@ struct DatabaseRebuild {
         try tables.supersedeStaleVersions()
         let damage = try tables.markGaps(corruptRecords: rows.corruptRecords)
         try tables.resetDerivedState()
+        // A salvaged row may be older than the last receipt number that was issued.
+        try Meta.remove(db, "mark/" + SeriesAllocator.headerMark)
         return (expected, damage)
     }
 
