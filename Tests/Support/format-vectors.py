@@ -92,6 +92,18 @@ def write_delivered() -> None:
     delivered("trailing", "A byte follows the list.", b"\0\0", "trailing(1)")
 
 
+def write_fences() -> None:
+    request = REQUEST_ID + digest(b"PUT menu@all soup\0hot")[:8]
+    fence = request + b"\2" + varint(1) + MENU
+    write("fence", "ok", "`order-1` of the token `pos` failed its precondition in menu@all.", fence)
+    write("fence", "reason", "Reason 4.", request + b"\4" + varint(1) + MENU, 'invalid("reason")')
+    write("fence", "no-scope", "No scope.", request + b"\2" + varint(0), 'invalid("scopes")')
+    write("fence", "scopes", "17 scopes.", request + b"\2" + varint(17), 'tooLong("scopes", 17, limit: 16)')
+    write("link-message", "fence-ok", "Round 7 asks for the fence fence-ok.", bytes([90]) + u64(7) + fence)
+    write("link-message", "fenced-ok", "The fence of round 7 is stored.", bytes([92]) + u64(7) + b"\1")
+    write("link-message", "fenced-flag", "The flag is 2.", bytes([92]) + u64(7) + b"\2", 'invalid("fenced")')
+
+
 def write_record_extensions() -> None:
     def counter(cancellations: bytes) -> bytes:
         # Generation 7 has applied two increments that add up to 0, and lists neither.
@@ -110,6 +122,7 @@ def write_record_extensions() -> None:
             record({131: original + b"\1" + varint(1) + overruled}),
         ),
         ("cancellations", "Tag 132: a cell that has cancelled an increment of -2.", counter(b"\1" + cancellation)),
+        ("number", "Tag 134: receipt 17.", record({134: bytes8(b"till/s1/a/0123456789abcdef") + u64(17)})),
         ("origin", "Tag 133: written by the connector `erp`.", record({133: b"erp"})),
     ):
         write("record", f"{name}-ok", comment, data)
@@ -118,6 +131,7 @@ def write_record_extensions() -> None:
         ("fingerprint", "The fingerprint has nine bytes.", record({130: fingerprint + b"\0"})),
         ("reassertion", "17 overruled writes.", record({131: original + b"\1" + varint(17) + overruled * 17})),
         ("cancellations", "Nine cancellations.", counter(varint(9) + cancellation * 9)),
+        ("number", "The number is 0.", record({134: bytes8(b"till/s1/a/0123456789abcdef") + u64(0)})),
         ("origin", "The origin is not a name.", record({133: b"e p"})),
     ):
         write("record", f"{name}-ignored-ok", f"{fault} The record is valid, and the extension counts as absent.", data)
@@ -292,6 +306,7 @@ def write_offline_unlock() -> None:
 
 if __name__ == "__main__":
     write_delivered()
+    write_fences()
     write_record_extensions()
     write_policy_extensions()
     write_purge_lists()

@@ -121,6 +121,14 @@ enum FeedVectors {
         #expect(extensions.fields == [origin.field])
     }
 
+    @Test func `carry a receipt number in extension 134`() throws {
+        let extensions: Extensions = try record("number").extensions
+        let expected = SerialNumber(series: "till/s1/a/0123456789abcdef", number: 17)
+        #expect(SerialNumber(extensions) == expected)
+        #expect(extensions.fields == [expected.field])
+        #expect(SerialNumber(try record("number-ignored").extensions) == nil)
+    }
+
     @Test func `treat a malformed record extension as absent`() throws {
         #expect(RequestName(try record("request-ignored").extensions) == nil)
         #expect(RequestFingerprint(try record("fingerprint-ignored").extensions) == nil)

@@ -86,6 +86,7 @@ extension Vector {
         case "inquiry": return try Inquiry(decoding: bytes).encoded
         case "inquiry-answer": return try Inquiry.Answer(decoding: bytes).encoded
         case "addresses": return try AppAddresses(decoding: bytes).encoded
+        case "fence": return try RequestFence(decoding: bytes).encoded
         case "want": return try WantMessage(decoding: bytes).encoded
         case "rights": return try RightsMessage(decoding: bytes).encoded
         case "holding": return try HoldingVectors.again(bytes, in: mesh.root.meshID)

@@ -32,6 +32,8 @@ struct CounterLedger {
     /// Stops checking a site. Once it has lost writes or has a clone, it can oversell.
     mutating func exempt(_ site: String) { accounts[site, default: Account()].isExempt = true }
 
+    func isExempt(_ site: String) -> Bool { accounts[site]?.isExempt ?? false }
+
     /// The number of acknowledged increments of each site, and whether `check` ignores them.
     var totals: [(site: String, count: Int, isExempt: Bool)] {
         accounts.map { ($0.key, $0.value.acknowledged, $0.value.isExempt) }

@@ -98,8 +98,10 @@ package enum Mark: String, CaseIterable, Sendable {
     case acknowledgedLess = "acknowledged-less"
     /// A server gave a neighbour rights to take from a counter.
     case rightsGiven = "rights-given"
-    /// Nothing was left of a counter, or not here.
+    /// Nothing was left of a counter.
     case soldOut = "sold-out"
+    /// A delayed attempt met the fence of its refused retry.
+    case fenced
     /// A follower of a feed was told to begin anew.
     case feedAnew = "feed-anew"
     /// A follower went on with its cursor after its server had started again.

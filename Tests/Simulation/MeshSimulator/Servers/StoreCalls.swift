@@ -50,12 +50,12 @@ extension SimulatedNode {
 }
 
 extension StoreError {
-    /// Whether the client knows that nothing was written. After other errors it cannot tell.
+    /// Whether the client knows that this attempt wrote nothing.
     var isDefiniteRefusal: Bool {
         switch self {
         case .preconditionFailed, .exists, .notGranted, .unknownNamespace, .revoked, .limit,
             .idempotencyMismatch, .wrongMerge, .notFields, .unnamed, .amount, .counterFull, .floor,
-            .diskFull, .busy, .leaving:
+            .fenced, .outcomeUnknown, .diskFull, .busy, .leaving:
             true
         default: false
         }

@@ -45,7 +45,42 @@ struct CounterClients {
                     history.sales.recordResponse(amount, at: node.site, isApplied: false)
                 }
             }
+            if amount == -1 { try payWithEmptyCard(at: node, under: policy) }
         } catch { servers.storeFailed(at: node, with: error) }
+    }
+
+    /// Retries a payment whose first attempt reaches a neighbour, at once or late, after a top-up.
+    private func payWithEmptyCard(at node: SimulatedNode, under policy: NamespacePolicy) throws {
+        guard let other = fleet.neighbour(of: node), let otherID = other.store?.author.node,
+            try node.store?.certificates.latest(of: otherID) != nil
+        else { return }
+        let card = try RecordKey("card-\(scheduler.draw())")
+        let topUp = request(Write(.increment(100), card), named: "top-up", under: policy, at: node)
+        let payment = request(
+            Write(.increment(-1, hasFloor: true), card), named: "payment", under: policy, at: node)
+        var (isApplied, isRefused) = (false, false)
+        let check = {
+            guard isApplied, isRefused, !other.isRetired, !history.sales.isExempt(node.site) else {
+                return
+            }
+            log.fail("\(other.name) applied a payment that \(node.name) refused for good")
+        }
+        let sendFirstAttempt = {
+            servers.write(topUp, at: other)
+            servers.write(payment, at: other) { response in
+                if case .failure(.fenced) = response { log.mark(.fenced) }
+                if case .success = response { isApplied = true }
+                check()
+            }
+        }
+        var retry: WriteRequest = payment
+        retry.isRetry = true
+        servers.write(retry, at: node) { response in
+            if case .failure(.floor) = response { isRefused = true }
+            check()
+        }
+        if scheduler.chance(0.5) { return sendFirstAttempt() }
+        slowPath.send(to: other, sendFirstAttempt)
     }
 
     /// Adds one to the busy counter. One request in six also reaches a neighbour, at once or late.

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Testing
+
+@Suite struct `A refused request` {
+    /// Takes one from a counter, and creates a key in another namespace.
+    private func sale() throws -> WriteRequest {
+        let key = try RecordKey("a")
+        let ticket = Write(.patch(Array(#"{"seat":1}"#.utf8)), key, condition: .holdsNone)
+        return WriteRequest(
+            .init(scope: stock, writes: [Write(.increment(-1, hasFloor: true), key)]),
+            [.init(scope: cards, writes: [ticket])], idempotency: ("sale", Blake2b.hash([UInt8(1)]))
+        )
+    }
+
+    private func fenceSale(at store: Store) async throws -> Bool {
+        let fence: RequestFence = try #require(try sale().fence(for: .floor))
+        return await withCheckedContinuation { continuation in
+            store.fence(fence) { continuation.resume(returning: $0) }
+        }
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `is either applied or fenced at each server`(kind: StoreKind) async throws {
+        let site = try await MergeSite(kind)
+        _ = try await site.one.add("a", 5, "in one")
+        _ = try await site.other.add("a", 5, "in other")
+        let receipts: [Receipt] = try await site.one.write(sale())
+        #expect(try await fenceSale(at: site.one) == false)
+        #expect(try await fenceSale(at: site.other))
+        await #expect(throws: StoreError.fenced(.floor)) { try await site.other.write(sale()) }
+        // The round has failed, so the fence must not hide the sale once it arrives.
+        try await site.meet()
+        #expect(try await site.other.write(sale()).map(\.dot) == receipts.map(\.dot))
+    }
+
+    @Test(arguments: [false, true])
+    func `has an unknown outcome if part of it has arrived`(isCounter: Bool) async throws {
+        let site = try await MergeSite()
+        _ = try await site.one.add("a", 1, "in")
+        _ = try await site.one.write(sale())
+        let rival = Write(.patch(Array(#"{"seat":2}"#.utf8)), try RecordKey("a"))
+        _ = try await site.other.write(WriteRequest(scope: cards, writes: [rival]))
+        try site.other.certificates.add(site.one.identity.certificate)
+        let part = StreamRequest.tail(isCounter ? stock : cards, site.one.author, after: 0)
+        for message in try site.one.streams.next(part).messages {
+            _ = try await site.other.take(message)
+        }
+        await #expect(throws: StoreError.outcomeUnknown(.partlyReplicated)) {
+            try await site.other.write(sale())
+        }
+    }
+
+    @Test func `is not final at a server that is catching up`() async throws {
+        let site = try await MergeSite()
+        site.one.accessScopes.start(isNewOrRestored: true, isEmpty: false)
+        await #expect(throws: StoreError.outcomeUnknown(.catchingUp)) {
+            try await site.one.write(sale())
+        }
+        #expect(try await fenceSale(at: site.one) == false)
+    }
+}
