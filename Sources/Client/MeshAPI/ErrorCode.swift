@@ -67,7 +67,6 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case wrongMerge = "wrong_merge"
     case counterFull = "counter_full"
     case floor
-    case outcomeUnknown = "outcome_unknown"
     case ambiguous
     case notHandedOver = "not_handed_over"
     case notNewer = "not_newer"
@@ -94,6 +93,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case headTooLarge = "head_too_large"
     case internalError = "internal"
     case notImplemented = "not_implemented"
+    case outcomeUnknown = "outcome_unknown"
     case busy
     case tooManyFeeds = "too_many_feeds"
     case indexIncomplete = "index_incomplete"

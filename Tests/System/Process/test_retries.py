@@ -123,7 +123,7 @@ class RightsTests(SiteTestCase):
         for level in ("site:2", "central"):
             self.assertTrue(self.add(self.one, "delivery", 100, f"?ack={level}&wait=30s").json()["reached"])
         self.one.stop(signal.SIGKILL)
-        self.assertEqual(self.add(self.two, "early", -1, floor=0).status, 409)
+        self.assertEqual(self.add(self.two, "early", -100, floor=0).status, 503)
 
     def sell(self, server, amount):
         eventually(lambda: self.add(server, server.name, -amount, floor=0).status == 200, "the sale", 20)
