@@ -124,6 +124,8 @@ def write_record_extensions() -> None:
         ("cancellations", "Tag 132: a cell that has cancelled an increment of -2.", counter(b"\1" + cancellation)),
         ("number", "Tag 134: receipt 17.", record({134: bytes8(b"till/s1/a/0123456789abcdef") + u64(17)})),
         ("origin", "Tag 133: written by the connector `erp`.", record({133: b"erp"})),
+        ("lifetime", "Tag 136: a time to live of 90 s.", record({136: pack("<IQ", 90, TIMESTAMP)})),
+        ("automatic", "Tag 137: the tombstone of an expired key.", b"\2" + record({137: b""}, b"", b"")[1:]),
     ):
         write("record", f"{name}-ok", comment, data)
     for name, fault, data in (
@@ -133,6 +135,8 @@ def write_record_extensions() -> None:
         ("cancellations", "Nine cancellations.", counter(varint(9) + cancellation * 9)),
         ("number", "The number is 0.", record({134: bytes8(b"till/s1/a/0123456789abcdef") + u64(0)})),
         ("origin", "The origin is not a name.", record({133: b"e p"})),
+        ("lifetime", "A time to live of 0 s.", record({136: pack("<IQ", 0, TIMESTAMP)})),
+        ("automatic", "The mark is not empty.", b"\2" + record({137: b"\1"}, b"", b"")[1:]),
     ):
         write("record", f"{name}-ignored-ok", f"{fault} The record is valid, and the extension counts as absent.", data)
 

@@ -176,7 +176,7 @@ public struct FeedEvent: Codable, Sendable {
 
     enum CodingKeys: String, CodingKey {
         case type, id, scope, namespace, site, key, merge, deleted, text, base64, etag, siblings
-        case author, life, sequence, origin, numbers, erased
+        case author, life, sequence, origin, numbers, erased, expires, removal
         case contentType = "content_type"
         case writtenMs = "written_ms"
     }

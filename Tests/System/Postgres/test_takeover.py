@@ -28,6 +28,14 @@ class Takeover(StoreTest):
         self.assertEqual(second.stop(), 0)
         self.assertIs(centre.holder(), third)
 
+    def test_a_standby_continues_the_expiry_timers(self):
+        centre, first = self.serve(standbys=1)
+        for key, ttl in (("long", "1h"), ("hold", "6s"), ("probe", "1s")):
+            put(first, f"menu/{key}", 1, f"?ttl={ttl}")
+        eventually(lambda: first.http("GET", "/v1/records/menu/probe").status == 404, "the first expiry")
+        first.stop(signal.SIGKILL)
+        self.expect(centre.holder(), "menu", [("long", 1)])
+
     def test_a_dead_standby_is_reported(self):
         centre = self.centre(standbys=1)
         centre.lease = 2

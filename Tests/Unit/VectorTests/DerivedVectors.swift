@@ -129,6 +129,15 @@ enum FeedVectors {
         #expect(SerialNumber(try record("number-ignored").extensions) == nil)
     }
 
+    @Test func `carry a lifetime in extension 136 and mark an expiry with 137`() throws {
+        let lifetime = Lifetime(seconds: 90, start: HybridTime(time << 16))
+        #expect(try record("lifetime").lifetime == lifetime)
+        #expect(try record("lifetime").extensions.fields == [lifetime.field])
+        #expect(try record("lifetime-ignored").lifetime == nil)
+        #expect(try record("automatic").isExpiry)
+        #expect(try !record("automatic-ignored").isExpiry)
+    }
+
     @Test func `treat a malformed record extension as absent`() throws {
         #expect(RequestName(try record("request-ignored").extensions) == nil)
         #expect(RequestFingerprint(try record("fingerprint-ignored").extensions) == nil)

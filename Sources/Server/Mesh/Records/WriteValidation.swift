@@ -42,6 +42,7 @@ extension MeshWrite {
         let name = allowsAmbiguousKey ? try RecordKey(validating: key) : try .unambiguous(key)
         var write = Write(effect, name, condition: condition)
         write.series = series
+        write.ttlSeconds = ttlSeconds
         return write
     }
 

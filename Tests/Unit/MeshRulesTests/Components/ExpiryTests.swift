@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshReplication
+import MeshRules
+import Testing
+
+private func node(_ number: UInt8) throws -> NodeID {
+    var reader = WireReader([UInt8](repeating: number, count: 32))
+    return try reader.bytes32()
+}
+
+/// A key with one sibling for each time to live.
+private func lifetime(_ seconds: UInt32?..., start: UInt64 = 1) throws -> KeyLifetime? {
+    var versions: [StoredVersion] = []
+    for ttl in seconds {
+        let field: Extensions.Field? = ttl.map {
+            Lifetime(seconds: $0, start: HybridTime(start)).field
+        }
+        let record = Record(
+            kind: .put, stamp: HybridTime(start), key: try RecordKey("cart"), context: .empty,
+            contentType: "", body: [], extensions: Extensions(field.map { [$0] } ?? []))
+        let author = Author(node: try node(UInt8(versions.count)), life: Life(1))
+        let held = HeldVersion(
+            dot: Dot(author: author, sequence: 1), id: .zero, record: record, merge: .register)
+        versions.append(StoredVersion(held, at: .beginning))
+    }
+    return KeyLifetime(versions)
+}
+
+@Suite struct `An expiry timer` {
+    private func timer(
+        _ key: KeyLifetime?, after earlier: ExpiryTimer? = nil, running: UInt64,
+        confirmed: UInt64? = nil
+    ) throws -> ExpiryTimer {
+        let stored: ExpiryTimer? = try earlier.map { try ExpiryTimer(decoding: $0.encoded) }
+        return ExpiryTimer(
+            try #require(key), in: Scope(namespace: "carts", audience: .all), continuing: stored,
+            at: ExpiryTime(running: running, confirmed: confirmed))
+    }
+
+    @Test func `waits for the longest sibling and never for a permanent one`() throws {
+        #expect(try timer(lifetime(10, 60), running: 500).wake == 60_500)
+        #expect(try lifetime(10, nil) == nil)
+    }
+
+    @Test func `starts again only for a renewal`() throws {
+        let first: ExpiryTimer = try timer(lifetime(60), running: 0)
+        #expect(try timer(lifetime(60), after: first, running: 9000).wake == 60_000)
+        #expect(try timer(lifetime(60, start: 2), after: first, running: 9000).wake == 69_000)
+    }
+
+    @Test func `counts downtime between two confirmed readings with a margin`() throws {
+        let key: KeyLifetime? = try lifetime(60)
+        let undated: ExpiryTimer = try timer(key, running: 0)
+        let dated: ExpiryTimer = try timer(
+            key, after: undated, running: 10_000, confirmed: 9_000_000)
+        #expect(try timer(key, after: dated, running: 11_000, confirmed: 9_349_999).wake == 60_000)
+        #expect(try timer(key, after: dated, running: 11_000, confirmed: 9_350_000).wake == 11_000)
+    }
+}
+
+@Suite struct `The expiry duty` {
+    /// The first second at which server 5 expires a key that server 9 of the shop wrote.
+    private func turn(at site: String, shop: [ExpiryDuty.Peer]?) throws -> Int? {
+        let peers: [String: [ExpiryDuty.Peer]] = shop.map { ["shop": $0] } ?? [:]
+        let duty = ExpiryDuty(of: try node(5), at: site, uptime: .seconds(100), peers: peers)
+        let writer: NodeID = try node(9)
+        return (0..<1000).first {
+            duty.mayExpire(writtenBy: writer, home: "shop", overdue: .seconds($0))
+        }
+    }
+
+    private func peer(_ number: UInt8, isAlive: Bool = true, synced: Duration? = nil) throws
+        -> ExpiryDuty.Peer
+    {
+        ExpiryDuty.Peer(try node(number), isAlive: isAlive, syncAge: synced)
+    }
+
+    @Test func `passes from the writer to its neighbours in turn`() throws {
+        #expect(try turn(at: "shop", shop: [peer(9), peer(1), peer(7)]) == 10)
+        #expect(try turn(at: "shop", shop: [peer(9, isAlive: false), peer(7)]) == 0)
+    }
+
+    @Test func `falls to the centre only if the site is in sync or gone`() throws {
+        #expect(try turn(at: "hq", shop: [peer(9)]) == nil)
+        #expect(try turn(at: "hq", shop: [peer(9, synced: .seconds(2000))]) == nil)
+        #expect(try turn(at: "hq", shop: [peer(9, synced: .seconds(1))]) == 60)
+        #expect(try turn(at: "hq", shop: nil) == 0)
+    }
+}
