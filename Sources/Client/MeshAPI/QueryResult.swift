@@ -12,6 +12,8 @@ public struct QueryResult<Value: Decodable & Sendable>: Decodable, Sendable {
         public let site: String?
         /// The key's version, for a conditional write.
         public let etag: String
+        /// The receipt numbers of a log entry.
+        public private(set) var numbers: [ReceiptNumber]?
         /// The number of concurrent versions beside this one; nil if there are none.
         public let siblings: Int?
         /// The decoded JSON value.

@@ -66,8 +66,6 @@ struct HTTPConnection: Sendable {
     var onWarning: (@Sendable (String) -> Void)?
     var onPartial: (@Sendable (String) -> Void)?
     var partition: String?
-    /// Set if the calls of other connections are attempts of the same write.
-    var attempts: AttemptTracker?
     /// Is shared by the connections that try one write at different servers.
     var attempts: WriteAttempts?
     var probe: Exchange.Probe?
@@ -189,25 +187,22 @@ struct HTTPConnection: Sendable {
     }
 
     private func send(_ call: Call) async throws -> Answer {
-        let attempts: AttemptTracker = attempts ?? AttemptTracker()
         // What may have come about already is asked for again only where that changes nothing.
         if call.mayBeRepeated, call.upload == nil, mayUseKept, let kept = pool.take(endpoint) {
-            let (parts, exchange) = prepare(attempts.marking(call), isOnKept: true, keeps: true)
+            let (parts, exchange) = prepare(call, isOnKept: true, keeps: true)
             exchange.end(with: kept)
             if let key = call.idempotencyKey { attempts?.recordSending(key: key, to: endpoint) }
             kept.writeAndFlush(exchange).whenFailure { _ in
                 // Where the connection has told more of it, that was told before.
                 exchange.parts.finish(throwing: StaleConnection())
             }
-            do {
-                return try await attempts.observe(call) { try await collect(parts) }
-            } catch is StaleConnection {}
+            do { return try await collect(parts) } catch is StaleConnection {}
         }
         // A response can overtake an upload, which leaves the connection unusable.
         let (parts, exchange) = prepare(call, isOnKept: false, keeps: call.upload == nil)
         try await open(exchange)
         if let key = call.idempotencyKey { attempts?.recordSending(key: key, to: endpoint) }
-        return try await attempts.observe(call) { try await collect(parts) }
+        return try await collect(parts)
     }
 
     /// A host without power does not end its connections: whoever would wait for ever opens a new

@@ -75,6 +75,14 @@ package enum QueryWriter {
         let others = hit.state.versions.count - 1
         if others > 0 { bytes += Array(",\"siblings\":\(others)".utf8) }
         if others > 0, hit.state.listed.count > 1 { bytes += ",\"twin\":true".utf8 }
+        let numbers: [SerialNumber] = hit.state.numbers(of: hit.version)
+        if !numbers.isEmpty {
+            bytes += ",\"numbers\":".utf8
+            // A series consists of validated names, which need no escaping.
+            array(numbers, &bytes) { one, bytes in
+                bytes += "{\"number\":\(one.number),\"series\":\"\(one.series)\"}".utf8
+            }
+        }
         guard let fields else { return }
         let record = hit.version.record
         if ValueSchema.isJSON(record.contentType) {

@@ -32,7 +32,8 @@ extension MeshError {
         let refused: Int? =
             switch cause {
             case .inBatch(let index, _): index
-            case .floor(let shortage): shortage.batchIndex
+            case .floor(let shortage), .outcomeUnknown(.rightsElsewhere(let shortage)):
+                shortage.batchIndex
             case .notGranted(let scope): parts.first { $0.scope == scope }?.positions.indexes.first
             default: nil
             }

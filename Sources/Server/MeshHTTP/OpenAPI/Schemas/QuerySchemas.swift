@@ -9,6 +9,7 @@ enum QuerySchemas {
             [
                 "key": .text("The key."), "site": .text("The site that the record belongs to."),
                 "etag": .text("The entity tag of the key, for If-Match."),
+                "numbers": RecordSchemas.numbers,
                 "siblings": .count("The number of other concurrent versions of the key."),
                 "twin": .flag("Other log entries share the key."),
                 "value": ["description": "The value, if it is JSON."],
