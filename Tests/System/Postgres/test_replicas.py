@@ -40,6 +40,32 @@ class Replicas(StoreTest):
         self.assertEqual(write.result().status, 201)
         self.assertEqual(self.rows(centre, "scope = 'orders@site/hq'"), 2)
 
+    def test_receipt_numbers_survive_a_takeover_and_restart_after_a_lossy_failover(self):
+        def number(host, key):
+            def attempt():
+                response = host.http("PUT", f"/v1/records/orders/{key}?series=till", 1, {"Idempotency-Key": key})
+                return response.status == 201 and response.json()["numbers"][0]
+
+            return eventually(attempt, f"the receipt {key}")
+
+        primary = Database(self.sandbox)
+        primary.start()
+        self.addCleanup(primary.stop)
+        replica = Replica(primary)
+        replica.start()
+        self.addCleanup(replica.stop)
+        centre, first = self.serve(url_of(primary, replica), standbys=1)
+        receipt = number(first, "a")
+        first.stop()
+        second = centre.holder(besides=first)
+        self.assertEqual(number(second, "a"), receipt)
+        replica.catch_up()
+        replica.detach()
+        self.assertEqual(number(second, "b"), {**receipt, "number": 2})
+        primary.stop()
+        replica.promote()
+        self.assertNotEqual(number(second, "c")["series"], receipt["series"])
+
     def test_a_wait_for_the_lease_row_leaves_no_session_behind(self):
         centre, hq = self.serve(standbys=1)
         self.lose_synchronous_replica()
