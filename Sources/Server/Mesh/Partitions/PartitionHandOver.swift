@@ -94,7 +94,9 @@ struct PartitionHandOver {
     ) -> RelayFailure {
         for (site, result) in results.sorted(by: { $0.key < $1.key }) {
             if case .failure(let error) = result {
-                return RelayFailure("partition \(site) cannot take over: \(RelayFailure(error))")
+                return RelayFailure(
+                    "partition \(site) cannot take over: \(RelayFailure(error)); try again once it is reachable (run: meshctl partition list)"
+                )
             }
         }
         return RelayFailure(
@@ -115,7 +117,7 @@ struct PartitionHandOver {
                     MemberRecord($0, keys: try store.deposits.keys(of: $0.certificate.node))
                 }
                 do { let _: Int = try await service.request(.members, part, at: heir.site) } catch {
-                    throw RelayFailure("partition \(heir.site) cannot take over: \(error)")
+                    throw Self.failure([], [heir.site: .failure(error)])
                 }
                 rest = rest.dropFirst(part.count)
             }

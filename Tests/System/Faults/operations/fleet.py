@@ -147,6 +147,7 @@ class Fleet:
         node = self.nodes[name]
         match operation.kind:
             case "stop":
+                self._await_versions()
                 node.stop()
             case "start":
                 self._start(name)
@@ -176,6 +177,17 @@ class Fleet:
             case "revoke" | "revoke-since":
                 self._revoke(operation["SERVER"], name, since=operation.kind == "revoke-since")
                 node.stop(signal.SIGKILL)
+
+    def _await_versions(self) -> None:
+        """The model takes the versions of online servers as known. A report can follow the records by 30 s."""
+        online = {f"{disk.site}/{disk.name}" for disk in self.model.online}
+        centres = [self.nodes[disk.name].active for disk in self.model.online if disk.central]
+
+        def are_known() -> bool:
+            views = [centre.admin("GET", "/v1/partitions").json() for centre in centres]
+            return not any(one["server"] in online for view in views for one in view.get("outdated", []))
+
+        eventually(are_known, "the centre to learn the versions of the online servers", self.patience)
 
     def _subject(self, name: str, target: str) -> str:
         """Name the target by its ticket if its name could select a server that it has replaced."""
