@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from harness import Sandbox
+from harness import TOP, Sandbox
 
 from . import markdown
 
@@ -75,10 +75,12 @@ class Shell:
         self._outputs = sandbox.path / "outputs"
         self._outputs.mkdir()
         self._count = 0
+        # Debian's Python comes first, because it has httpx for the client.
+        path = f"{sandbox.programs}:/usr/bin:{os.environ['PATH']}"
         self._process = subprocess.Popen(
             [*_UNSHARE, "sh", "-c", _ISOLATE],
             cwd=sandbox.path,
-            env=sandbox.env | {"PATH": f"{sandbox.programs}:{os.environ['PATH']}", "no_proxy": "*"},
+            env=sandbox.env | {"PATH": path, "PYTHONPATH": str(TOP / "Sources/Client/Python"), "no_proxy": "*"},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             bufsize=0,

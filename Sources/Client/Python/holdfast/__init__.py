@@ -1,0 +1,34 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A client for the servers of a Holdfast site, with discovery, failover and safe retries."""
+
+from ._batch import Write, delete, increment, patch, put
+from ._errors import HoldfastError, OutcomeUnknown, QueueFull, Refused, SoldOut, Unreachable
+from ._outbox import RefusedBatch
+from ._queue import Queue
+from ._results import Checkpoint, FileInfo, Number, Page, Record, Table, Written
+from ._site import AsyncSite, Site
+
+__all__ = [
+    "AsyncSite",
+    "Checkpoint",
+    "FileInfo",
+    "HoldfastError",
+    "Number",
+    "OutcomeUnknown",
+    "Page",
+    "Queue",
+    "QueueFull",
+    "Record",
+    "Refused",
+    "RefusedBatch",
+    "Site",
+    "SoldOut",
+    "Table",
+    "Unreachable",
+    "Write",
+    "Written",
+    "delete",
+    "increment",
+    "patch",
+    "put",
+]

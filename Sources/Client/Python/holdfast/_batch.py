@@ -1,0 +1,43 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Builds the writes of a batch."""
+
+import base64
+from collections.abc import Mapping
+from typing import Literal
+
+Write = Mapping[str, object]
+
+
+def put(
+    namespace: str,
+    key: str,
+    value: object,
+    *,
+    content_type: str | None = None,
+    if_match: str | None = None,
+    if_absent: bool | None = None,
+    ttl: str | None = None,
+    series: str | None = None,
+) -> Write:
+    """Store bytes unchanged, and any other value as JSON."""
+    body = {"base64": base64.b64encode(value).decode()} if isinstance(value, bytes) else {"value": value}
+    options = _given(content_type=content_type, if_match=if_match, if_absent=if_absent, ttl=ttl, series=series)
+    return {"op": "put", "namespace": namespace, "key": key, **body, **options}
+
+
+def patch(
+    namespace: str, key: str, fields: Mapping[str, object], *, if_match: str | None = None, ttl: str | None = None
+) -> Write:
+    return _given(op="patch", namespace=namespace, key=key, value=dict(fields), if_match=if_match, ttl=ttl)
+
+
+def delete(namespace: str, key: str, *, if_match: str | None = None) -> Write:
+    return _given(op="delete", namespace=namespace, key=key, if_match=if_match)
+
+
+def increment(namespace: str, key: str, by: int, *, floor: Literal[0] | None = None) -> Write:
+    return _given(op="increment", namespace=namespace, key=key, by=by, floor=floor)
+
+
+def _given(**members: object) -> dict[str, object]:
+    return {name: value for name, value in members.items() if value is not None}

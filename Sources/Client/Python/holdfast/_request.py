@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A request as a value that can be sent again, to any server."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from urllib.parse import quote, urlencode
+
+JSON = {"Content-Type": "application/json"}
+
+
+@dataclass(frozen=True)
+class Request:
+    method: str
+    target: str
+    headers: Mapping[str, str] = field(default_factory=dict)
+    body: bytes | Path = field(default=b"", repr=False)
+    delay: float = 0
+    """A healthy server may stay silent for this many seconds beyond the client's patience."""
+    idempotency_key: str | None = None
+    """Every write has a key, and no read has one."""
+    may_have_landed: bool = False
+
+    def __post_init__(self) -> None:
+        for value in (*self.headers.values(), self.idempotency_key or ""):
+            check_header(value, repr(value))
+
+
+def check_header(value: str, description: str) -> None:
+    """Reject what httpx would report as a transport error, which looks like an outage."""
+    if not (value.isascii() and value.isprintable() and value == value.strip()):
+        raise ValueError(f"{description} must be printable ASCII, without spaces at its ends")
+
+
+def path(route: str, name: str, key: str | None = None) -> str:
+    parts = [name, *([] if key is None else key.split("/"))]
+    # httpx resolves dot segments, so the request would address another record.
+    if any(part in ("", ".", "..") for part in parts):
+        raise ValueError(f"{'/'.join(parts)!r} has an empty, '.' or '..' component")
+    return f"/v1/{route}/" + "/".join(quote(part, safe="") for part in parts)
+
+
+def query_string(parameters: Mapping[str, object]) -> str:
+    given = {name: json.dumps(v) if isinstance(v, bool) else v for name, v in parameters.items() if v is not None}
+    return "?" + urlencode(given, quote_via=quote) if given else ""
+
+
+def encode(value: object) -> bytes:
+    return json.dumps(value, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
+
+
+def check_options(options: Mapping[str, object], kind: type) -> None:
+    """Reject a keyword that the TypedDict `kind` lacks, which Python itself would accept."""
+    if unknown := options.keys() - kind.__annotations__.keys():
+        raise TypeError(f"unknown option {min(unknown)!r}; the options are {', '.join(kind.__annotations__)}")

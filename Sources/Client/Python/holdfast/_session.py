@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Knows the servers of a site, and sends a request to one after another."""
+
+import json
+import logging
+import math
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import httpx
+
+from ._attempts import Attempts
+from ._effects import Call, Read, Send, Sleep
+from ._errors import refusal
+from ._request import Request, check_header
+
+log = logging.getLogger("holdfast")
+
+BODY_BYTES_MAX = 128 << 20
+_DISCOVERY_SECONDS = 30.0
+_NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
+
+
+@dataclass(frozen=True)
+class Response:
+    status: int
+    headers: Mapping[str, str]
+    body: bytes
+
+    def json(self) -> Any:
+        return json.loads(self.body)
+
+
+class Session:
+    """Threads may share a session, because it only ever replaces its lists whole."""
+
+    def __init__(self, servers: Sequence[str], token: str | None, patience: float, timeout: float) -> None:
+        if not servers or not all(server.startswith(("http://", "https://")) for server in servers):
+            raise ValueError(f"servers must be URLs such as https://10.1.2.3:7373, not {servers!r}")
+        if not (patience > 0 and timeout >= 0):
+            raise ValueError("patience must be positive, and timeout must not be negative")
+        self._authorization = {} if token is None else {"Authorization": f"Bearer {token.strip()}"}
+        check_header("".join(self._authorization.values()), "the token")
+        self.servers = self._seeds = [server.rstrip("/") for server in servers]
+        self.patience = patience
+        self.timeout = timeout
+        self._discovered_at = -math.inf
+
+    def discover(self) -> Call[None]:
+        """Learn the site's servers from the first that responds, and prefer that one."""
+        for server in self.servers:
+            try:
+                yield Send("GET", f"{server}/v1/servers", {}, b"", self.patience, self.patience)
+                urls = [url for one in json.loads((yield from _read_body()))["servers"] for url in one["urls"]]
+            except (httpx.RequestError, ValueError, LookupError, TypeError) as error:
+                log.debug("%s does not list the servers: %r", server, error)
+                continue
+            # A token that was meant for TLS is never sent without it.
+            schemes = ("https://",) if server.startswith("https://") else ("https://", "http://")
+            urls = [url.rstrip("/") for url in urls if url.startswith(schemes)]
+            self.servers = list(dict.fromkeys([server, *urls, *self._seeds]))
+            self._discovered_at = time.monotonic()
+            return
+
+    def send(self, request: Request, streams: bool = False) -> Call[Response]:
+        """Return the first successful response. With `streams`, the caller reads its body."""
+        deadline = time.monotonic() + self.timeout
+        attempts = Attempts(request)
+        backoff = 0.05
+        while True:
+            if time.monotonic() > self._discovered_at + _DISCOVERY_SECONDS:
+                yield from self.discover()
+            pause = backoff = min(2 * backoff, 1)
+            for server in self.servers:
+                try:
+                    response = yield from self._attempt(server, attempts, streams)
+                except httpx.RequestError as error:
+                    attempts.lost(server, error, was_sent=not isinstance(error, _NOT_SENT))
+                    self.servers = sorted(self.servers, key=server.__eq__)
+                    continue
+                if response.status < 300:
+                    self.servers = sorted(self.servers, key=server.__ne__)
+                    return response
+                attempts.refused(server, refusal(response.status, response.body))
+                if (seconds := response.headers.get("Retry-After", "")).isdecimal():
+                    pause = max(pause, int(seconds))
+            if attempts.is_hopeless or time.monotonic() + pause > deadline:
+                raise attempts.error()
+            yield Sleep(pause)
+
+    def _attempt(self, server: str, attempts: Attempts, streams: bool) -> Call[Response]:
+        request, headers = attempts.request, attempts.headers | self._authorization
+        head: httpx.Response = yield Send(
+            request.method, server + request.target, headers, request.body, self.patience, self.patience + request.delay
+        )
+        for name in ("Mesh-Warning", "Mesh-Partial"):
+            if name in head.headers:
+                log.warning("%s %s: %s: %s", request.method, request.target, name, head.headers[name])
+        body = b"" if streams and head.is_success else (yield from _read_body())
+        return Response(head.status_code, head.headers, body)
+
+
+def _read_body() -> Call[bytes]:
+    body = bytearray()
+    while part := (yield Read()):
+        body += part
+        if len(body) > BODY_BYTES_MAX:
+            raise httpx.DecodingError(f"the response exceeds {BODY_BYTES_MAX} bytes")
+    return bytes(body)

@@ -1,0 +1,160 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The synchronous and the asynchronous client, which expose the same operations."""
+
+import inspect
+import os
+import ssl
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequence
+from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
+
+import httpx
+
+from . import _files, _reads, _subscriptions, _writes
+from ._effects import Call, Stream, T
+from ._runners import as_stream, run, run_async
+from ._session import Session
+
+P = ParamSpec("P")
+HTTP = TypeVar("HTTP", httpx.Client, httpx.AsyncClient)
+
+
+class _Client(Generic[HTTP]):
+    _http_class: type[HTTP]
+
+    def __init__(
+        self,
+        servers: str | Sequence[str],
+        token: str | None = None,
+        *,
+        ca: str | os.PathLike[str] | ssl.SSLContext | None = None,
+        patience: float = 2,
+        timeout: float = 10,
+    ) -> None:
+        """
+        :param servers: The client learns the site's other servers from these URLs.
+        :param ca: This certificate authority replaces those of the system.
+        :param patience: The client leaves a server that is silent for this many seconds.
+        :param timeout: A call starts no further pass over the servers after this many seconds.
+        """
+        self._session = Session([servers] if isinstance(servers, str) else servers, token, patience, timeout)
+        tls = ca if isinstance(ca, ssl.SSLContext) else ssl.create_default_context(cafile=ca)
+        # A proxy from the environment is usually across the WAN, which a site must not depend on.
+        self._http: HTTP = self._http_class(verify=tls, trust_env=False)
+
+    @property
+    def servers(self) -> Sequence[str]:
+        """The known servers, in the order in which the next call tries them."""
+        return tuple(self._session.servers)
+
+
+def _described(method: T, operation: Callable[..., object]) -> T:
+    """Give a method the name, documentation and parameters of its operation, for `help`."""
+    signature = inspect.signature(operation).replace(return_annotation=inspect.Signature.empty)
+    for name, value in {
+        "__name__": operation.__name__,
+        "__doc__": operation.__doc__,
+        "__signature__": signature,
+    }.items():
+        setattr(method, name, value)
+    return method
+
+
+def _call(operation: Callable[Concatenate[Session, P], Call[T]]) -> Callable[Concatenate["Site", P], T]:
+    def method(self: "Site", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        [result] = run(self._http, as_stream(operation(self._session, *args, **kwargs)))
+        return result
+
+    return _described(method, operation)
+
+
+def _stream(
+    operation: Callable[Concatenate[Session, P], Stream[T]],
+) -> Callable[Concatenate["Site", P], Generator[T, None, None]]:
+    def method(self: "Site", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+        return run(self._http, operation(self._session, *args, **kwargs))
+
+    return _described(method, operation)
+
+
+def _async_call(
+    operation: Callable[Concatenate[Session, P], Call[T]],
+) -> Callable[Concatenate["AsyncSite", P], Coroutine[Any, Any, T]]:
+    async def method(self: "AsyncSite", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        [result] = [one async for one in run_async(self._http, as_stream(operation(self._session, *args, **kwargs)))]
+        return result
+
+    return _described(method, operation)
+
+
+def _async_stream(
+    operation: Callable[Concatenate[Session, P], Stream[T]],
+) -> Callable[Concatenate["AsyncSite", P], AsyncGenerator[T, None]]:
+    def method(self: "AsyncSite", /, *args: P.args, **kwargs: P.kwargs) -> AsyncGenerator[T, None]:
+        return run_async(self._http, operation(self._session, *args, **kwargs))
+
+    return _described(method, operation)
+
+
+class Site(_Client[httpx.Client]):
+    """A client for all servers of one site. Threads may share it."""
+
+    _http_class = httpx.Client
+
+    get = _call(_reads.get)
+    records = _stream(_reads.records)
+    query = _call(_reads.query)
+    find = _stream(_reads.find)
+    sql = _call(_reads.sql)
+    statement = _call(_reads.statement)
+    put = _call(_writes.put)
+    patch = _call(_writes.patch)
+    delete = _call(_writes.delete)
+    increment = _call(_writes.increment)
+    batch = _call(_writes.batch)
+    retry = _call(_writes.retry)
+    put_file = _call(_files.put_file)
+    get_file = _call(_files.get_file)
+    changes = _stream(_subscriptions.changes)
+    live = _stream(_subscriptions.live)
+    _submit = _call(_writes.submit)
+
+    def close(self) -> None:
+        self._http.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class AsyncSite(_Client[httpx.AsyncClient]):
+    """A client for asyncio. A write that is cancelled may still take effect."""
+
+    _http_class = httpx.AsyncClient
+
+    get = _async_call(_reads.get)
+    records = _async_stream(_reads.records)
+    query = _async_call(_reads.query)
+    find = _async_stream(_reads.find)
+    sql = _async_call(_reads.sql)
+    statement = _async_call(_reads.statement)
+    put = _async_call(_writes.put)
+    patch = _async_call(_writes.patch)
+    delete = _async_call(_writes.delete)
+    increment = _async_call(_writes.increment)
+    batch = _async_call(_writes.batch)
+    retry = _async_call(_writes.retry)
+    put_file = _async_call(_files.put_file)
+    get_file = _async_call(_files.get_file)
+    changes = _async_stream(_subscriptions.changes)
+    live = _async_stream(_subscriptions.live)
+
+    async def aclose(self) -> None:
+        await self._http.aclose()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()

@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The operations that write records."""
+
+import re
+import uuid
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Any, Literal, TypedDict, Unpack
+
+from ._batch import Write
+from ._effects import Call
+from ._errors import OutcomeUnknown
+from ._request import JSON, Request, check_options, encode, path, query_string
+from ._results import Written, read_written
+from ._session import Session
+
+
+class WriteOptions(TypedDict, total=False):
+    ack: str
+    wait: str
+    site: str
+    idempotency_key: str
+
+
+class DeleteOptions(WriteOptions, total=False):
+    if_match: str
+
+
+class PatchOptions(DeleteOptions, total=False):
+    ttl: str
+
+
+class PutOptions(PatchOptions, total=False):
+    if_absent: bool
+    series: str
+    content_type: str
+
+
+def put(session: Session, namespace: str, key: str, value: object, **options: Unpack[PutOptions]) -> Call[Written]:
+    """Store bytes unchanged, and any other value as JSON."""
+    check_options(options, PutOptions)
+    options.setdefault("content_type", "application/octet-stream" if isinstance(value, bytes) else "application/json")
+    body = value if isinstance(value, bytes) else encode(value)
+    return submit(session, write_request("PUT", path("records", namespace, key), body, options))
+
+
+def patch(
+    session: Session, namespace: str, key: str, fields: Mapping[str, object], **options: Unpack[PatchOptions]
+) -> Call[Written]:
+    """Apply a JSON merge patch in a `fields` namespace."""
+    check_options(options, PatchOptions)
+    typed = {**options, "content_type": "application/merge-patch+json"}
+    return submit(session, write_request("PATCH", path("records", namespace, key), encode(dict(fields)), typed))
+
+
+def delete(session: Session, namespace: str, key: str, **options: Unpack[DeleteOptions]) -> Call[Written]:
+    """Delete a record or a file."""
+    check_options(options, DeleteOptions)
+    return submit(session, write_request("DELETE", path("records", namespace, key), b"", options))
+
+
+def increment(
+    session: Session,
+    namespace: str,
+    key: str,
+    by: int,
+    *,
+    floor: Literal[0] | None = None,
+    **options: Unpack[WriteOptions],
+) -> Call[Written]:
+    """Add to a counter. With `floor=0`, raise SoldOut instead of taking more than is left."""
+    check_options(options, WriteOptions)
+    body = encode({"by": by} if floor is None else {"by": by, "floor": floor})
+    return submit(session, write_request("POST", path("records", namespace, key) + "/increment", body, options))
+
+
+def batch(session: Session, writes: Iterable[Write], **options: Unpack[WriteOptions]) -> Call[Written]:
+    """Apply all writes or none."""
+    return submit(session, batch_request(writes, options))
+
+
+def retry(session: Session, error: OutcomeUnknown) -> Call[Written]:
+    """Repeat a write whose outcome is unknown. It takes effect at most once."""
+    return submit(session, error.request)
+
+
+def submit(session: Session, request: Request) -> Call[Written]:
+    return read_written((yield from session.send(request)).json())
+
+
+def batch_request(writes: Iterable[Write], options: WriteOptions) -> Request:
+    check_options(options, WriteOptions)
+    return write_request("POST", "/v1/batch", encode({"writes": list(map(dict, writes))}), options)
+
+
+def write_request(method: str, target: str, body: bytes | Path, options: Mapping[str, Any]) -> Request:
+    headers = dict(JSON) if body else {}
+    if "content_type" in options:
+        headers["Content-Type"] = options["content_type"]
+    if "if_match" in options:
+        headers["If-Match"] = "*" if options["if_match"] == "*" else '"' + options["if_match"].strip('"') + '"'
+    if options.get("if_absent"):
+        headers["If-None-Match"] = "*"
+    target += query_string({name: options.get(name) for name in ("ack", "wait", "site", "ttl", "series")})
+    # A caller supplies a key in order to repeat a request, so an earlier attempt may exist.
+    key = options.get("idempotency_key")
+    delay = _seconds(options.get("wait", "500ms"))
+    return Request(method, target, headers, body, delay, uuid.uuid4().hex if key is None else key, key is not None)
+
+
+def _seconds(wait: str) -> float:
+    if not (match := re.fullmatch(r"(\d+)(ms|s)", str(wait))):
+        raise ValueError(f"wait must be a duration such as '500ms' or '2s', not {wait!r}")
+    return int(match[1]) / (1000 if match[2] == "ms" else 1)

@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Exposes the Python package to the conformance suite. The argument is `sync` or `async`."""
+
+import asyncio
+import json
+import sys
+import threading
+
+import holdfast
+
+OPTIONS = {name: name for name in ("ack", "wait", "idempotency_key", "ttl", "series", "floor")}
+OPTIONS |= {"match": "if_match", "type": "content_type"}
+output = threading.Lock()
+
+
+def say(line):
+    with output:
+        print(json.dumps(line), flush=True)
+
+
+def failure(error):
+    match error:
+        case holdfast.Refused():
+            return {"error": "refused", "code": error.code}
+        case holdfast.OutcomeUnknown():
+            return {"error": "unknown", "idempotency_key": error.idempotency_key}
+        case holdfast.Unreachable():
+            return {"error": "unreachable"}
+    return {"error": "other", "detail": repr(error)}
+
+
+def event(item):
+    match item:
+        case holdfast.Checkpoint():
+            return {"checkpoint": item.cursor}
+        case holdfast.Page():
+            return {"keys": [record.key for record in item.records]}
+    return {"key": item.key, "deleted": item.deleted}
+
+
+class Blocking:
+    """Runs the methods of an AsyncSite on one event loop."""
+
+    def __init__(self, site):
+        self.site, self.loop = site, asyncio.new_event_loop()
+        threading.Thread(target=self.loop.run_forever, daemon=True).start()
+
+    def __getattr__(self, name):
+        def call(*arguments, **options):
+            result = getattr(self.site, name)(*arguments, **options)
+            return self.items(result) if hasattr(result, "__anext__") else self.wait(result)
+
+        return call
+
+    def wait(self, awaitable):
+        async def result():
+            return await awaitable
+
+        return asyncio.run_coroutine_threadsafe(result(), self.loop).result()
+
+    def items(self, stream):
+        while item := self.wait(anext(stream, None)):
+            yield item
+
+
+class Driver:
+    def open(self, servers, token, patience_ms, timeout_ms, queue=None):
+        times = {"patience": patience_ms / 1000, "timeout": timeout_ms / 1000}
+        self.site = holdfast.Site(servers, token, **times)
+        self.queue = queue and holdfast.Queue(self.site, queue)
+        if sys.argv[1] == "async":
+            self.site = Blocking(holdfast.AsyncSite(servers, token, **times))
+
+    def get(self, namespace, key):
+        record = self.site.get(namespace, key)
+        return record and {"value": record.value, "etag": f'"{record.etag}"'}
+
+    def write(self, op, queue=True, **members):
+        options = {OPTIONS[name]: members.pop(name) for name in members.keys() & OPTIONS.keys()}
+        if op == "put_file":
+            members["source"] = members.pop("path")
+        elif self.queue and queue:
+            shared = {name: options.pop(name) for name in options.keys() & {"ack", "wait", "idempotency_key"}}
+            self.queue.add(members.get("writes") or [getattr(holdfast, op)(**members, **options)], **shared)
+            return {"queued": True}
+        return getattr(self.site, op)(**members, **options).raw
+
+    def list(self, namespace, prefix):
+        return [record.key for record in self.site.records(namespace, prefix=prefix)]
+
+    def query(self, namespace, field, below, limit):
+        return [record.key for record in self.site.find(namespace, {field: {"$lt": below}}, sort=[field], limit=limit)]
+
+    def get_file(self, namespace, key, path):
+        self.site.get_file(namespace, key, path)
+
+    def feed(self, id, namespace, since=None):
+        self.subscribe(id, self.site.changes(namespace, since=since))
+
+    def live(self, id, namespace, field, below):
+        self.subscribe(id, self.site.live(namespace, {field: {"$lt": below}}, sort=[field]))
+
+    def flush(self):
+        self.queue.flush()
+
+    def subscribe(self, id, items):
+        def follow():
+            try:
+                for item in items:
+                    say({"id": id, **event(item)})
+            except Exception as error:
+                say({"id": id, **failure(error)})
+
+        threading.Thread(target=follow, daemon=True).start()
+
+
+driver = Driver()
+for request in map(json.loads, sys.stdin):
+    op = request.pop("op")
+    try:
+        say({"ok": getattr(driver, op)(**request) if hasattr(driver, op) else driver.write(op, **request)})
+    except Exception as error:
+        say(failure(error))
