@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Uses a server through the client that openapi-python-client generates from its own description: Tests/System/Clients/run calls it."""
 import io
+import re
 import sys
 from urllib.parse import unquote
 
 from holdfast_client import Client
-from holdfast_client.api.default import (delete_records_namespace_key, get_acknowledgements_scope_place, get_records_namespace,
+from holdfast_client.api.default import (delete_records_namespace_key, get_acknowledgements_scope_place, get_changes, get_openapi_json, get_records_namespace,
                                          get_records_namespace_key, post_batch, post_records_namespace_key_increment, put_records_namespace_key)
-from holdfast_client.models import Batch, Increment
+from holdfast_client.models import Batch, GetChangesFollow, Increment, PutRecordsNamespaceKeyJsonBody
 from holdfast_client.types import File
 
 
@@ -44,4 +45,14 @@ expect(later.status_code == 200 and later.parsed.reached, f"an acknowledgement l
 for _ in range(2):
     count = post_records_namespace_key_increment.sync_detailed("count", "generated", client=client, body=Increment(by=-3), idempotency_key="sale-1")
     expect(count.status_code == 200 and count.parsed.values == [-3], f"increment: {count}")
-print("the generated client: 10 kinds of calls did what they say")
+for key in "ab":
+    safe = put_records_namespace_key.sync_detailed("safe", key, client=client, body=PutRecordsNamespaceKeyJsonBody.from_dict({"cents": 450}), wait="0ms")
+    expect(safe.status_code == 202 and safe.parsed.ack == "site:2", f"JSON, at the level of the namespace: {safe}")
+token = get_records_namespace.sync("safe", client=client, select="cents", limit=1).to_dict()["page"]
+parameters = get_openapi_json.sync(client=client)["paths"]["/v1/records/{namespace}"]["get"]["parameters"]
+expect(all(re.search(one["schema"].get("pattern", ""), token) for one in parameters if one["name"] == "page"), "the description refuses a page token")
+second = get_records_namespace.sync("safe", client=client, select="cents", limit=1, page=token)
+expect([(record.key, record.value) for record in second.records] == [("b", {"cents": 450})], f"the second page: {second}")
+feed = get_changes.sync_detailed(client=client, namespace="safe", follow=GetChangesFollow.FALSE)
+expect(feed.content.count(b"event: change") == 2, f"the feed: {feed}")
+print("the generated client: 13 kinds of calls did what they say")

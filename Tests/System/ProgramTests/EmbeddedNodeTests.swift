@@ -78,7 +78,7 @@ import Testing
             }
         }
         let source = try compact("/Tests/System/ProgramTests/ManualExamples.swift")
-        for page in ["Embedding", "Clients"] {
+        for page in ["Embedding", "Swift"] {
             let text = try compact("/Sources/Documentation/Applications/\(page).md")
             let examples = text.components(separatedBy: "```swift").dropFirst()
             #expect(!examples.isEmpty)

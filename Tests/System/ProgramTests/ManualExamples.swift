@@ -75,7 +75,7 @@ enum ManualExamples {
 
     static func useClient(url: String, token: String?) async throws -> [Order] {
         let site = try SiteClient([url], token: token)
-        _ = try await site.ask {
+        _ = try await site.write {
             try await $0.put("orders", "2026/18", json: Order(item: "stew", cents: 900))
         }
         var query = RecordQuery(

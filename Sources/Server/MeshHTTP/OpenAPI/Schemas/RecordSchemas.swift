@@ -11,8 +11,8 @@ enum RecordSchemas {
         "pattern": .string("^[^/\\x00]+(/[^/\\x00]+){0,\(RecordKey.componentsMax - 1)}$"),
     ]
 
-    /// Any JSON. Generators make a class of this form, but fail on `{}` or a list of all types.
-    static let value: Schema = .named("Value", ["allOf": [["description": "Any JSON value."]]])
+    /// Any JSON. Client generators fail on `{}`, on a list of all types and on a named schema.
+    static let value: Schema = ["allOf": [.anything]]
 
     static let record: Schema = .named(
         "Record",
