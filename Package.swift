@@ -142,9 +142,19 @@ targets += [
     storage.library("MeshSchema4", list(store, ["MeshContent", "MeshSQLite"], grdb)),
 ]
 
+let scriptModules: [String] = [
+    "directory", "downloads", "errors", "failover", "fallback", "feed", "index", "indexeddb",
+    "live", "options", "ordering", "outbox", "paths", "queue", "reads", "site", "subscription",
+    "tasks", "transport", "values", "verdicts", "views", "writes",
+]
+let scriptResources: [Resource] = scriptModules.map { .embedInCode("src/\($0).js") }
 let client = Layer(folder: "Sources/Client")
 targets += [
     client.library("MeshAPI"),
+    .target(
+        name: "MeshClientScript", path: "Sources/Client/JavaScript",
+        exclude: ["node", "types", "tsconfig.json"], resources: scriptResources,
+        swiftSettings: settings),
     client.library("MeshClient", list(["MeshAPI", "MeshTLS"], nio("Core", "Posix", "HTTP1"))),
 ]
 
@@ -178,8 +188,8 @@ targets += [
         "MeshHTTP",
         list(
             records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshConsole"],
-            ["MeshHTTPServer", "MeshTLS", "MeshX509"], logging, nio("Core", "HTTP1")),
-        embed: ["client.js"]),
+            ["MeshHTTPServer", "MeshTLS", "MeshX509", "MeshClientScript"], logging,
+            nio("Core", "HTTP1"))),
     server.library(
         "MeshExampleShop", embed: shopPage.map { "Page/" + $0 } + ["products.json", "picture.svg"]),
     server.program(

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Mesh
+internal import MeshClientScript
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshHTTPServer
@@ -11,9 +12,9 @@ internal import NIOHTTP1
 struct ServerResource: Sendable {
     private static let livenessTimeout = Duration.seconds(5)
 
-    private static let clientScript = ByteBuffer(bytes: PackageResources.client_js)
+    private static let clientScript = ByteBuffer(bytes: ClientScript.bytes)
     private static let clientTag = String(
-        Blake2b.hash(PackageResources.client_js).description.prefix(32))
+        Blake2b.hash(ClientScript.bytes).description.prefix(32))
 
     let siteDirectory: SiteDirectory
     let control: NodeControl

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: Apache-2.0
+/* global Blob */
+import { Buffer } from 'node:buffer';
+import { randomUUID } from 'node:crypto';
+import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+
+const rowName = /^\d{15}-[\da-f-]+\.json$/;
+const temporaryName = /^[\da-f-]{36}\.tmp$/;
+const temporaryLifetime = 3600_000;
+
+/** @param {{code?: string}} error */
+function ignoreMissing(error) {
+  if (error.code !== 'ENOENT') throw error;
+  return undefined;
+}
+
+/**
+ * Makes the names in a folder durable.
+ * @param {string} folder
+ */
+async function syncFolder(folder) {
+  const handle = await open(folder, 'r');
+  try {
+    await handle.sync();
+  } catch (error) {
+    // Windows cannot sync a folder.
+    if (error.code !== 'EPERM') throw error;
+  } finally {
+    await handle.close();
+  }
+}
+
+/**
+ * One file for each row. A row appears by an atomic rename, so a crash leaves no partial row, and
+ * processes can share the folder without a lock.
+ * @implements {Api.Table}
+ */
+class FileTable {
+  #folder;
+  #isPrepared = false;
+
+  /** @param {string} folder */
+  constructor(folder) { this.#folder = folder; }
+
+  async keys() {
+    if (!this.#isPrepared) await this.#prepare();
+    return (await readdir(this.#folder)).filter(name => rowName.test(name)).sort();
+  }
+
+  /** @param {Api.TableKey} key */
+  async get(key) {
+    const text = await readFile(this.#path(key), 'utf8').catch(ignoreMissing);
+    if (text === undefined) return undefined;
+    try {
+      const { base64, ...row } = JSON.parse(text);
+      if (!row.name || !row.path?.startsWith('/v1/')) throw new Error('it is not a write');
+      if (base64 === undefined) return row;
+      return { ...row, body: new Blob([Buffer.from(base64, 'base64')]) };
+    } catch (cause) {
+      throw new Error(`${this.#path(key)} is corrupt; repair or delete it`, { cause });
+    }
+  }
+
+  /** @param {Api.StoredWrite} row */
+  async add(row) {
+    const number = parseInt((await this.keys()).pop() ?? '0', 10) + 1;
+    const key = `${String(number).padStart(15, '0')}-${randomUUID()}.json`;
+    await this.#store(key, row);
+    return key;
+  }
+
+  /** @param {Api.TableKey} key @param {Api.StoredWrite} row */
+  async replace(key, row) {
+    if (await stat(this.#path(key)).catch(ignoreMissing)) await this.#store(key, row);
+  }
+
+  /** @param {Api.TableKey} key */
+  async delete(key) {
+    await rm(this.#path(key), { force: true });
+    await syncFolder(this.#folder);
+  }
+
+  /** @param {Api.TableKey} name */
+  #path(name) { return join(this.#folder, String(name)); }
+
+  /** Creates the folder, and removes what crashed processes have left. */
+  async #prepare() {
+    const created = await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+    for (let path = this.#folder; created && path.startsWith(created); path = dirname(path)) {
+      await syncFolder(dirname(path));
+    }
+    for (const name of (await readdir(this.#folder)).filter(one => temporaryName.test(one))) {
+      const status = await stat(this.#path(name)).catch(ignoreMissing);
+      if (status && Date.now() - status.mtimeMs > temporaryLifetime) await this.delete(name);
+    }
+    this.#isPrepared = true;
+  }
+
+  /** @param {Api.TableKey} key @param {Api.StoredWrite} row */
+  async #store(key, { body, ...row }) {
+    const content = body instanceof Blob
+      ? { base64: Buffer.from(await body.arrayBuffer()).toString('base64') } : { body };
+    const temporary = this.#path(`${randomUUID()}.tmp`);
+    const handle = await open(temporary, 'wx');
+    try {
+      await handle.writeFile(JSON.stringify({ ...row, ...content }));
+      await handle.sync();
+      await rename(temporary, this.#path(key));
+    } finally {
+      await handle.close();
+      await rm(temporary, { force: true });
+    }
+    await syncFolder(this.#folder);
+  }
+}
+
+/** @type {typeof Api.fileQueue} */
+export const fileQueue = folder => ({
+  waiting: new FileTable(resolve(folder, 'waiting')),
+  refused: new FileTable(resolve(folder, 'refused')),
+});

@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+/* global AbortSignal, fetch, performance, URL */
+import { Unreachable } from './errors.js';
+
+const discoveryInterval = 30_000;
+const serversMax = 64;
+
+/** Knows the servers of the site, and which of them respond. */
+export class Directory {
+  /**
+   * The site's name, once a server has reported it.
+   * @type {string | null}
+   */
+  site = null;
+  #seeds;
+  #patience;
+  #cache;
+  #cacheKey;
+  #loaded;
+  /** @type {string[]} */
+  #discovered = [];
+  /** @type {string | null} */
+  #current = null;
+  /** @type {string | null} */
+  #lastFailed = null;
+  #refreshedAt = -Infinity;
+  /** @type {Promise<unknown>} */
+  #refreshing = Promise.resolve();
+
+  /**
+   * @param {string[]} seeds
+   * @param {number} patience
+   * @param {Api.Table | null} cache lets a page or a service worker start while its seeds are down
+   */
+  constructor(seeds, patience, cache) {
+    const isURL = (/** @type {string} */ url) =>
+      /^https?:$/.test(new URL(url, globalThis.location?.href).protocol);
+    if (!Array.isArray(seeds) || !seeds.length || !seeds.every(isURL)) {
+      throw new TypeError("'servers' must be an array of URLs, such as ['https://10.1.2.3:7373']");
+    }
+    this.#seeds = seeds.map(url => String(url).replace(/\/$/, ''));
+    this.#patience = patience;
+    this.#cache = cache;
+    this.#cacheKey = this.#seeds.join();
+    // Without the cache, the seeds are still there.
+    this.#loaded = cache?.get(this.#cacheKey).catch(() => null).then(stored => {
+      if (stored && !this.site) this.#discovered = stored.urls;
+    });
+  }
+
+  /** All servers, in the order in which to try them. */
+  get servers() {
+    const all = new Set([this.#current ?? [], this.#seeds, this.#discovered].flat());
+    if (this.#lastFailed !== null && all.delete(this.#lastFailed)) all.add(this.#lastFailed);
+    return [...all];
+  }
+
+  /** @param {string} server */
+  isCurrent(server) { return server === this.#current; }
+
+  /** @param {string} server */
+  succeeded(server) {
+    this.#current = server;
+    if (this.#lastFailed === server) this.#lastFailed = null;
+  }
+
+  /** @param {string} server */
+  failed(server) {
+    if (this.#current === server) this.#current = null;
+    this.#lastFailed = server;
+  }
+
+  /**
+   * Throws unless the server is alive.
+   * @param {string} server
+   * @param {HeadersInit} [headers]
+   */
+  async probe(server, headers) {
+    const response = await this.#get(`${server}/livez`, headers);
+    const reason = await response.text();
+    if (response.status >= 500) throw new Error(`${server} is not alive: ${reason.trim()}`);
+  }
+
+  /** Repeats the discovery if it is due. Only the first one is awaited. */
+  async refresh() {
+    if (performance.now() - this.#refreshedAt >= discoveryInterval) {
+      this.#refreshedAt = performance.now();
+      // The application's own requests report the outage.
+      this.#refreshing = this.discover().catch(() => { this.#refreshedAt = -Infinity; });
+    }
+    if (!this.site) await this.#refreshing;
+  }
+
+  async discover() {
+    await this.#loaded;
+    let failure;
+    for (const server of this.servers) {
+      try {
+        const response = await this.#get(`${server}/v1/servers`);
+        /** @type {Api.Servers} */
+        const found = await response.json();
+        if (!response.ok) throw new Error(`${server} responds ${response.status}`);
+        this.#adopt(found);
+        // The port for content redirects to the API.
+        const api = response.redirected ? new URL(response.url).origin : server;
+        this.#seeds = this.#seeds.map(seed => seed === server ? api : seed);
+        this.#current ??= api;
+        return found;
+      } catch (error) {
+        failure = error;
+      }
+    }
+    throw new Unreachable(failure);
+  }
+
+  /** @param {Api.Servers} found */
+  #adopt(found) {
+    // A token that was meant for TLS must not be sent in the clear.
+    const needsTLS = this.#seeds.every(url => url.startsWith('https:'));
+    const urls = found.servers.flatMap(server => server.urls)
+      .filter(url => !needsTLS || url.startsWith('https:')).slice(0, serversMax);
+    if (urls.join() !== this.#discovered.join()) {
+      this.#cache?.add({ seeds: this.#cacheKey, urls }).catch(() => null);
+    }
+    this.#discovered = urls;
+    this.site = found.site;
+  }
+
+  /** @param {string} url @param {HeadersInit} [headers] */
+  #get(url, headers) {
+    // @ts-ignore TypeScript 4.8 does not declare this function.
+    const signal = AbortSignal.timeout(Math.ceil(this.#patience));
+    return fetch(url, { headers, cache: 'no-store', signal });
+  }
+}

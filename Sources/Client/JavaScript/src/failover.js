@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+/* global performance */
+import { Refused, Unreachable } from './errors.js';
+import { backoff, sleep } from './tasks.js';
+import { Transport } from './transport.js';
+import { concernsRequestOnly, hasCode, isFinal } from './verdicts.js';
+
+/** Sends a request to one server after another, until one decides it. */
+export class Failover {
+  #transport;
+
+  /** @param {Directory} directory @param {Settings} settings */
+  constructor(directory, settings) {
+    this.directory = directory;
+    this.settings = settings;
+    this.#transport = new Transport(directory, settings);
+  }
+
+  /**
+   * Like `round`, but also waits for servers that will be ready shortly.
+   * @param {Call} call
+   */
+  async read(call) {
+    const deadline = performance.now() + this.settings.timeout;
+    for (let failures = 0; ; failures++) {
+      try {
+        return await this.round(call);
+      } catch (error) {
+        const isBrief = hasCode(error, 'index_incomplete', 'busy');
+        if (!isBrief || performance.now() > deadline) throw error;
+      }
+      await sleep(backoff(failures), call.signal);
+    }
+  }
+
+  /**
+   * Tries each server once. Throws the most informative refusal, or `Unreachable`.
+   * @param {Call} call
+   * @param {Attempts} [attempts] the history of a write
+   */
+  async round(call, attempts) {
+    await this.directory.refresh();
+    /** @type {Map<string, Error>} */
+    const failures = new Map();
+    const untried = () => (call.servers ?? [call.preferred ?? [], this.directory.servers].flat())
+      .find(server => !failures.has(server));
+    for (let server; (server = untried()) !== undefined;) {
+      try {
+        const reply = await (attempts
+          ? this.#write(server, call, attempts) : this.#transport.send(server, call));
+        this.directory.succeeded(server);
+        return reply;
+      } catch (error) {
+        this.settings.closed.throwIfAborted();
+        call.signal?.throwIfAborted();
+        if (isFinal(error) && error.code !== 'cursor_gone' && !attempts?.isInDoubt) {
+          this.directory.succeeded(server);
+          throw error;
+        }
+        failures.set(server, error);
+      }
+    }
+    throw mostInformative([...failures.values()]);
+  }
+
+  /** @param {string} server @param {Call} call @param {Attempts} attempts */
+  async #write(server, call, attempts) {
+    // An unanswered write leaves its outcome in doubt, whereas an unanswered probe does not.
+    if (!this.directory.isCurrent(server)) await this.directory.probe(server);
+    const isRetry = attempts.hasUnanswered;
+    const isMarked = isRetry && await this.#allowsRetryHeader(server);
+    const headers = { ...call.headers, 'Mesh-Retry': isMarked ? 'true' : null };
+    try {
+      return await this.#transport.send(server, { ...call, headers });
+    } catch (error) {
+      attempts.record(server, error, isMarked === isRetry);
+      throw error;
+    }
+  }
+
+  /**
+   * Servers up to 0.2.0 forbid the header to pages of other origins.
+   * @param {string} server
+   */
+  async #allowsRetryHeader(server) {
+    if (!globalThis.location || globalThis.location.origin === server) return true;
+    try {
+      await this.directory.probe(server, { 'Mesh-Retry': 'true' });
+      return true;
+    } catch (error) {
+      if (!(error instanceof TypeError)) throw error;
+      await this.directory.probe(server);
+      return false;
+    }
+  }
+}
+
+/**
+ * A failing server must not hide what a healthy one said.
+ * @param {Error[]} errors
+ */
+function mostInformative(errors) {
+  const refusals =
+    errors.flatMap(one => one instanceof Refused && one.code !== 'locked' ? [one] : []);
+  const refusal = refusals.find(isFinal) ?? refusals.find(concernsRequestOnly) ?? refusals[0];
+  if (!refusal) return new Unreachable(errors[0]);
+  refusal.isUnanimous = errors.every(error => hasCode(error, refusal.code ?? ''));
+  return refusal;
+}

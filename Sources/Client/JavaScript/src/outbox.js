@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+import { QueueFull } from './errors.js';
+import { Semaphore } from './tasks.js';
+
+/** The stored writes of a queue: those that wait, and those that were refused. */
+export class Outbox {
+  #waiting;
+  #refused;
+  #limit;
+  #additions = new Semaphore(1);
+  /**
+   * Writes whose refusal could not be stored durably. They stay in `waiting` for the next page.
+   * @type {Map<Api.TableKey, string>}
+   */
+  #skipped = new Map();
+
+  /** @param {Api.QueueStorage} storage @param {number} limit */
+  constructor({ waiting, refused }, limit) {
+    this.#waiting = waiting;
+    this.#refused = refused;
+    this.#limit = limit;
+  }
+
+  /**
+   * Stores writes in the order of the calls.
+   * @param {Api.StoredWrite} write
+   */
+  add(write) {
+    return this.#additions.run(async () => {
+      const [waiting, refused] = await Promise.all([this.keys(), this.#refused.keys()]);
+      const count = waiting.length + (write.isAgain ? 0 : refused.length);
+      if (count >= this.#limit) throw new QueueFull(this.#limit);
+      return this.#waiting.add(write);
+    });
+  }
+
+  async keys() { return (await this.#waiting.keys()).filter(key => !this.#skipped.has(key)); }
+
+  /** The count includes writes that are still being stored. */
+  count() { return this.#additions.run(async () => (await this.keys()).length); }
+
+  /** @param {Api.TableKey} key @returns {Promise<Api.StoredWrite | undefined>} */
+  get(key) { return this.#waiting.get(key); }
+
+  /** @param {Api.TableKey} key @param {Api.StoredWrite} write */
+  markShared(key, write) { return this.#waiting.replace(key, { ...write, isShared: true }); }
+
+  /** @param {Api.TableKey} key */
+  remove(key) { return this.#waiting.delete(key); }
+
+  /** @param {Api.TableKey} key @param {Api.RefusedWrite} write */
+  async refuse(key, write) {
+    await this.forget(write);
+    const refusedKey = await this.#refused.add(without(write, ['number']));
+    if (this.#refused.isVolatile?.(refusedKey)) this.#skipped.set(key, write.name);
+    else await this.remove(key);
+  }
+
+  /** @returns {Promise<Api.RefusedWrite[]>} */
+  async refused() { return (await this.#refusals()).map(({ write }) => write); }
+
+  /**
+   * The write also remains refused until a server accepts it.
+   * @param {Api.RefusedWrite} write
+   */
+  again(write) {
+    const request = without(write, ['code', 'detail', 'isOutcomeUnknown', 'number', 'id']);
+    return this.add({ ...request, isAgain: true });
+  }
+
+  /** @param {{name: string}} write */
+  async forget({ name }) {
+    for (const [key, skippedName] of this.#skipped) {
+      if (skippedName === name) await this.remove(key).then(() => this.#skipped.delete(key));
+    }
+    for (const { key, write } of await this.#refusals()) {
+      if (write.name === name) await this.#refused.delete(key);
+    }
+  }
+
+  async #refusals() {
+    const refusals = [];
+    for (const key of await this.#refused.keys()) {
+      const write = await this.#refused.get(key);
+      if (write) refusals.push({ key, write });
+    }
+    return refusals;
+  }
+}
+
+/** @param {object} row @param {string[]} names @returns {any} */
+const without = (row, names) =>
+  Object.fromEntries(Object.entries(row).filter(([name]) => !names.includes(name)));

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+/* global AbortController, console, Headers */
+import { Directory } from './directory.js';
+import { downloadFile, fetchPath } from './downloads.js';
+import { Failover } from './failover.js';
+import { MemoryFallback } from './fallback.js';
+import { followFeed } from './feed.js';
+import { indexedQueue, indexedServers } from './indexeddb.js';
+import { SharedFeed } from './live.js';
+import { optionChecker } from './options.js';
+import { Outbox } from './outbox.js';
+import { keyPath, queryString, segment } from './paths.js';
+import { WriteQueue } from './queue.js';
+import { decodeRows, jsonQuery, listPages, Page, postJSON, readRecord, urlQuery } from './reads.js';
+import { notify, sleep } from './tasks.js';
+import { asBlob } from './values.js';
+import { ListView, QueryView } from './views.js';
+import { Delivery, prepareWrite } from './writes.js';
+
+export const version = '1';
+
+/**
+ * The public interface, which index.d.ts documents.
+ * @implements {Api.Site}
+ */
+export class Site {
+  /** @type {Api.Site['onrefused']} */
+  onrefused = (write, error) => console.error('refused', write, error);
+  /** @type {Api.Site['ontrouble']} */
+  ontrouble = error => console.warn('waiting:', error.message);
+  /** @type {Api.Site['onwarning']} */
+  onwarning = message => console.warn(`holdfast: ${message}`);
+
+  #life = new AbortController();
+  #lastWarning = '';
+  #check;
+  #failover;
+  #siteFeed;
+  #fleetFeed;
+  #outbox;
+  #queue;
+
+  /** @param {Api.SiteOptions} options */
+  constructor(options = {}) {
+    const { location } = globalThis;
+    const warn = this.#warn.bind(this);
+    this.#check = optionChecker(options.strict ?? !location, warn);
+    const checked = this.#check('Site', options);
+    const { token, patience = 2000, timeout = 10_000, queueLimit = 10_000 } = checked;
+    const { servers = location ? [location.origin] : [] } = checked;
+    // A token that cannot be a header would later look like an outage.
+    new Headers({ Authorization: `Bearer ${token}` });
+    const directory = new Directory(servers, patience, location ? indexedServers() : null);
+    this.#failover = new Failover(directory, {
+      token, patience: Number(patience), timeout: Number(timeout), closed: this.#life.signal, warn,
+      trouble: error => this.ontrouble(error),
+    });
+    this.#siteFeed = new SharedFeed(this.#failover, { coversAllSites: false });
+    this.#fleetFeed = new SharedFeed(this.#failover, { coversAllSites: true });
+    const storage = queueStorage(checked, warn);
+    this.#outbox = storage && new Outbox(storage, queueLimit);
+    this.#queue = this.#outbox &&
+      new WriteQueue(this.#failover, this.#outbox, (write, error) => this.onrefused(write, error));
+    directory.refresh();
+    this.#queue?.drain();
+  }
+
+  get servers() { return this.#failover.directory.servers; }
+
+  discover() { return this.#failover.directory.discover(); }
+
+  close() { this.#life.abort(); }
+
+  /** @type {Api.Site['get']} */
+  async get(namespace, key, options) {
+    return readRecord(this.#failover, { namespace, key, ...this.#check('get', options) });
+  }
+
+  /** @type {Api.Site['list']} */
+  async list(namespace, options) {
+    const records = [];
+    for await (const page of listPages(this.#failover, namespace, this.#check('list', options))) {
+      records.push(...page.records);
+    }
+    return records;
+  }
+
+  /** @type {Api.Site['scan']} */
+  async *scan(namespace, options) {
+    for await (const page of listPages(this.#failover, namespace, this.#check('scan', options))) {
+      yield* page.records;
+    }
+  }
+
+  /** @type {Api.Site['query']} */
+  query(namespace, query) { return this.#firstPage(jsonQuery(namespace, query ?? {})); }
+
+  /** @type {Api.Site['find']} */
+  find(namespace, filters) { return this.#firstPage(urlQuery(namespace, filters ?? {})); }
+
+  /** @type {Api.Site['sql']} */
+  async sql(sql, params, options) {
+    const { seconds, partial, partition } = this.#check('sql', options);
+    const call = postJSON('/v1/sql', { sql, params, seconds }, { 'Mesh-Partition': partition });
+    const reply = await this.#failover.read({ ...call, delay: (seconds ?? 0) * 1000 });
+    return decodeRows(reply, partial);
+  }
+
+  /** @type {Api.Site['statement']} */
+  async statement(name, values, options) {
+    const { partial, partition } = this.#check('statement', options);
+    const path = `/v1/statements/${segment(name, 'bad_path')}${queryString(values ?? {})}`;
+    const reply = await this.#failover.read({ path, headers: { 'Mesh-Partition': partition } });
+    return decodeRows(reply, partial);
+  }
+
+  /** @type {Api.Site['live']} */
+  live(namespace, callback, options) {
+    const { prefix = '', onerror } = this.#check('live', options);
+    const view = new ListView(this.#failover, { namespace, prefix }, callback);
+    return this.#siteFeed.subscribe(view, onerror);
+  }
+
+  /** @type {Api.Site['liveQuery']} */
+  liveQuery(namespace, query, callback, options) {
+    const { onerror } = this.#check('liveQuery', options);
+    const view = new QueryView(this.#failover, { namespace, query }, callback);
+    return (query.site ? this.#fleetFeed : this.#siteFeed).subscribe(view, onerror);
+  }
+
+  /** @type {Api.Site['changes']} */
+  changes(namespaces, options) {
+    return followFeed(this.#failover, [namespaces].flat(), this.#check('changes', options));
+  }
+
+  /** @type {Api.Site['put']} */
+  async put(namespace, key, value, options) {
+    const path = keyPath('records', namespace, key);
+    return this.#write({ method: 'PUT', path, value }, this.#check('put', options));
+  }
+
+  /** @type {Api.Site['patch']} */
+  async patch(namespace, key, fields, options) {
+    const request = { method: 'PATCH', path: keyPath('records', namespace, key), value: fields };
+    const type = 'application/merge-patch+json';
+    return this.#write(request, { type, ...this.#check('patch', options) });
+  }
+
+  /** @type {Api.Site['delete']} */
+  async delete(namespace, key, options) {
+    const path = keyPath('records', namespace, key);
+    return this.#write({ method: 'DELETE', path }, this.#check('delete', options));
+  }
+
+  /** @type {Api.Site['increment']} */
+  async increment(namespace, key, by, options) {
+    const { floor, ...rest } = this.#check('increment', options);
+    const path = `${keyPath('records', namespace, key)}/increment`;
+    return this.#write({ method: 'POST', path, value: { by, floor } }, rest);
+  }
+
+  /** @type {Api.Site['batch']} */
+  async batch(writes, options) {
+    const request = { method: 'POST', path: '/v1/batch', value: { writes } };
+    return this.#write(request, this.#check('batch', options));
+  }
+
+  /** @type {Api.Site['putFile']} */
+  async putFile(namespace, key, content, options) {
+    const value = asBlob(content);
+    if (!value) throw new TypeError('putFile takes a Blob, an ArrayBuffer or a typed array');
+    const path = keyPath('files', namespace, key);
+    return this.#writeNow({ method: 'PUT', path, value }, this.#check('putFile', options));
+  }
+
+  /** @type {Api.Site['getFile']} */
+  async getFile(namespace, key, options) {
+    const { site, ...rest } = this.#check('getFile', options);
+    const path = keyPath('files', namespace, key) + queryString({ site });
+    return downloadFile(this.#failover, path, rest);
+  }
+
+  /** @type {Api.Site['deleteFile']} */
+  async deleteFile(namespace, key, options) {
+    const path = keyPath('files', namespace, key);
+    return this.#writeNow({ method: 'DELETE', path }, this.#check('deleteFile', options));
+  }
+
+  /** @type {Api.Site['fetch']} */
+  async fetch(path, options) {
+    return fetchPath(this.#failover, path, this.#check('fetch', options));
+  }
+
+  async waiting() { return this.#outbox?.count() ?? 0; }
+
+  async flush() {
+    while (await this.waiting()) {
+      this.#life.signal.throwIfAborted();
+      await this.#queue?.drain();
+      if (await this.waiting()) await sleep(250);
+    }
+  }
+
+  async refused() { return this.#outbox?.refused() ?? []; }
+
+  /** @type {Api.Site['again']} */
+  async again(write) {
+    if (!this.#outbox) throw new TypeError('this Site has no queue');
+    await this.#outbox.again(write);
+    this.#queue?.drain();
+  }
+
+  /** @type {Api.Site['forget']} */
+  async forget(write) { await this.#outbox?.forget(write); }
+
+  /** @param {PagedQuery} query */
+  async #firstPage(query) {
+    return new Page(this.#failover, query, await this.#failover.read(query.call()));
+  }
+
+  /** @param {WriteRequest} request @param {Api.PutOptions & Api.Queueing} options */
+  #write(request, options) {
+    if (!(options.queue ?? this.#queue)) return this.#writeNow(request, options);
+    if (!this.#queue) throw new TypeError('this Site has no queue');
+    const write = prepareWrite(request, options);
+    const timeout = options.timeout ?? this.#failover.settings.patience * 2 + (write.delay ?? 0);
+    return this.#queue.submit(write, timeout);
+  }
+
+  /** @param {WriteRequest} request @param {Api.PutOptions} options */
+  #writeNow(request, options) {
+    const delivery = new Delivery(this.#failover, prepareWrite(request, options));
+    return delivery.send(Number(options.timeout ?? this.#failover.settings.timeout));
+  }
+
+  /** @param {string} message */
+  #warn(message) {
+    if (message !== this.#lastWarning) notify(() => this.onwarning(message));
+    this.#lastWarning = message;
+  }
+}
+
+/** @param {Api.SiteOptions} options @param {(message: string) => void} warn */
+function queueStorage({ queue = Boolean(globalThis.location), name, queueLimit }, warn) {
+  if (queue === true && globalThis.location) {
+    // By default, each published channel has a queue of its own.
+    const channel = globalThis.location.pathname.split('/').slice(0, 3).join('/');
+    const { waiting, refused } = indexedQueue(name === undefined ? channel : name);
+    return {
+      waiting: new MemoryFallback(waiting, warn),
+      refused: new MemoryFallback(refused, warn),
+    };
+  }
+  if (name !== undefined) warn("'name' has no effect without a queue in IndexedDB");
+  if (!queue && queueLimit !== undefined) warn("'queueLimit' has no effect without a queue");
+  if (!queue) return null;
+  if (queue !== true && queue.waiting) return queue;
+  throw new TypeError("'queue' must be false, fileQueue(folder) in Node, or true in a browser");
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+/* global Blob, crypto, Headers, performance */
+import { OutcomeUnknown, Refused } from './errors.js';
+import { queryString } from './paths.js';
+import { backoff, sleep } from './tasks.js';
+import { asBlob, stringify } from './values.js';
+import { Attempts, isTransient } from './verdicts.js';
+
+const requestBytesMax = 4 * 960 * 1024;
+const fileBytesMax = 64 * 1024 * 1024;
+
+/** Pages without TLS have no crypto.randomUUID. */
+export const randomKey = () => [...crypto.getRandomValues(new Uint8Array(16))]
+  .map(byte => byte.toString(16).padStart(2, '0')).join('');
+
+/**
+ * Reads '500ms' or '2s'. The server refuses any other form.
+ * @param {string} wait
+ */
+const waitMilliseconds = wait => (parseInt(wait, 10) || 0) * (/ms$/.test(wait) ? 1 : 1000);
+
+/** @param {string} path */
+const isFilePath = path => path.startsWith('/v1/files/');
+
+/**
+ * Fixes the bytes and the key of a write. A write that cannot be sent fails here, because later
+ * it would look like an outage.
+ * @param {WriteRequest} request
+ * @param {Api.PutOptions} options
+ * @returns {Api.StoredWrite}
+ */
+export function prepareWrite({ method, path, value }, options) {
+  const { ack, wait, ttl, series, site, ifAbsent, idempotencyKey, match = null } = options;
+  const blob = asBlob(value);
+  const body = blob ?? stringify(value) ?? null;
+  const limit = isFilePath(path) ? fileBytesMax : requestBytesMax;
+  if ((blob ?? new Blob([body ?? ''])).size > limit) {
+    const detail = `the request exceeds ${limit} bytes; putFile takes up to 64 MiB`;
+    throw new Refused({ code: 'too_large', detail }, 413);
+  }
+  if (idempotencyKey?.trim() === '') throw new TypeError("'idempotencyKey' must not be empty");
+  const write = {
+    name: idempotencyKey ?? randomKey(),
+    method,
+    path: path + queryString({ ack, wait, ttl, series, site }),
+    type: options.type ?? (blob ? blob.type || 'application/octet-stream' : 'application/json'),
+    match,
+    ifAbsent,
+    body,
+    delay: waitMilliseconds(wait ?? '500ms'),
+    isShared: options.retry ?? Boolean(idempotencyKey),
+  };
+  for (const field of [write.type, write.name, match ?? '']) new Headers({ field });
+  return write;
+}
+
+/** Sends one write as often as necessary, and remembers what became of its attempts. */
+export class Delivery {
+  #failover;
+  #write;
+  #attempts = new Attempts();
+
+  /** @param {Failover} failover @param {Api.StoredWrite} write */
+  constructor(failover, write) {
+    this.#failover = failover;
+    this.#write = write;
+    /** Whether another page or process may have sent the write. */
+    this.isShared = Boolean(write.isShared);
+  }
+
+  /**
+   * Tries all servers, repeatedly for up to `timeout` milliseconds.
+   * @param {number} timeout
+   * @returns {Promise<Api.Written>}
+   */
+  async send(timeout) {
+    const { directory, settings } = this.#failover;
+    const call = { ...this.#call(), deadline: performance.now() + (timeout || Infinity) };
+    settings.closed.throwIfAborted();
+    for (let failures = 0; ; failures++) {
+      if (this.isShared) {
+        await directory.refresh();
+        this.#attempts.assumeSentTo(directory.servers);
+      }
+      try {
+        const { text } = await this.#failover.round(call, this.#attempts);
+        return text ? JSON.parse(text) : {};
+      } catch (error) {
+        const isInDoubt = this.#attempts.isInDoubt || error instanceof SyntaxError;
+        const pause = backoff(failures);
+        const hasTime = timeout > 0 && performance.now() + pause < call.deadline;
+        if (!hasTime || settings.closed.aborted || !(isInDoubt || isTransient(error))) {
+          const retry = () => this.send(timeout || settings.timeout);
+          throw isInDoubt ? new OutcomeUnknown(error, this.#write.name, retry) : error;
+        }
+        await sleep(pause);
+      }
+    }
+  }
+
+  #call() {
+    const { name, method, path, type, match, ifAbsent, body, delay } = this.#write;
+    const headers = {
+      'Idempotency-Key': name,
+      'Content-Type': body === null ? null : type,
+      'If-Match': match,
+      'If-None-Match': ifAbsent ? '*' : null,
+    };
+    return { method, path, headers, body, delay, isUpload: body !== null && isFilePath(path) };
+  }
+}

@@ -1,0 +1,355 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/** The major version of this interface. */
+export const version: string;
+
+/** The servers of one site, used as one. All durations that are numbers are milliseconds. */
+export class Site {
+  constructor(options?: SiteOptions);
+
+  /** The URLs of the known servers, starting with the one in use. */
+  readonly servers: string[];
+  /** Receives a queued write that failed after its call had returned `{ kept: true }`. */
+  onrefused: (write: RefusedWrite, error: Refused | OutcomeUnknown) => void;
+  /** Receives the reason why the queue, a feed or a live result is waiting, once for each. */
+  ontrouble: (error: Error) => void;
+  /** Receives probable mistakes that the client or a server has noticed. */
+  onwarning: (message: string) => void;
+
+  /** Asks for the site's servers now. The client also does this by itself. */
+  discover(): Promise<Servers>;
+  /** Ends all requests, feeds and live results. Queued writes remain stored. */
+  close(): void;
+
+  /** Returns null for a missing key, and throws for an unknown namespace. */
+  get<T = any>(namespace: string, key: string, options?: AtSite): Promise<Value<T> | null>;
+  /** Returns the records of all pages, in the order of their keys. */
+  list<T = any>(
+    namespace: string, options?: ListOptions & { servers?: string[] }): Promise<ListedRecord<T>[]>;
+  /** Like `list`, with one page in memory at a time. */
+  scan<T = any>(namespace: string, options?: ListOptions): AsyncIterableIterator<ListedRecord<T>>;
+  query<T = any>(namespace: string, query?: Query): Promise<Page<T>>;
+  /** Runs URL filters, such as `{ cents: ['gte.100', 'lt.500'], order: 'cents.desc' }`. */
+  find<T = any>(namespace: string, filters?: Record<string, Scalar | Scalar[]>): Promise<Page<T>>;
+  sql(sql: string, params?: Scalar[], options?: SQLOptions & { seconds?: number }): Promise<Rows>;
+  statement(name: string, values?: Record<string, Scalar>, options?: SQLOptions): Promise<Rows>;
+
+  /** Calls back with all records under a prefix, at first and after each change. */
+  live<T = any>(
+    namespace: string, callback: (records: ListedRecord<T>[]) => void,
+    options?: LiveOptions & { prefix?: string }): Live;
+  /** Calls back with the first page of a query, at first and whenever it changes. */
+  liveQuery<T = any>(
+    namespace: string, query: Query, callback: (page: Page<T>) => void,
+    options?: LiveOptions): Live;
+  /** Follows the feed. After a failover, the changes since the last checkpoint can recur. */
+  changes<T = any>(
+    namespaces: string | string[], options?: FeedOptions): AsyncIterableIterator<FeedEvent<T>>;
+
+  /** Stores a binary value unchanged, and any other as JSON. */
+  put(
+    namespace: string, key: string, value: unknown,
+    options?: PutOptions & Queueing): Promise<WriteResult>;
+  patch(
+    namespace: string, key: string, fields: object,
+    options?: WriteOptions & Conditions & Queueing & { ttl?: string }): Promise<WriteResult>;
+  delete(
+    namespace: string, key: string,
+    options?: WriteOptions & Conditions & Queueing): Promise<WriteResult>;
+  increment(
+    namespace: string, key: string, by: number,
+    options?: WriteOptions & Queueing & { floor?: 0 }): Promise<WriteResult>;
+  /** Applies all writes or none. */
+  batch(writes: BatchWrite[], options?: WriteOptions & Queueing): Promise<WriteResult>;
+
+  /** Uploads up to 64 MiB. Files are never queued. */
+  putFile(namespace: string, key: string, content: Binary, options?: PutOptions): Promise<Written>;
+  getFile(namespace: string, key: string, options?: DownloadOptions): Promise<Download | null>;
+  deleteFile(namespace: string, key: string, options?: WriteOptions & Conditions): Promise<Written>;
+  /** Gets any path with the token and with failover. A refusal is a response, as in `fetch`. */
+  fetch(path: string, options?: FetchOptions): Promise<Response>;
+
+  /** Counts the queued writes. */
+  waiting(): Promise<number>;
+  /** Resolves once every queued write is accepted or among `refused()`. */
+  flush(): Promise<void>;
+  refused(): Promise<RefusedWrite[]>;
+  /** Queues a refused write again, with the same key. */
+  again(write: RefusedWrite): Promise<void>;
+  forget(write: RefusedWrite): Promise<void>;
+}
+
+/** A queue in a folder. Only Node has this function. */
+export function fileQueue(folder: string): QueueStorage;
+
+/** A server refused the request, which has no effect. */
+export class Refused extends Error {
+  constructor(problem: Problem, status: number);
+  /** This is null if the response came from a proxy. */
+  code: string | null;
+  status: number;
+  problem: Problem;
+}
+
+/** No server could serve the request, which has no effect. */
+export class Unreachable extends Error {}
+
+/** The write may have taken effect, or may still. */
+export class OutcomeUnknown extends Error {
+  code: string;
+  idempotencyKey: string;
+  /** Repeats the write with the same key. */
+  retry: () => Promise<Written>;
+}
+
+/** The write was neither queued nor sent. */
+export class QueueFull extends Error {}
+
+export interface SiteOptions {
+  token?: string | null;
+  /** Where discovery starts. In a browser, the default is the page's origin. */
+  servers?: string[];
+  /** The timeout for one server. The default is 2,000. */
+  patience?: number;
+  /** How long an unqueued write is retried. The default is 10,000. */
+  timeout?: number;
+  /** The default is true (IndexedDB) in a browser, and false in Node. */
+  queue?: boolean | QueueStorage;
+  /** The name of the queue in IndexedDB. Each token needs its own. */
+  name?: string;
+  /** The limit on waiting and refused writes. The default is 10,000. */
+  queueLimit?: number;
+  /** Whether an unknown option always throws. The default is true only in Node. */
+  strict?: boolean;
+}
+
+export type Scalar = string | number | bigint | boolean | null;
+export type Binary = Blob | ArrayBuffer | ArrayBufferView;
+
+export interface AtSite {
+  /** At a central server, the site whose records are meant. */
+  site?: string;
+}
+
+export interface ListOptions extends AtSite {
+  prefix?: string;
+  values?: boolean;
+}
+
+export interface FeedOptions extends ListOptions {
+  /** A checkpoint, or 'now'. By default, the current records come first. */
+  since?: string;
+  signal?: AbortSignal;
+}
+
+export interface LiveOptions {
+  /** Receives the reason why the result is out of date. The next callback marks the recovery. */
+  onerror?: (error: Error) => void;
+}
+
+export interface Live {
+  stop(): void;
+}
+
+export interface WriteOptions extends AtSite {
+  ack?: 'local' | 'central' | `site:${number}`;
+  /** How long the server waits for `ack` or for rights, such as '2s'. */
+  wait?: string;
+  /** By default, the key is random. */
+  idempotencyKey?: string;
+  /** Whether the write may have been sent before. This is assumed if a key is given. */
+  retry?: boolean;
+  timeout?: number;
+}
+
+export interface Conditions {
+  /** The ETag that the record must have at the server that takes the write. */
+  match?: string | null;
+  ifAbsent?: boolean;
+}
+
+export interface PutOptions extends WriteOptions, Conditions {
+  type?: string;
+  /** The record's lifetime, such as '90s'. */
+  ttl?: string;
+  /** The series from which the write gets a receipt number. */
+  series?: string;
+}
+
+export interface Queueing {
+  /** False bypasses the queue. */
+  queue?: boolean;
+}
+
+export type BatchWrite = {
+  namespace: string; key: string; if_match?: string; if_absent?: boolean;
+} & (
+  | { op: 'put'; content_type?: string; ttl?: string; series?: string } &
+    ({ value: unknown } | { text: string } | { base64: string })
+  | { op: 'patch'; value: object; ttl?: string }
+  | { op: 'increment'; by: number; floor?: 0 }
+  | { op: 'delete' });
+
+export interface ReceiptNumber {
+  series: string;
+  number: number;
+}
+
+/** A server's response to a write. `values` and `numbers` have one element for each write. */
+export interface Written {
+  kept?: undefined;
+  /** The level that was reached. It is below the requested one if `wait` ran out. */
+  ack: string;
+  durable_on: string[];
+  values?: (number | null)[];
+  numbers?: (ReceiptNumber | null)[];
+  [member: string]: unknown;
+}
+
+export type WriteResult = Written | { kept: true };
+
+export interface Problem {
+  code?: string;
+  detail?: string;
+  /** The index and the key of the write that failed in a batch. */
+  write?: number;
+  key?: string;
+}
+
+export interface Value<T = any> {
+  value: T;
+  bytes: Uint8Array;
+  etag: string;
+  siblings: number;
+  expires?: string;
+}
+
+export interface ListedRecord<T = any> extends Value<T> {
+  scope: string;
+  key: string;
+  content_type?: string;
+  author?: string;
+  sequence?: number;
+  written_ms?: number;
+  /** Whether another entry of the log has the same key. */
+  twin?: boolean;
+  numbers?: ReceiptNumber[];
+  /** Only events of the feed have these. */
+  id?: string;
+  deleted?: boolean;
+  removal?: string;
+}
+
+export type FeedEvent<T = any> = ListedRecord<T> | { checkpoint: string };
+
+export interface Query extends AtSite {
+  selector?: object;
+  text?: string;
+  sort?: (string | Record<string, 'asc' | 'desc'>)[];
+  fields?: string[];
+  limit?: number;
+  page?: string;
+  facets?: string[];
+  total?: boolean;
+  join?: { namespace: string; key: string; selector?: object };
+}
+
+export interface Match<T = any> {
+  key: string;
+  value: T;
+  joined?: Match[];
+  [member: string]: unknown;
+}
+
+/** Iterating over a page also reads the later pages. */
+export interface Page<T = any> extends AsyncIterable<Match<T>> {
+  records: Match<T>[];
+  total?: number;
+  facets?: { field: string; counts: { value: Scalar; count: number }[] }[];
+  warnings?: { code: string; message: string }[];
+  /** The token of the next page. */
+  page?: string;
+  next(): Promise<Page<T> | null>;
+}
+
+export interface SQLOptions {
+  /** Accepts a result that the server has truncated, which then has `cut`. */
+  partial?: boolean;
+  partition?: string;
+}
+
+export interface Rows {
+  columns: string[];
+  rows: Scalar[][];
+  cut?: boolean;
+}
+
+export interface DownloadOptions extends AtSite {
+  start?: number;
+  /** The offset after the last byte, as in `Blob.slice`. */
+  end?: number;
+  signal?: AbortSignal;
+}
+
+export interface Download {
+  /** The size of the whole file. */
+  size: number;
+  type: string;
+  etag: string;
+  /** The stream holds a connection until it is read or cancelled. */
+  body: ReadableStream<Uint8Array>;
+  blob(): Promise<Blob>;
+}
+
+export interface FetchOptions {
+  headers?: Headers | Record<string, string>;
+  signal?: AbortSignal;
+}
+
+export interface Servers {
+  site: string;
+  servers: { urls: string[]; [member: string]: unknown }[];
+}
+
+/** A write in the queue. Earlier releases stored it without the optional members. */
+export interface StoredWrite {
+  /** The idempotency key. */
+  name: string;
+  method: string;
+  path: string;
+  type: string;
+  match: string | null;
+  body: string | Blob | null;
+  ifAbsent?: boolean;
+  delay?: number;
+  id?: string;
+  isAgain?: boolean;
+  /** Whether more than one page or process may have sent it. */
+  isShared?: boolean;
+}
+
+export interface RefusedWrite extends StoredWrite {
+  code: string;
+  detail: string;
+  /** Whether a server that does not respond may have applied the write all the same. */
+  isOutcomeUnknown?: boolean;
+}
+
+export interface QueueStorage {
+  waiting: Table;
+  refused: Table;
+}
+
+export type TableKey = string | number;
+
+/** Rows in durable storage. A change is on disk when its promise resolves. */
+export interface Table {
+  /** The keys of waiting writes are in the order in which they were added. */
+  keys(): Promise<TableKey[]>;
+  get(key: TableKey): Promise<any>;
+  add(row: object): Promise<TableKey>;
+  /** Does nothing if the row is gone. */
+  replace(key: TableKey, row: object): Promise<void>;
+  delete(key: TableKey): Promise<void>;
+  isVolatile?(key: TableKey): boolean;
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+// The types that the modules share. They are not part of the package's interface.
+
+type Attempts = import('../src/verdicts.js').Attempts;
+type Directory = import('../src/directory.js').Directory;
+type Failover = import('../src/failover.js').Failover;
+
+interface JSON {
+  rawJSON?(text: string): unknown;
+}
+
+interface Settings {
+  token?: string | null;
+  patience: number;
+  timeout: number;
+  closed: AbortSignal;
+  warn(message: string): void;
+  trouble(error: Error): void;
+}
+
+interface Routing {
+  /** The server to try first. */
+  preferred?: string;
+  /** The only servers to try. */
+  servers?: string[];
+  signal?: AbortSignal;
+}
+
+/** A request that any server can serve. */
+interface Call extends Routing {
+  method?: string;
+  path: string;
+  headers?: Record<string, string | null | undefined>;
+  body?: string | Blob | null;
+  cache?: RequestCache;
+  /** How many milliseconds the server may spend on purpose, in addition to `patience`. */
+  delay?: number;
+  /** When to stop waiting for a server that throttles, as `performance.now()`. */
+  deadline?: number;
+  isUpload?: boolean;
+  /** Whether the caller takes the body from `Reply.read`, and closes the reply. */
+  isStream?: boolean;
+}
+
+interface Reply {
+  server: string;
+  status: number;
+  headers: Headers;
+  bytes: Uint8Array;
+  text: string;
+  /** Returns the next chunk of a stream, or undefined at its end. */
+  read(): Promise<Uint8Array | undefined>;
+  close(): void;
+}
+
+interface WriteRequest {
+  method: string;
+  path: string;
+  value?: unknown;
+}
+
+interface PagedQuery {
+  isRanked: boolean;
+  call(page?: string): Call;
+}
+
+/** A result that the feed keeps current. */
+interface View {
+  namespaces: string[];
+  /** Reads the result, and returns whether all of it came from the preferred server. */
+  load(routing: Routing): Promise<boolean>;
+  /** Returns false if the change requires another load. */
+  apply(record: Api.ListedRecord): boolean;
+  /** Calls the application if the result has changed. */
+  publish(isForced?: boolean): void;
+}
+
+/** The state of a subscription during one connection. */
+interface Attachment {
+  server: string;
+  life: AbortController;
+  isStale: boolean;
+  isLoading: boolean;
+}
+
+interface Outcome {
+  result?: Api.Written;
+  error?: Api.Refused | Api.OutcomeUnknown;
+  removed?: Promise<void>;
+}
+
+interface Pending {
+  write: Api.StoredWrite;
+  delivery: import('../src/writes.js').Delivery;
+  key?: Api.TableKey;
+  /** This is set while the caller awaits the outcome. */
+  settle?: (outcome: Outcome) => void;
+}
