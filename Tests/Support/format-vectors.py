@@ -104,15 +104,21 @@ def write_fences() -> None:
     write("link-message", "fenced-flag", "The flag is 2.", bytes([92]) + u64(7) + b"\2", 'invalid("fenced")')
 
 
+def write_routed_rights() -> None:
+    request = u64(prefix64(OTHER_NODE)) + NODE + u64(3) + b"\1" + MENU + bytes16(b"soup") + varint(2)
+    write("routed-rights", "ok", "Request 3, for rights to 2 of `soup` in menu@all, after one hop.", request)
+
+
 def write_record_extensions() -> None:
-    def counter(cancellations: bytes) -> bytes:
+    def counter(extension: bytes, tag: int = 132) -> bytes:
         # Generation 7 has applied two increments that add up to 0, and lists neither.
         cell = varint(1) + u64(7) + varint(2) + svarint(0) + varint(0) * 3
-        return record({132: cancellations}, b"", cell)
+        return record({tag: extension}, b"", cell)
 
     fingerprint = digest(b"PUT menu@all soup\0hot")[:8]
     original, overruled = AUTHOR + u64(5) + u64(TIMESTAMP), OTHER_AUTHOR + u64(6) + u64(TIMESTAMP + 1)
     cancellation = u64(prefix64(OTHER_NODE)) + u64(9) + varint(300) + svarint(-2)
+    claim = u64(7) + u64(prefix64(OTHER_NODE))
     for name, comment, data in (
         ("request", "Tag 129: the second of three writes of `order-1` by the token `pos`.", record({129: REQUEST})),
         ("fingerprint", "Tag 130, of a PUT of `hot` to `soup` in menu@all.", record({130: fingerprint})),
@@ -123,6 +129,7 @@ def write_record_extensions() -> None:
         ),
         ("cancellations", "Tag 132: a cell that has cancelled an increment of -2.", counter(b"\1" + cancellation)),
         ("number", "Tag 134: receipt 17.", record({134: bytes8(b"till/s1/a/0123456789abcdef") + u64(17)})),
+        ("claims", "Tag 139: a cell that has claimed rights to 5.", counter(b"\1" + claim + varint(5), 139)),
         ("origin", "Tag 133: written by the connector `erp`.", record({133: b"erp"})),
         ("lifetime", "Tag 136: a time to live of 90 s.", record({136: pack("<IQ", 90, TIMESTAMP)})),
         ("automatic", "Tag 137: the tombstone of an expired key.", b"\2" + record({137: b""}, b"", b"")[1:]),
@@ -134,6 +141,7 @@ def write_record_extensions() -> None:
         ("reassertion", "17 overruled writes.", record({131: original + b"\1" + varint(17) + overruled * 17})),
         ("cancellations", "Nine cancellations.", counter(varint(9) + cancellation * 9)),
         ("number", "The number is 0.", record({134: bytes8(b"till/s1/a/0123456789abcdef") + u64(0)})),
+        ("claims", "A claim of 0.", counter(b"\1" + claim + varint(0), 139)),
         ("origin", "The origin is not a name.", record({133: b"e p"})),
         ("lifetime", "A time to live of 0 s.", record({136: pack("<IQ", 0, TIMESTAMP)})),
         ("automatic", "The mark is not empty.", b"\2" + record({137: b"\1"}, b"", b"")[1:]),
@@ -282,6 +290,18 @@ def write_event_ids() -> None:
     (VECTORS / "event-ids").write_text("\n".join(lines) + "\n")
 
 
+def write_file_records() -> None:
+    content = digest(bytes(65537))
+    upload = digest(content + b"token/till 17")[:16].hex()
+    lines = [
+        "# The head and the keys of the parts for 65,537 zeros at a/b, request 'token/till 17', attempt 00 01 … 07.",
+        f'{{"size":65537,"type":"image/png","blake2b":"{content.hex()}","upload":"{upload}"}}',
+    ]
+    for kind, index in [("m", 0), ("c", 0), ("c", 1)]:
+        lines.append(f"%00file:{kind}:{upload}:{bytes(range(8)).hex()}:{index:04x}:a/b")
+    (VECTORS / "file-records").write_text("\n".join(lines) + "\n")
+
+
 def digit_groups(data: bytes, first: int) -> str:
     values = [int.from_bytes(data[start : start + 2], "big") for start in range(0, len(data), 2)]
     return "-".join(f"{13 * value + position:06}" for position, value in enumerate(values, first))
@@ -311,10 +331,12 @@ def write_offline_unlock() -> None:
 if __name__ == "__main__":
     write_delivered()
     write_fences()
+    write_routed_rights()
     write_record_extensions()
     write_policy_extensions()
     write_purge_lists()
     write_permanent_records()
     write_feed_progress()
     write_event_ids()
+    write_file_records()
     write_offline_unlock()

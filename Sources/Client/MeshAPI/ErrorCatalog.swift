@@ -143,6 +143,9 @@ extension ErrorCode {
         ),
         .ambiguous: Entry(
             409, "Ambiguous", meaning: "Several servers have this name; `detail` lists them."),
+        .rightsInUse: Entry(
+            409, "Rights in use",
+            meaning: "The server is reachable, so its counter rights cannot be released."),
         .notHandedOver: Entry(
             409, "Handoff incomplete",
             meaning: "No other server has all of this server's data yet.",

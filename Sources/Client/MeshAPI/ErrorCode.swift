@@ -69,6 +69,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case floor
     case ambiguous
     case notHandedOver = "not_handed_over"
+    case rightsInUse = "rights_in_use"
     case notNewer = "not_newer"
     case incomplete
     case policyConflict = "policy_conflict"

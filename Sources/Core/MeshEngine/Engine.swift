@@ -81,7 +81,7 @@ package struct Engine {
         replicator = Replicator(limits: limits, tuning: tuning)
         acknowledger = Acknowledger(own: own, mesh: membership.identity.mesh)
         witness = ReplicaWitness(identity: membership.identity)
-        rights = RightsBroker(limits: limits)
+        rights = RightsBroker(own: own, limits: limits)
         selfCheck = SelfCheck(tuning: tuning)
         reportGossip = ReportGossip(own: own.node, now: now)
     }
@@ -126,7 +126,8 @@ package struct Engine {
         case .commitFound(nil, let log, let end): acknowledger.measured(log, end: end)
         case .commitFound(.some, let log, let end):
             witness.measured(log, end: end, isDraining: departure.isDraining, &out)
-        case .seekRights(let want): rights.seek(want, links: links, now: now, &out)
+        case .seekRights(let want): rights.seek(want, routes: routes, now: now, &out)
+        case .rightsChanged(let update): rights.holders.apply(update)
         case .transferred(let id): rights.requestDecided(on: id)
         case .fence(let round): begin(round)
         case .fenceDecided(let id, let number, let isStored):
@@ -195,7 +196,10 @@ package struct Engine {
                 links: links, membership: membership, &out)
         case .holding(let bytes): try receive(Holding(fromPeer: bytes), on: link)
         case .rights(let bytes):
-            try rights.receive(request: bytes, on: link, own: links.own, isRevoked: isRevoked, &out)
+            try rights.receive(
+                request: bytes, on: link, own: links.own, isRevoked: isRevoked, now: now, &out)
+        case .routedRights(let bytes):
+            try rights.receive(routed: bytes, on: link, routes: routes, now: now, &out)
         case .fence, .fenced: try fences.receive(message, on: link, &out)
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
             gateway.receiveSaturationNotice(from: link.node, now: now)
@@ -310,7 +314,7 @@ package struct Engine {
         witness.stored(
             message, outcome: outcome, isFromAuthor: link?.node == message.author.node,
             isDraining: departure.isDraining, &out)
-        if outcome.isNews { rights.storedNews(of: message.log, links: links, &out) }
+        if outcome.isNews { rights.storedNews(in: message, routes: routes, &out) }
         delivery.stored(message.log, outcome, from: id, links: links, now: now)
         let isSettled: Bool = replicator.settle(
             ticket, outcome: outcome, from: id, links: links, isLargeSite: membership.isLargeSite,
@@ -363,13 +367,17 @@ package struct Engine {
 
     private mutating func begin(_ round: FenceRound) {
         let neighbours = FenceBroker.neighbours(of: links.own, in: membership, centres: centres)
+            .filter { !rights.isReleased($0) }
         fences.begin(round, among: neighbours, links: links, &out)
     }
+
+    private var routes: RightsRoutes { RightsRoutes(links: links, membership: membership) }
 
     private mutating func expireWrites(_ now: Instant) {
         fences.tick(now: now, &out)
         acknowledger.tick(links: links, now: now, &out)
-        rights.tick(links: links, now: now, &out)
+        rights.holders.tick(links: links, replicator: replicator, now: now, &out)
+        rights.tick(routes: routes, now: now, &out)
     }
 
     // MARK: Links
@@ -545,8 +553,8 @@ package struct Engine {
             roster.memberChanged(node, to: state, presence: membership.member(node)?.presence, &out)
             reportGossip.memberChanged(node, to: state)
             updateCentres(after: node, now)
-            rights.memberChanged(
-                node, own: links.own, membership: membership, names: roster.names, &out)
+            rights.holders.memberChanged(
+                node, membership: membership, names: roster.names, partitions: centres.map, &out)
             // The link need not wait for its own timeout.
             if state == .away, let link = links.link(to: node) { out.close(link, .away) }
         }
@@ -581,8 +589,8 @@ package struct Engine {
             updateCentres(after: node, now)
             roster.assignName(certificate, in: &membership, now: now)
         }
-        rights.memberChanged(
-            node, own: links.own, membership: membership, names: roster.names, &out)
+        rights.holders.memberChanged(
+            node, membership: membership, names: roster.names, partitions: centres.map, &out)
     }
 
     private mutating func updateCentres(after node: NodeID, _ now: Instant) {

@@ -88,6 +88,8 @@ package enum Input: Sendable {
     case acknowledge(Acknowledgements.Want)
     /// A write waits for rights to subtract from a counter.
     case seekRights(RightsSearch.Want)
+    /// The store has changed its directory of the holders of counter rights.
+    case rightsChanged(RightsDirectory.Update)
     /// The response is `fenceRoundEnded`.
     case fence(FenceRound)
     /// A waiting write, or a request for rights, may have timed out.
@@ -219,6 +221,8 @@ package enum Effect: Sendable {
     case ingest(LinkID, IngestTicket)
     /// The store gives a peer rights to a bounded counter. The response is `transferred`.
     case transfer(LinkID, RightsWish)
+    /// The store's directory of the holders of rights has to change before the next effect.
+    case rightsChanged(RightsDirectory.Update)
     /// The store takes the fence of a neighbour's round. The response is `fenceDecided`.
     case storeFence(LinkID, UInt64, RequestFence)
     case store(StoreRequest)

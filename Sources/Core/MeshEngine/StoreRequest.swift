@@ -19,8 +19,8 @@ package enum StoreRequest: Sendable {
     case saveAddress(NodeID, Address)
     /// Saves the signed presence with which a node has left; nil if it is back.
     case saveDeparture(NodeID, [UInt8]?)
-    /// Names the server that inherits the counter rights of the site's former servers.
-    case setSuccession(RightsSuccession)
+    /// Lets a server whose counter rights were released use what is left of them.
+    case endRightsRelease(NodeID)
     /// Saves a peer's storage key: `keyEscrowed`.
     case escrowKey(LinkID, NodeID, Bytes32)
     /// Reads a peer's storage key by its hash: `escrowedKeyFound`.
@@ -43,7 +43,7 @@ package enum StoreRequest: Sendable {
             .escrowKey(let link, _, _), .findEscrowedKey(let link, _, _):
             link
         case .findCommit(let link, _, _): link
-        case .saveAddress, .saveDeparture, .setSuccession, .countHoldings, .rewriteUnproven,
+        case .saveAddress, .saveDeparture, .endRightsRelease, .countHoldings, .rewriteUnproven,
             .saveReports:
             nil
         }
@@ -52,7 +52,7 @@ package enum StoreRequest: Sendable {
     /// Whether the engine repeats the request on a timer, so that dropping one loses nothing.
     package var isPeriodic: Bool {
         switch self {
-        case .countHoldings, .rewriteUnproven, .saveReports: true
+        case .countHoldings, .rewriteUnproven, .saveReports, .endRightsRelease: true
         default: false
         }
     }

@@ -347,6 +347,8 @@ package struct FloorShortage: Hashable, Sendable {
     package let own: Int64
     /// The other servers that may take some of it, whoever may take most first.
     package let holders: [CounterRights.Holder]
+    /// What later writes of the request lack.
+    package var further: [RightsSearch.Need] = []
     /// The index of the increment in a client's batch.
     package var batchIndex: Int?
 }
@@ -370,6 +372,8 @@ package enum RecordJob: Sendable {
     case ingest(ReceivedCommits)
     /// A neighbour is to be given rights.
     case transfer(RightsWish)
+    /// Gives the servers of the counters' sites their shares of this node's rights.
+    case rebalanceRights([KeyName])
     /// Something was found rotten as it was read.
     case damaged(Set<Damage>)
     /// The root document has changed: nodes are no members any more, since who enrolled them was

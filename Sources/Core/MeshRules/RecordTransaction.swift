@@ -32,6 +32,7 @@ package struct RecordTransaction: Sendable {
         case ingest(ReceivedCommits, [[Record]])
         case malformedMessage
         case transfer(RightsWish)
+        case rebalanceRights([KeyName])
         case quarantine(Quarantine)
         case revoke([Revocation], retired: Set<NodeID>)
         case trim
@@ -43,6 +44,7 @@ package struct RecordTransaction: Sendable {
             switch job {
             case .write(let request): self = .write(request)
             case .transfer(let request): self = .transfer(request)
+            case .rebalanceRights(let counters): self = .rebalanceRights(counters)
             case .damaged(let damage): self = .quarantine(Quarantine(damage))
             case .judgeAnew(let nodes, let revocations): self = .revoke(revocations, retired: nodes)
             case .trim: self = .trim
@@ -91,6 +93,10 @@ package struct RecordTransaction: Sendable {
                     of: received.message, records: records, context: context, to: &needs)
             case .transfer(let request):
                 RightsTransfer.addNeeds(of: request, at: context.node, to: &needs)
+            case .rebalanceRights(let counters):
+                for counter in counters {
+                    RightsTransfer.addNeeds(of: counter, at: context.node, to: &needs)
+                }
             case .quarantine(let job): job.add(to: &needs)
             case .trim: needs.undoShares = true
             case .rewriteUnproven: needs.unproven = UnprovenRewrite.batchSize
@@ -184,6 +190,11 @@ package struct RecordTransaction: Sendable {
             case .transfer(let request):
                 RightsTransfer(context, input: input)
                     .grant(request, with: &writer, in: &work, followUps: &followUps)
+            case .rebalanceRights(let counters):
+                let transfer = RightsTransfer(context, input: input)
+                for counter in counters {
+                    transfer.rebalance(counter, with: &writer, in: &work, followUps: &followUps)
+                }
             case .quarantine(let job):
                 writer.signDrafts(in: &work)
                 apply(job)

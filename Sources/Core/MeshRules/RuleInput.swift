@@ -65,8 +65,8 @@ package struct RuleInput: Sendable {
     package let stamp: HybridTime
     /// Milliseconds since 1970.
     package let wall: UInt64
-    /// Who holds the counter rights of the site's former servers.
-    package let succession: RightsSuccession
+    /// The servers that can hold counter rights.
+    package let rights: RightsDirectory
     /// What the database may lack.
     package var missing = MissingRecords()
     /// Whether the database is new or restored, and has not caught up with a peer since.
@@ -84,9 +84,9 @@ package struct RuleInput: Sendable {
     package init(
         life: Life, earlier: [Life], hasSkipped: Bool, isFeedAhead: Bool, spareLife: Life,
         spareEpoch: [UInt8],
-        stamp: HybridTime, wall: UInt64, succession: RightsSuccession
+        stamp: HybridTime, wall: UInt64, rights: RightsDirectory
     ) {
-        self.succession = succession
+        self.rights = rights
         self.life = life
         self.earlier = earlier
         self.hasSkipped = hasSkipped

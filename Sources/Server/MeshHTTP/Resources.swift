@@ -16,7 +16,7 @@ struct Resources: Sendable {
         TokenResource.routes, EnrolmentResource.routes, ErasureResource.routes,
         FleetChangeResource.routes, RootResource.routes, RevocationResource.routes,
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
-        ActivityResource.routes, TLSResource.routes, FileResource.routes,
+        ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
     ]
 
     private let node: MeshNode
@@ -51,6 +51,7 @@ struct Resources: Sendable {
     var namespaces: NamespaceResource {
         NamespaceResource(service: node.namespaces, freshness: freshness)
     }
+    var rights: RightsResource { RightsResource(service: node.records.rights) }
     var backups: BackupResource { BackupResource(backups: node.backups) }
     var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }
     var metrics: MetricsResource { MetricsResource(fleet: node.fleet, meter: meter) }

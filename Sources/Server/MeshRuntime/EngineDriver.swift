@@ -12,11 +12,13 @@ package struct EngineDriver {
     private let scheduler: any RuntimeScheduler
     private let requests: StoreRequestQueue
     private let writes: WriteCoordinator
+    private let rebalancer: RightsRebalancer
 
     init(
         _ engine: Engine, store: Store, scheduler: any RuntimeScheduler,
-        requests: StoreRequestQueue, writes: WriteCoordinator
+        requests: StoreRequestQueue, writes: WriteCoordinator, rebalancer: RightsRebalancer
     ) {
+        self.rebalancer = rebalancer
         (self.engine, self.store, self.scheduler) = (engine, store, scheduler)
         (self.requests, self.writes) = (requests, writes)
     }
@@ -63,6 +65,9 @@ package struct EngineDriver {
             }
         case .fenceRoundEnded(let number, let isComplete):
             writes.fenceRoundEnded(number, isComplete: isComplete)
+        case .rightsChanged(let update):
+            store.rights.apply(update)
+            rebalancer.note(update, now: scheduler.now)
         case .correctClock(let offset):
             host.report(.clockCorrected(by: offset))
             store.correctClock(by: offset.nanoseconds / 1_000_000)

@@ -32,6 +32,7 @@ package final class NodeRuntime: Sendable {
     private let scheduler: any RuntimeScheduler
     private let requests: StoreRequestQueue
     private let republisher: Republisher
+    private let rebalancer: RightsRebalancer
     private let wasDiskFailing = Atomic<Bool>(false)
 
     package init(store: Store, scheduler: any RuntimeScheduler) {
@@ -39,6 +40,7 @@ package final class NodeRuntime: Sendable {
         writes = WriteCoordinator(store: store, scheduler: scheduler)
         requests = StoreRequestQueue(store: store, scheduler: scheduler)
         republisher = Republisher(store: store)
+        rebalancer = RightsRebalancer(store: store)
     }
 
     /// Connects the store to the engine, and posts what earlier processes have stored.
@@ -66,6 +68,7 @@ package final class NodeRuntime: Sendable {
             scheduler.post(.syncNow)
             host.damaged()
         }
+        observers.rightsReleased = { [scheduler] in scheduler.post(.rightsChanged($0)) }
         store.observe(observers)
         for input in try Startup(store: store).run() { scheduler.post(input) }
     }
@@ -87,7 +90,8 @@ package final class NodeRuntime: Sendable {
             configuredSeeds: settings.configuredSeeds, secrets: identity.secrets.changes,
             tuning: settings.tuning, seed: random(), now: now)
         return EngineDriver(
-            engine, store: store, scheduler: scheduler, requests: requests, writes: writes)
+            engine, store: store, scheduler: scheduler, requests: requests, writes: writes,
+            rebalancer: rebalancer)
     }
 
     /// Advances the timers of the store and the engine.
@@ -99,6 +103,9 @@ package final class NodeRuntime: Sendable {
         store.beat(at: wall)
         syncIfDiskRecovered()
         if let pass = republisher.nextPass(now: scheduler.now) {
+            scheduler.runStoreWork(mayBlock: true, pass)
+        }
+        if let pass = rebalancer.nextPass(now: scheduler.now) {
             scheduler.runStoreWork(mayBlock: true, pass)
         }
         return scheduler.post(.tick(wall: wall))

@@ -31,7 +31,16 @@ struct Startup {
         store.attempt("republish revocations") { try store.revocations.republishMissing() }
         if let nodes = store.attempt("load the known servers", { try KnownNode.all(in: store) }) {
             inputs.append(.known(nodes))
+            let hasNeighbours: Bool = nodes.contains {
+                $0.certificate.ticket.site == store.site && $0.certificate.node != store.author.node
+            }
+            // A neighbour may have claimed this server's counter rights while it was off.
+            if hasNeighbours {
+                store.rights.apply(.starting(true))
+                inputs.append(.rightsChanged(.starting(true)))
+            }
         }
+        store.attempt("read the releases of counter rights", store.rights.load)
         inputs.append(.fleet(store.fleet.state))
         if let logs = store.attempt("load the delivery to the centre", storedDelivery) {
             inputs.append(.recalledDelivery(logs))

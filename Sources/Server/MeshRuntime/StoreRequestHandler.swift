@@ -56,7 +56,7 @@ package struct StoreRequestHandler {
             store.attempt("save a peer's departure") {
                 try store.peers.recordDeparture(of: node, message: message)
             }
-        case .setSuccession(let succession): store.setSuccession(succession)
+        case .endRightsRelease(let node): store.rights.restore(node)
         case .rewriteUnproven(let sites): store.rewriteUnproven(exceptOf: sites)
         case .saveReports(let reports, let delivered):
             store.attempt("save the peers' reports") {

@@ -154,7 +154,8 @@ package final class WriteCoordinator: Sendable {
             return reply(false)
         }
         let want = RightsSearch.Want(
-            number: number, shortage.lacking, holders: shortage.holders, until: deadline)
+            number: number, shortage.lacking, holders: shortage.holders, further: shortage.further,
+            until: deadline)
         if !scheduler.post(.seekRights(want)) { rightsSearchEnded(number, hasRights: false) }
     }
 }

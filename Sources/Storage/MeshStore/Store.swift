@@ -49,6 +49,7 @@ package final class Store: Sendable {
     /// Erasures and the progress of retention.
     package let purging: PurgeState
     let permanentSet: Mutex<PermanentSet> = Mutex(PermanentSet())
+    let rightsDirectory: Mutex<RightsDirectory>
     let fleetCache = FleetChanges.Cache()
     /// Counters for metrics.
     package let statistics = StoreStatistics()
@@ -99,6 +100,8 @@ package final class Store: Sendable {
             revoked = RevokedSet(revocations, retired: retired)
             purging = try records.read { try PurgeState($0, root: identity.root) }
             feedEnd = Mutex(lease.feed)
+            rightsDirectory = Mutex(
+                RightsDirectory(own: node, site: identity.certificate.ticket.site))
             certificateCache = CertificateDirectory.Cache(own: identity.certificate)
         } catch {
             throw StoreError(error)
@@ -170,6 +173,8 @@ package final class Store: Sendable {
     package var peers: PeerNotes { PeerNotes(notes: notes) { self.milliseconds } }
     /// How far the centre has confirmed this site's logs.
     package var deliveries: DeliveryNotes { DeliveryNotes(notes: notes) }
+    /// Who can hold counter rights, and whose rights are released.
+    package var rights: RightsRegistry { RightsRegistry(store: self) }
     /// Queries about the stored logs.
     package var logs: LogReader { LogReader(source: self, mesh: identity.root.meshID) }
     /// The commits that peers request.
@@ -331,6 +336,7 @@ package final class Store: Sendable {
         caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
         // This comes first, because `permanent` schedules a check that uses `fleet.storedCount`.
         let fleetChanges: FleetState? = fleet.refresh(after: conclusion.touched)
+        rights.refresh(after: conclusion.touched)
         let noted = Result { try permanent.note(conclusion) }
         let purged = Result { try purging.note(conclusion, in: records) }
         var answers = conclusion.answers[...]

@@ -10,6 +10,7 @@ enum StoreJob {
     case write(WriteRequest, @Sendable (Result<[Receipt], StoreError>) -> Void)
     case ingest([ReceivedCommits], @Sendable (Result<[IngestOutcome], StoreError>) -> Void)
     case transfer(RightsWish, @Sendable () -> Void)
+    case rebalanceRights([KeyName], @Sendable (Result<Void, StoreError>) -> Void)
     case damaged(Set<Damage>)
     case judgeAnew(
         retired: Set<NodeID>, revocations: [Revocation],
@@ -26,6 +27,7 @@ enum StoreJob {
         case .write(let request, _): [.write(request)]
         case .ingest(let messages, _): messages.map { .ingest($0) }
         case .transfer(let wish, _): [.transfer(wish)]
+        case .rebalanceRights(let counters, _): [.rebalanceRights(counters)]
         case .damaged(let damage): [.damaged(damage)]
         case .judgeAnew(let nodes, let list, _): [.judgeAnew(retired: nodes, revocations: list)]
         case .fence(let fence, _): [.fence(fence)]
@@ -55,7 +57,7 @@ enum StoreJob {
         case .transfer(_, let done):
             _ = answers.popFirst()
             done()
-        case .purge(_, let done), .judgeAnew(_, _, let done):
+        case .purge(_, let done), .rebalanceRights(_, let done), .judgeAnew(_, _, let done):
             _ = answers.popFirst()
             done(.success(()))
         case .damaged, .trim, .rewriteUnproven: _ = answers.popFirst()
@@ -73,7 +75,8 @@ enum StoreJob {
         case .write(_, let done): done(.failure(error))
         case .ingest(_, let done): done(.failure(error))
         case .fence(_, let done): done(false)
-        case .purge(_, let done), .judgeAnew(_, _, let done): done(.failure(error))
+        case .purge(_, let done), .rebalanceRights(_, let done), .judgeAnew(_, _, let done):
+            done(.failure(error))
         case .transfer(_, let done): done()
         case .damaged, .trim, .rewriteUnproven, .reconcileRetries: break
         }

@@ -20,6 +20,8 @@ extension Store {
         package var fleetChanged: @Sendable (FleetState) -> Void = { _ in }
         /// Records have rotted, and are missing: others may have them.
         package var damaged: @Sendable () -> Void = {}
+        /// The servers whose counter rights are released have changed.
+        package var rightsReleased: @Sendable (RightsDirectory.Update) -> Void = { _ in }
         /// The disk failed; no further write will be acknowledged.
         package var failed: @Sendable (StoreError) -> Void = { _ in }
         /// An operation failed that has no caller to return its error to. The store keeps running.
@@ -81,6 +83,7 @@ extension Store {
         let new: [Revocation] = revoked.insert(all)
         if !new.isEmpty { observers.revoked(new) }
         if let changes = fleet.refresh(after: .unknown) { observers.fleetChanged(changes) }
+        rights.refresh(after: .unknown)
         observers.changed(advance(to: notice.feed, touching: .unknown))
     }
 

@@ -21,7 +21,6 @@ struct ProcessState {
     var epoch: [UInt8]
     var stamp = HybridTime(0)
     var clockCorrection: Int64 = 0
-    var succession = RightsSuccession()
     var deferredClaims: DeferredClaims = DeferredClaims()
     var historyGaps: HistoryGaps = HistoryGaps()
 
@@ -75,7 +74,7 @@ extension Store {
                 hasSkipped: present.pulse.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,
                 spareLife: spare,
                 spareEpoch: random(8), stamp: present.stamp, wall: now,
-                succession: present.succession)
+                rights: rights.directory)
         }
         input.missing = accessScopes.missing
         input.isNewOrRestored = accessScopes.isNewOrRestored
@@ -129,11 +128,6 @@ extension Store {
     /// it is before it. Stamps are given by the corrected clock.
     package func correctClock(by milliseconds: Int64) {
         present.withLock { $0.clockCorrection = milliseconds }
-    }
-
-    /// Sets who holds the counter rights of the site's former servers.
-    package func setSuccession(_ succession: RightsSuccession) {
-        present.withLock { $0.succession = succession }
     }
 
     /// Milliseconds since 1970, by the corrected clock.

@@ -39,7 +39,11 @@ struct WriterQueue {
     mutating func admit(_ job: StoreJob) -> Admission {
         if let suspension { return .refused(suspension) }
         if isClosed { return .refused(.closed) }
-        if isLeaving, case .write = job { return .refused(.leaving) }
+        switch job {
+        // The successor would not learn of a transfer after the handoff, and use those rights too.
+        case .write, .transfer, .rebalanceRights: if isLeaving { return .refused(.leaving) }
+        default: break
+        }
         guard waiting.count < StoreLimits.jobsWaiting else { return .refused(.busy) }
         waiting.append(job)
         defer { isBusy = true }

@@ -95,6 +95,35 @@ extension [Effect] {
         #expect(ended.first?.holder == holders[1])
     }
 
+    @Test func `that both servers need are kept for a moment by the lower node`() {
+        for (holder, rival) in [(own, near), (near, own)] {
+            var bench = Bench(holder.certificate, key: holder.nodeKey)
+            let (id, _) = bench.link(rival.certificate, dialled: true)
+            let name = CounterCell.Transfer.name(of: rival.certificate.node)
+            _ = bench.give(
+                .seekRights(.init(number: 7, message, holders: [.init(name: name, amount: 5)])))
+            let counts: [Int] = [
+                bench.give(.message(id, wish)).wishes.count, bench.wait(0.2).wishes.count,
+            ]
+            #expect(
+                counts == (holder.certificate.node < rival.certificate.node ? [0, 1] : [1, 0]))
+        }
+    }
+
+    @Test func `are given once for copies of a routed request, and not through another site`() {
+        var bench = bench()
+        let request = RoutedRightsMessage(
+            message, holder: CounterCell.Transfer.name(of: own.certificate.node),
+            receiver: TestMesh.bytes(9, 9), number: 1)
+        let bytes: [UInt8] = LinkMessage.routedRights(request.encoded).encoded
+        let (foreign, _) = bench.link(elsewhere.certificate, dialled: true)
+        #expect(bench.give(.message(foreign, bytes)).wishes.isEmpty)
+        let (id, _) = bench.link(near.certificate, dialled: true)
+        let expected = RightsWish(message, for: request.receiver, via: near.certificate.node)
+        #expect(bench.give(.message(id, bytes)).wishes == [expected])
+        #expect(bench.give(.message(id, bytes)).wishes.isEmpty)
+    }
+
     @Test func `that nobody gives are waited for 200 ms`() {
         var bench = bench()
         _ = bench.link(near.certificate, dialled: true)

@@ -90,34 +90,43 @@ import Testing
     }
 
     /// Only the second and the third are linked.
-    private func linked(_ name: UInt64) -> NodeID? {
-        nodes.dropFirst().first { CounterCell.Transfer.name(of: $0) == name }
+    private func linked(_ name: UInt64) -> RightsSearch.Distance? {
+        nodes.dropFirst().contains { CounterCell.Transfer.name(of: $0) == name } ? .near : nil
     }
 
     @Test func `asks one linked server after the other, each for a while`() throws {
         var search = RightsSearch()
         let want = try want(1)
-        #expect(search.seek(want, now: start, linked: linked) == [.ask(nodes[1], want.message)])
+        let requests = want.holders.map { RightsSearch.Effect.ask($0.name, want.message) }
+        #expect(search.seek(want, now: start, distance: linked) == [requests[1]])
         let early = start.advanced(by: .milliseconds(199))
-        #expect(search.tick(now: early, linked: linked).isEmpty)
+        #expect(search.tick(now: early, distance: linked).isEmpty)
         let late = start.advanced(by: RightsSearch.patience)
-        #expect(search.tick(now: late, linked: linked) == [.ask(nodes[2], want.message)])
+        #expect(search.tick(now: late, distance: linked) == [requests[2]])
         let end = late.advanced(by: RightsSearch.patience)
-        #expect(search.tick(now: end, linked: linked) == [.answer(1, from: nil)])
-        #expect(search.tick(now: end.advanced(by: .seconds(9)), linked: linked).isEmpty)
+        #expect(search.tick(now: end, distance: linked) == [.answer(1, from: nil)])
+        #expect(search.tick(now: end.advanced(by: .seconds(9)), distance: linked).isEmpty)
     }
 
-    @Test func `asks once for several customers, and answers all when records come`() throws {
+    @Test func `asks once for several customers, and answers them when their key changes`() throws {
         var search = RightsSearch()
         let (first, second) = (try want(1), try want(2))
-        #expect(search.seek(first, now: start, linked: linked).count == 1)
-        #expect(search.seek(second, now: start, linked: linked).isEmpty)
-        #expect(search.seek(try want(3, key: "b"), now: start, linked: linked).count == 1)
-        #expect(search.came(from: nodes[2], in: scope).isEmpty)
-        #expect(search.came(from: nodes[1], in: Scope("desk@site/s1")!).isEmpty)
-        let answers = search.came(from: nodes[1], in: scope)
-        let expected = (1...3).map { RightsSearch.Effect.answer($0, from: first.holders[1]) }
+        let keys: Set<RecordKey> = [first.message.key]
+        #expect(search.seek(first, now: start, distance: linked).count == 1)
+        #expect(search.seek(second, now: start, distance: linked).isEmpty)
+        #expect(search.seek(try want(3, key: "b"), now: start, distance: linked).count == 1)
+        #expect(search.came(keys, from: nodes[2], in: scope).isEmpty)
+        #expect(search.came(keys, from: nodes[1], in: Scope("desk@site/s1")!).isEmpty)
+        let answers = search.came(keys, from: nodes[1], in: scope)
+        let expected = (1...2).map { RightsSearch.Effect.answer($0, from: first.holders[1]) }
         #expect(answers == expected)
-        #expect(search.came(from: nodes[1], in: scope).isEmpty)
+        #expect(search.came(keys, from: nodes[1], in: scope).isEmpty)
+    }
+
+    @Test func `leaves the reachable servers their rights if those would not suffice`() throws {
+        var search = RightsSearch()
+        let message = RightsMessage(scope, try RecordKey("a"), amount: 11)
+        let large = RightsSearch.Want(number: 1, message, holders: try want(1).holders)
+        #expect(search.seek(large, now: start, distance: linked) == [.answer(1, from: nil)])
     }
 }

@@ -94,9 +94,10 @@ private let orders = Scope("orders@site/s1")!
         case .noFloor: break
         case .retriedAddition: _ = try await seller.add("a", 1, "in")
         case .inheritedRights:
-            seller.setSuccession(
-                RightsSuccession(
-                    former: [site.one.author.node], present: [(seller.author.node, [1])]))
+            let servers: [RightsDirectory.Server] = [
+                .init(site.one.author.node, .former), .init(seller.author.node, .alive),
+            ]
+            seller.rights.apply(.site(seller.site, servers))
         case .outdatedDisk:
             seller = try Store(
                 path: site.mesh.path(site.one.identity) + ".copy", identity: site.one.identity,

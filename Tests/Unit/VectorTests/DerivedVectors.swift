@@ -114,6 +114,15 @@ enum FeedVectors {
         #expect(cell.record(record.key, stamp: record.stamp) == record)
     }
 
+    @Test func `carry a cell's claims in extension 139`() throws {
+        let claiming: Record = try record("claims")
+        let cell: CounterCell = try #require(CounterCell(claiming))
+        let source: UInt64 = CounterCell.Transfer.name(of: other.node)
+        #expect(cell.claims == [RightsClaim(life: Life(7), source: source, amount: 5)])
+        #expect(cell.record(claiming.key, stamp: claiming.stamp) == claiming)
+        #expect(CounterCell(try record("claims-ignored"))?.claims == [])
+    }
+
     @Test func `carry an origin in extension 133`() throws {
         let extensions: Extensions = try record("origin").extensions
         let origin: WriteOrigin = try #require(WriteOrigin(extensions))

@@ -2,92 +2,181 @@
 
 internal import MeshCore
 internal import MeshLink
-internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
-/// Asks peers for the rights to decrement a bounded counter, and takes their requests.
+/// Asks other servers for the rights to decrement a bounded counter, and takes or forwards their
+/// requests.
 ///
 /// The article `CounterFormat` has the rules.
 struct RightsBroker {
+    private struct RequestID: Hashable {
+        let receiver: NodeID
+        let number: UInt64
+    }
+
+    /// How long a server keeps rights from a competitor with a higher node ID. Without this
+    /// asymmetry two servers would each return the rights before their own writes could use them.
+    private static let precedence: Duration = .milliseconds(150)
+    /// Routed requests are remembered for this long, so that their copies are dropped.
+    private static let routedPeriod: Duration = .seconds(1)
+    private static let routedPerLinkMax: Int = 1024
+    private static let routedMax: Int = 16_384
+
+    var holders: RightsHolders
     private let requestsMax: Int
     private var search: RightsSearch = RightsSearch()
-    /// The number of each peer's requests that the store has yet to decide.
+    /// The number of each peer's requests that are delayed, or that the store has yet to decide.
     private var openRequests: [LinkID: Int] = [:]
+    private var delayed: [(until: Instant, link: LinkID, wish: RightsWish)] = []
+    /// The writes that wait until this server may use its own rights.
+    private var parked: [RightsSearch.Want] = []
+    private var routed: [RequestID: (at: Instant, link: LinkID)] = [:]
+    private var routedCounts: [LinkID: Int] = [:]
+    private var lastNumber: UInt64 = 0
 
-    init(limits: EngineLimits) { requestsMax = limits.rightsWanted }
+    init(own: Certificate, limits: EngineLimits) {
+        holders = RightsHolders(own: own)
+        requestsMax = limits.rightsWanted
+    }
 
-    mutating func remove(_ id: LinkID) { openRequests[id] = nil }
+    /// Whether an operator has declared a server to be switched off, and it has not been seen since.
+    func isReleased(_ node: NodeID) -> Bool { holders.directory.releasedAndAway.contains(node) }
+
+    mutating func remove(_ id: LinkID) {
+        (openRequests[id], routedCounts[id]) = (nil, nil)
+        delayed.removeAll { $0.link == id }
+    }
+
+    // MARK: This server's requests
 
     mutating func seek(
-        _ want: RightsSearch.Want, links: LinkTable, now: Instant, _ out: inout Output
+        _ want: RightsSearch.Want, routes: RightsRoutes, now: Instant, _ out: inout Output
     ) {
-        let effects = search.seek(want, now: now) { Self.node(named: $0, in: links) }
-        Self.perform(effects, links: links, &out)
+        if holders.directory.isSuspended {
+            guard parked.count < RightsSearch.wantsMax else {
+                return out.emit(.rightsSought(want.number, from: nil))
+            }
+            return parked.append(want)
+        }
+        let effects = search.seek(want, now: now) { [holders] in
+            routes.distance(to: holders.node(named: $0))
+        }
+        perform(effects, routes: routes, &out)
     }
 
-    mutating func tick(links: LinkTable, now: Instant, _ out: inout Output) {
-        let effects = search.tick(now: now) { Self.node(named: $0, in: links) }
-        Self.perform(effects, links: links, &out)
+    mutating func tick(routes: RightsRoutes, now: Instant, _ out: inout Output) {
+        let effects = search.tick(now: now) { [holders] in
+            routes.distance(to: holders.node(named: $0))
+        }
+        perform(effects, routes: routes, &out)
+        let isSuspended: Bool = holders.directory.isSuspended
+        for want in parked where !isSuspended || want.isOver(now) {
+            let own = CounterRights.Holder(
+                name: CounterCell.Transfer.name(of: routes.links.own.node), amount: 0)
+            out.emit(.rightsSought(want.number, from: isSuspended ? nil : own))
+        }
+        parked.removeAll { !isSuspended || $0.isOver(now) }
+        for one in delayed where one.until <= now { out.emit(.transfer(one.link, one.wish)) }
+        delayed.removeAll { $0.until <= now }
+        for (id, arrival) in routed where now.since(arrival.at) >= Self.routedPeriod {
+            routed[id] = nil
+            routedCounts[arrival.link]? -= 1
+        }
     }
 
-    /// Wakes the writes that asked a log's author, because its new records may hold the transfer.
-    mutating func storedNews(of log: LogName, links: LinkTable, _ out: inout Output) {
-        Self.perform(search.came(from: log.author.node, in: log.scope), links: links, &out)
+    /// Wakes the writes whose counters have new cells, which may hold the transfer.
+    mutating func storedNews(in message: CommitsMessage, routes: RightsRoutes, _ out: inout Output)
+    {
+        guard search.isWaiting(in: message.scope) else { return }
+        // The store has decoded these records already.
+        let keys: [RecordKey] = message.commits.flatMap(\.records)
+            .compactMap { try? Record(decoding: $0).key }
+        let effects = search.came(Set(keys), from: message.author.node, in: message.scope)
+        perform(effects, routes: routes, &out)
     }
+
+    private mutating func perform(
+        _ effects: [RightsSearch.Effect], routes: RightsRoutes, _ out: inout Output
+    ) {
+        for effect in effects {
+            switch effect {
+            case .answer(let number, let holder): out.emit(.rightsSought(number, from: holder))
+            case .ask(let name, let message):
+                let holder: NodeID? = holders.node(named: name)
+                if let link = holder.flatMap(routes.links.link) {
+                    out.send(.rights(message.encoded), to: link.id)
+                } else {
+                    lastNumber += 1
+                    let request = RoutedRightsMessage(
+                        message, holder: name, receiver: routes.links.own.node, number: lastNumber)
+                    Self.send(request, on: routes.nextHops(to: holder), &out)
+                }
+            }
+        }
+    }
+
+    /// A request names a key, so only peers that hold its scope may see it.
+    private static func send(_ request: RoutedRightsMessage, on links: [Link], _ out: inout Output)
+    {
+        for link in links where link.peer.replicates(request.message.scope) {
+            out.send(.routedRights(request.encoded), to: link.id)
+        }
+    }
+
+    // MARK: Other servers' requests
 
     /// Whether the peer may write depends on the namespace's policy, which the store checks.
     mutating func receive(
-        request bytes: [UInt8], on link: Link, own: Certificate, isRevoked: Bool,
+        request bytes: [UInt8], on link: Link, own: Certificate, isRevoked: Bool, now: Instant,
         _ out: inout Output
     ) throws(PeerFault) {
         let message: RightsMessage
         do { message = try RightsMessage(decoding: bytes) } catch { throw .malformed(error) }
         guard !isRevoked, link.peer.replicates(message.scope), own.allows(.read, message.scope)
         else { return out.count(.rightsRefused) }
-        guard openRequests[link.id, default: 0] < requestsMax else {
+        accept(RightsWish(message, for: link.node), on: link.id, own: own.node, now: now, &out)
+    }
+
+    mutating func receive(
+        routed bytes: [UInt8], on link: Link, routes: RightsRoutes, now: Instant,
+        _ out: inout Output
+    ) throws(PeerFault) {
+        var request: RoutedRightsMessage
+        do { request = try RoutedRightsMessage(decoding: bytes) } catch { throw .malformed(error) }
+        let (own, scope) = (routes.links.own, request.message.scope)
+        guard link.peer.replicates(scope), own.allows(.read, scope) else {
+            return out.count(.rightsRefused)
+        }
+        let id = RequestID(receiver: request.receiver, number: request.number)
+        guard request.receiver != own.node, routed[id] == nil else { return }
+        guard routed.count < Self.routedMax, request.hops <= RoutedRightsMessage.hopsMax,
+            routedCounts[link.id, default: 0] < Self.routedPerLinkMax
+        else { return out.count(.rightsOverLimit) }
+        routed[id] = (now, link.id)
+        routedCounts[link.id, default: 0] += 1
+        let holder: UInt64 = holders.directory.succession(in: scope).holder(of: request.holder)
+        if holder == CounterCell.Transfer.name(of: own.node) {
+            let wish = RightsWish(request.message, for: request.receiver, via: link.node)
+            return accept(wish, on: link.id, own: own.node, now: now, &out)
+        }
+        request.hops += 1
+        Self.send(request, on: routes.nextHops(to: holders.node(named: holder), from: link), &out)
+    }
+
+    private mutating func accept(
+        _ wish: RightsWish, on link: LinkID, own: NodeID, now: Instant, _ out: inout Output
+    ) {
+        guard openRequests[link, default: 0] < requestsMax else {
             return out.count(.rightsOverLimit)
         }
-        openRequests[link.id, default: 0] += 1
-        out.emit(.transfer(link.id, RightsWish(message, for: link.node)))
+        openRequests[link, default: 0] += 1
+        if own < wish.receiver, search.competes(with: wish.message) {
+            delayed.append((now.advanced(by: Self.precedence), link, wish))
+        } else {
+            out.emit(.transfer(link, wish))
+        }
     }
 
     mutating func requestDecided(on id: LinkID) { openRequests[id]? -= 1 }
-
-    /// Tells the store if a change to a member has moved the rights of the site's former servers.
-    mutating func memberChanged(
-        _ node: NodeID, own: Certificate, membership: Membership, names: NameHolders,
-        _ out: inout Output
-    ) {
-        guard membership.site(of: node) == own.ticket.site else { return }
-        let members: [Member] = membership.byNode.values.filter { $0.site == own.ticket.site }
-        let isReplaced: Bool = !names.hasName(own.node)
-        let former: [NodeID] =
-            members.filter(\.isFormer).map(\.node) + (isReplaced ? [own.node] : [])
-        let present: [NodeID] = (members.map(\.node) + [own.node]).filter { !former.contains($0) }
-        let succession = RightsSuccession(
-            former: former,
-            present: present.compactMap { node in names.serial(of: node).map { (node, $0) } })
-        guard succession != search.succession else { return }
-        search.succession = succession
-        out.request(.setSuccession(succession))
-    }
-
-    private static func node(named name: UInt64, in links: LinkTable) -> NodeID? {
-        links.unordered.first { CounterCell.Transfer.name(of: $0.node) == name }?.node
-    }
-
-    private static func perform(
-        _ effects: [RightsSearch.Effect], links: LinkTable, _ out: inout Output
-    ) {
-        for effect in effects {
-            switch effect {
-            case .ask(let node, let message):
-                if let link = links.link(to: node) {
-                    out.send(.rights(message.encoded), to: link.id)
-                }
-            case .answer(let number, let holder): out.emit(.rightsSought(number, from: holder))
-            }
-        }
-    }
 }

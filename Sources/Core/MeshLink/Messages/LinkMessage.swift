@@ -68,6 +68,8 @@ package enum LinkMessage: Hashable, Sendable {
     case holding([UInt8])
     /// The receiver is to give the sender some of what it may take from a counter.
     case rights([UInt8])
+    /// The same request between servers that are not linked.
+    case routedRights([UInt8])
     /// What a server says of itself, and how many milliseconds ago it did.
     case report(age: UInt32, [UInt8])
     /// The sender pays for traffic on this link: both ends keep idle traffic low.
@@ -147,6 +149,7 @@ package enum LinkMessage: Hashable, Sendable {
         case referral = 80
         case relay = 82
         case backfill = 84
+        case routedRights = 86
         case fence = 90
         case fenced = 92
     }
@@ -189,6 +192,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .window(let count): Self.put(&writer, .window) { $0.u32(count) }
         case .want(let bytes): Self.put(&writer, .want) { $0.append(bytes) }
         case .holding(let bytes): Self.put(&writer, .holding) { $0.append(bytes) }
+        case .routedRights(let bytes): Self.put(&writer, .routedRights) { $0.append(bytes) }
         case .rights(let bytes): Self.put(&writer, .rights) { $0.append(bytes) }
         case .report(let age, let bytes):
             Self.put(&writer, .report) {
@@ -267,6 +271,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .key: self = .key(try reader.bytes32())
         case .window: self = .window(try reader.u32())
         case .want: self = .want(try reader.take(reader.left))
+        case .routedRights: self = .routedRights(try reader.take(reader.left))
         case .rights: self = .rights(try reader.take(reader.left))
         case .report: self = .report(age: try reader.u32(), try reader.take(reader.left))
         case .metered: self = .metered

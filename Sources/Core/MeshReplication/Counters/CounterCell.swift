@@ -37,6 +37,8 @@ package struct Increment: Hashable, Sendable {
 package struct CounterCell: Hashable, Sendable {
     /// Rights that a life has given to another node.
     package struct Transfer: Hashable, Sendable {
+        package static let bytesMax: Int = 16
+
         /// The first bytes of the node's identity.
         package let receiver: UInt64
         /// How much it may take more, all transfers together; more than 0.
@@ -81,6 +83,8 @@ package struct CounterCell: Hashable, Sendable {
 
     /// What the node has subtracted as duplicates, oldest first. A record extension holds them.
     package internal(set) var cancellations: [Cancellation] = []
+    /// What the node has taken over from other servers. A record extension holds them.
+    var claims: [RightsClaim] = []
 
     /// Holds what lives have added.
     package init(_ entries: [Entry]) { self.entries = entries }
@@ -90,13 +94,14 @@ package struct CounterCell: Hashable, Sendable {
         guard let cell = try? CounterCell(decoding: record.body) else { return nil }
         self = cell
         cancellations = Cancellation.list(in: record.extensions)
+        claims = RightsClaim.list(in: record.extensions)
     }
 
     /// The record that holds the cell.
     package func record(_ key: RecordKey, stamp: HybridTime) -> Record {
         Record(
             kind: .put, stamp: stamp, key: key, context: .empty, contentType: "", body: encoded,
-            extensions: Cancellation.extensions(of: cancellations))
+            extensions: RightsClaim.adding(claims, to: Cancellation.extensions(of: cancellations)))
     }
 
     /// Whether peers accept the cell. One that they refuse blocks its author's log.

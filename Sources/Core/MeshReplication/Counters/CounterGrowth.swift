@@ -47,7 +47,8 @@ extension CounterCell {
             let both = joined.joining(one, keeping: author.life)
             let lives = both.entries.count { $0.life != author.life }
             if lives < CounterTuning.livesMax, both.hasRoomForTransfers, both.counts(joined),
-                both.counts(one.cell)
+                both.counts(one.cell),
+                one.author.life == author.life || both.claims.count <= RightsClaim.joinedMax
             {
                 joined = both
             } else {
@@ -69,6 +70,16 @@ extension CounterCell {
         return joined
     }
 
+    /// Adds transfers to a cell that `grown` has just returned; nil if they exceed its limits.
+    package func giving(_ transfers: [Transfer]) -> CounterCell? {
+        guard var entry = entries.last else { return nil }
+        for transfer in transfers { entry.transfer(transfer) }
+        var cell: CounterCell = self
+        cell.entries[entries.count - 1] = entry
+        let fits: Bool = entry.transfers.allSatisfy { $0.amount <= CounterSpecification.amountMax }
+        return fits && cell.hasRoomForTransfers ? cell : nil
+    }
+
     private var hasRoomForTransfers: Bool {
         entries.reduce(0) { $0 + $1.transfers.count } <= CounterSpecification.transfersMax
     }
@@ -77,6 +88,9 @@ extension CounterCell {
     private func joining(_ other: Written, keeping life: Life) -> CounterCell {
         var all = self
         all.cancellations += other.cell.cancellations.filter { !cancellations.contains($0) }
+        if !other.cell.claims.isEmpty {
+            all.claims = RightsClaim.merged(claims + other.cell.claims)
+        }
         let places = Dictionary(
             entries.indices.map { (entries[$0].life, $0) }, uniquingKeysWith: { first, _ in first })
         var next = 0

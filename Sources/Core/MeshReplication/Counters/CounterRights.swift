@@ -21,12 +21,43 @@ package struct CounterRights: Sendable {
         package init(name: UInt64, amount: Int64) { (self.name, self.amount) = (name, amount) }
     }
 
-    private var amounts: [UInt64: Int128] = [:]
+    private let succession: RightsSuccession
+    /// The balances that the cells show.
+    private let recorded: [UInt64: Int128]
+    /// The balances of the present servers, after succession and charges.
+    private var balances: [UInt64: Int128]
+    /// How much of the other servers' debts each holder covers.
+    private var charges: [UInt64: Int128] = [:]
 
     /// Finds the rights that cells show.
     package init(
         _ cells: [(node: NodeID, cell: CounterCell)], succession: RightsSuccession = .init()
     ) {
+        self.succession = succession
+        recorded = Self.balances(in: cells)
+        balances = Dictionary(
+            recorded.map { (succession.successor(of: $0.key), $0.value) }, uniquingKeysWith: +)
+        if succession.chargesDebts { chargeDebts() }
+    }
+
+    /// A server is in debt if it subtracted without a floor, or spread an addition that proved to
+    /// be a duplicate. The order is fixed, so no sale can move a charge to another holder.
+    private mutating func chargeDebts() {
+        // Bounded: 128 bits hold the sum of far more amounts than a key has.
+        var debt: Int128 = balances.values.reduce(0) { $0 - min(0, $1) }
+        guard debt > 0 else { return }
+        for (name, balance) in balances.sorted(by: { $0.key < $1.key }) where balance > 0 {
+            let charge: Int128 = min(debt, balance)
+            charges[name] = charge
+            balances[name] = balance - charge
+            debt -= charge
+        }
+    }
+
+    private static func balances(
+        in cells: [(node: NodeID, cell: CounterCell)]
+    ) -> [UInt64: Int128] {
+        var amounts: [UInt64: Int128] = [:]
         var named: Set<Increment> = []
         for (author, states) in CounterSum.states(cells).sorted(by: { $0.key < $1.key }) {
             var own: Int128 = 0
@@ -46,8 +77,14 @@ package struct CounterRights: Sendable {
         for (node, amount) in Cancellation.unwitnessed(in: cells) {
             amounts[CounterCell.Transfer.name(of: node), default: 0] += amount
         }
-        amounts = Dictionary(
-            amounts.map { (succession.holder(of: $0.key), $0.value) }, uniquingKeysWith: +)
+        let heirs = Dictionary(grouping: cells.filter { !$0.cell.claims.isEmpty }) { $0.node }
+        for (heir, written) in heirs {
+            for claim in RightsClaim.merged(written.flatMap { $0.cell.claims }) {
+                amounts[claim.source, default: 0] -= Int128(claim.amount)
+                amounts[CounterCell.Transfer.name(of: heir), default: 0] += Int128(claim.amount)
+            }
+        }
+        return amounts
     }
 
     /// What a life has given, by any of its states: each goes on from the one before.
@@ -62,7 +99,39 @@ package struct CounterRights: Sendable {
     /// How much a server may take; less than nothing where it took more, as one can that does not
     /// ask for a floor.
     package func of(_ node: NodeID) -> Int64 {
-        amounts[CounterCell.Transfer.name(of: node)].map(Self.clamped) ?? 0
+        let name: UInt64 = CounterCell.Transfer.name(of: node)
+        return name == succession.suspended ? 0 : amounts[name].map(Self.clamped) ?? 0
+    }
+
+    /// The balances, with those of released servers at their heir.
+    private var amounts: [UInt64: Int128] {
+        var amounts: [UInt64: Int128] = balances
+        for (released, heir) in succession.heirs {
+            amounts[heir, default: 0] += max(0, amounts.removeValue(forKey: released) ?? 0)
+        }
+        return amounts
+    }
+
+    /// What a server has to claim before it spends or gives anything, by previous holder.
+    package func inherited(by node: NodeID) -> [Holder] {
+        let own: UInt64 = CounterCell.Transfer.name(of: node)
+        guard own != succession.suspended else { return [] }
+        let former = recorded.filter { succession.successors[$0.key] == own }
+        let released = balances.filter { succession.heirs[$0.key] == own }
+        return Self.holders(former) + Self.holders(released)
+    }
+
+    /// Whether a server has ever written the counter or received rights to it.
+    func mentions(_ name: UInt64) -> Bool { recorded[name] != nil }
+
+    /// How much of a transfer would only move the giver's charge to the receiver or pay its debt.
+    /// The giver adds this, or the receiver could spend nothing of the transfer.
+    package func surcharge(from giver: NodeID, to receiver: NodeID) -> Int64 {
+        let source: UInt64 = CounterCell.Transfer.name(of: giver)
+        let target: UInt64 = CounterCell.Transfer.name(of: receiver)
+        let charge: Int128 = charges[source] ?? 0
+        let debt: Int128 = -min(0, balances[target] ?? 0)
+        return Self.clamped(target < source ? charge : min(charge, debt))
     }
 
     private static func clamped(_ amount: Int128) -> Int64 {
@@ -71,7 +140,9 @@ package struct CounterRights: Sendable {
     }
 
     /// Who may take something, whoever may take most first.
-    package var holders: [Holder] {
+    package var holders: [Holder] { Self.holders(amounts) }
+
+    private static func holders(_ amounts: [UInt64: Int128]) -> [Holder] {
         amounts.map { Holder(name: $0.key, amount: Self.clamped($0.value)) }
             .filter { $0.amount > 0 }
             .sorted { ($1.amount, $0.name) < ($0.amount, $1.name) }

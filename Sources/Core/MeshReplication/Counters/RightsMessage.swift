@@ -41,15 +41,55 @@ package struct RightsMessage: Hashable, Sendable {
     }
 }
 
-/// A neighbour asks for rights to take from a counter.
+/// A request for rights whose holder is not linked to the server that needs them.
+package struct RoutedRightsMessage: Hashable, Sendable {
+    /// How many servers may pass a request on.
+    package static let hopsMax: UInt8 = 8
+
+    /// The server that is asked, abbreviated as in `CounterCell.Transfer`.
+    package let holder: UInt64
+    package let receiver: NodeID
+    /// Identifies copies of the request that took different paths.
+    package let number: UInt64
+    /// How many servers have passed it on.
+    package var hops: UInt8 = 0
+    package let message: RightsMessage
+
+    package init(_ message: RightsMessage, holder: UInt64, receiver: NodeID, number: UInt64) {
+        (self.message, self.holder) = (message, holder)
+        (self.receiver, self.number) = (receiver, number)
+    }
+
+    package var encoded: [UInt8] {
+        var writer = WireWriter(reserving: 192)
+        writer.u64(holder)
+        writer.append(receiver)
+        writer.u64(number)
+        writer.u8(hops)
+        return writer.bytes + message.encoded
+    }
+
+    package init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = WireReader(bytes)
+        holder = try reader.u64()
+        receiver = try reader.bytes32()
+        number = try reader.u64()
+        hops = try reader.u8()
+        message = try RightsMessage(decoding: try reader.take(reader.left))
+    }
+}
+
+/// Another server asks for rights to take from a counter.
 package struct RightsWish: Hashable, Sendable {
     /// How much, and of what.
     package let message: RightsMessage
     /// Who is to get them.
     package let receiver: NodeID
+    /// The linked peer that the request came from, which may be the receiver.
+    package let sender: NodeID
 
     /// Names a wish.
-    package init(_ message: RightsMessage, for receiver: NodeID) {
-        (self.message, self.receiver) = (message, receiver)
+    package init(_ message: RightsMessage, for receiver: NodeID, via sender: NodeID? = nil) {
+        (self.message, self.receiver, self.sender) = (message, receiver, sender ?? receiver)
     }
 }

@@ -2,100 +2,167 @@
 
 package import MeshCore
 
-/// Whom this server asks for rights to take from counters, while writes of apps wait for them.
+/// Decides whom this server asks for counter rights while writes wait for them.
 ///
-/// One server at a time, whoever may take most first: asked at once, all would give, and the next
-/// customer would find them gone. The answer is a record, so whatever comes of the one that was
-/// asked ends the wait; the app's write is then tried again.
+/// It asks one holder at a time, the near ones and the richest first. If all were asked, all would
+/// give, and their own next sales would wait. The only response is a new cell of the counter.
 package struct RightsSearch: Sendable {
-    /// A write that waits.
-    package struct Want: Sendable {
-        /// Its number.
-        package let number: UInt64
-        /// What is lacking.
-        package let message: RightsMessage
-        /// Who may be asked, in order.
-        package var holders: [CounterRights.Holder]
-        /// When its app waits no longer; nil for as long as there is somebody to ask.
-        package let until: Instant?
+    /// Rights that are missing, and the servers that have some, the richest first.
+    package struct Need: Hashable, Sendable {
+        let message: RightsMessage
+        let holders: [CounterRights.Holder]
 
-        /// Describes a write that waits.
-        package init(
-            number: UInt64, _ message: RightsMessage, holders: [CounterRights.Holder],
-            until: Instant? = nil
-        ) {
-            (self.number, self.message, self.holders) = (number, message, holders)
-            self.until = until
+        package init(_ message: RightsMessage, holders: [CounterRights.Holder]) {
+            (self.message, self.holders) = (message, holders)
         }
-
-        fileprivate func isOver(_ now: Instant) -> Bool { until.map { now >= $0 } ?? false }
     }
 
-    /// What follows.
+    /// A request that waits.
+    package struct Want: Sendable {
+        package let number: UInt64
+        /// What its first refused write lacks.
+        package let message: RightsMessage
+        /// The servers that have not been asked yet.
+        package var holders: [CounterRights.Holder]
+        /// What its later writes lack. Those rights are requested too, but not waited for.
+        let further: [Need]
+        /// When its client stops waiting; nil to ask each holder once.
+        package let until: Instant?
+
+        package init(
+            number: UInt64, _ message: RightsMessage, holders: [CounterRights.Holder],
+            further: [Need] = [], until: Instant? = nil
+        ) {
+            (self.number, self.message, self.holders) = (number, message, holders)
+            (self.further, self.until) = (further, until)
+        }
+
+        package func isOver(_ now: Instant) -> Bool { until.map { now >= $0 } ?? false }
+    }
+
+    /// Whether a holder is at this site or another.
+    package enum Distance: Sendable { case near, far }
+
     package enum Effect: Hashable, Sendable {
-        /// Ask a server.
-        case ask(NodeID, RightsMessage)
-        /// The write may be tried again, since this server has written something; nil where nobody
-        /// is left to ask.
+        /// Sends a request to a holder.
+        case ask(UInt64, RightsMessage)
+        /// Ends a wait. With a holder, the write is worth trying again.
         case answer(UInt64, from: CounterRights.Holder?)
     }
 
-    private struct Waiting {
-        var want: Want
-        let holder: CounterRights.Holder
-        let node: NodeID
-        let since: Instant
+    private struct Counter: Hashable {
+        let scope: Scope
+        let key: RecordKey
+
+        init(_ message: RightsMessage) { (scope, key) = (message.scope, message.key) }
     }
 
-    /// How long one server may take.
-    package static let patience = Duration.milliseconds(200)
-    /// Most writes that wait; more are answered at once.
-    package static let wantsMax = 4096
+    private struct Waiting {
+        let want: Want
+        let holder: CounterRights.Holder
+        let isFar: Bool
+        let deadline: Instant
+    }
+
+    /// The time after which the next holder is asked.
+    package static let patience: Duration = .milliseconds(200)
+    /// The time for the last holder, if it is at another site.
+    private static let farTimeout: Duration = .seconds(1)
+    private static let interestPeriod: Duration = .seconds(1)
+    /// Further writes than this are answered at once.
+    package static let wantsMax: Int = 4096
+    /// The limit of `Want.further`, which is below that of a link's open requests.
+    package static let furtherMax: Int = 48
 
     private var waiting: [Waiting] = []
-    /// The succession that the store was last given.
-    package var succession = RightsSuccession()
+    private var lastSought: [Counter: Instant] = [:]
 
-    /// Nobody waits.
     package init() {}
 
-    /// Begins to ask for a write, or goes on with the next server.
-    ///
-    /// - Parameter linked: finds the node of a name, if it is linked.
+    /// - Parameter distance: returns nil for a holder that no request can reach.
     package mutating func seek(
-        _ want: Want, now: Instant, linked: (UInt64) -> NodeID?
+        _ want: Want, now: Instant, distance: (UInt64) -> Distance?
     ) -> [Effect] {
-        var want = want
-        while !want.holders.isEmpty, waiting.count < Self.wantsMax, !want.isOver(now) {
-            let holder = want.holders.removeFirst()
-            guard let node = linked(holder.name) else { continue }
-            // What another write has asked for there is on its way.
-            let isAsked = waiting.contains {
-                $0.node == node && $0.want.message.key == want.message.key
-                    && $0.want.message.scope == want.message.scope
-            }
-            waiting.append(Waiting(want: want, holder: holder, node: node, since: now))
-            return isAsked ? [] : [.ask(node, want.message)]
+        var want: Want = want
+        want.holders = candidates(Need(want.message, holders: want.holders), now: now, distance)
+        guard !want.holders.isEmpty, waiting.count < Self.wantsMax, !want.isOver(now) else {
+            return [.answer(want.number, from: nil)]
         }
-        return [.answer(want.number, from: nil)]
+        // These go first, so that their responses tend to precede the one that ends the wait.
+        var effects: [Effect] = []
+        for need in want.further {
+            guard let holder = candidates(need, now: now, distance).first else { continue }
+            effects.append(.ask(holder.name, need.message))
+        }
+        return effects + askNext(for: want, now: now, distance: distance)
     }
 
-    /// Records of a node came.
-    package mutating func came(from node: NodeID, in scope: Scope) -> [Effect] {
-        if waiting.isEmpty { return [] }
-        let done = waiting.filter { $0.node == node && $0.want.message.scope == scope }
-        waiting.removeAll { $0.node == node && $0.want.message.scope == scope }
-        return done.map { .answer($0.want.number, from: $0.holder) }
+    /// Returns none if the reachable holders have too few together, so that they keep selling.
+    private mutating func candidates(
+        _ need: Need, now: Instant, _ distance: (UInt64) -> Distance?
+    ) -> [CounterRights.Holder] {
+        let near: [CounterRights.Holder] = need.holders.filter { distance($0.name) == .near }
+        let all: [CounterRights.Holder] = near + need.holders.filter { distance($0.name) == .far }
+        // Bounded: both are below 2^53 and not negative.
+        guard all.reduce(need.message.amount, { max(0, $0 - $1.amount) }) == 0 else { return [] }
+        if lastSought.count < Self.wantsMax { lastSought[Counter(need.message)] = now }
+        return all
     }
 
-    /// Goes on to the next server for whoever has waited too long.
-    package mutating func tick(now: Instant, linked: (UInt64) -> NodeID?) -> [Effect] {
-        func isLate(_ one: Waiting) -> Bool {
-            now.since(one.since) >= Self.patience || one.want.isOver(now)
+    private mutating func askNext(
+        for want: Want, now: Instant, distance: (UInt64) -> Distance?
+    ) -> [Effect] {
+        var want: Want = want
+        let holder: CounterRights.Holder = want.holders.removeFirst()
+        // What another write has requested there is on its way.
+        let earlier: Waiting? = waiting.first {
+            $0.holder.name == holder.name && Counter($0.want.message) == Counter(want.message)
         }
-        let late = waiting.filter(isLate)
-        if late.isEmpty { return [] }
+        let isFar: Bool = distance(holder.name) == .far
+        let timeout: Duration = isFar && want.holders.isEmpty ? Self.farTimeout : Self.patience
+        // Writes that share a request time out together, or a lost one would never be repeated.
+        let deadline: Instant = earlier?.deadline ?? now.advanced(by: timeout)
+        waiting.append(Waiting(want: want, holder: holder, isFar: isFar, deadline: deadline))
+        return earlier == nil ? [.ask(holder.name, want.message)] : []
+    }
+
+    /// Whether a write here has lately needed rights to the counter of a request.
+    package func competes(with request: RightsMessage) -> Bool {
+        lastSought[Counter(request)] != nil
+    }
+
+    package func isWaiting(in scope: Scope) -> Bool {
+        waiting.contains { $0.want.message.scope == scope }
+    }
+
+    /// Ends the waits that new cells may satisfy. For a far holder its successor may respond.
+    package mutating func came(
+        _ keys: Set<RecordKey>, from node: NodeID, in scope: Scope
+    ) -> [Effect] {
+        let author: UInt64 = CounterCell.Transfer.name(of: node)
+        func isAnswered(_ one: Waiting) -> Bool {
+            (one.isFar || one.holder.name == author) && one.want.message.scope == scope
+                && keys.contains(one.want.message.key)
+        }
+        let answered: [Waiting] = waiting.filter(isAnswered)
+        waiting.removeAll(where: isAnswered)
+        return answered.map { .answer($0.want.number, from: $0.holder) }
+    }
+
+    /// Goes on to the next holder after a timeout. After the last, the write is tried again,
+    /// because the rights may have moved.
+    package mutating func tick(now: Instant, distance: (UInt64) -> Distance?) -> [Effect] {
+        if !lastSought.isEmpty {
+            lastSought = lastSought.filter { now.since($0.value) < Self.interestPeriod }
+        }
+        func isLate(_ one: Waiting) -> Bool { now >= one.deadline || one.want.isOver(now) }
+        let late: [Waiting] = waiting.filter(isLate)
         waiting.removeAll(where: isLate)
-        return late.flatMap { seek($0.want, now: now, linked: linked) }
+        return late.flatMap { one -> [Effect] in
+            let want: Want = one.want
+            if want.isOver(now) { return [.answer(want.number, from: nil)] }
+            if !want.holders.isEmpty { return askNext(for: want, now: now, distance: distance) }
+            return [.answer(want.number, from: want.until == nil ? nil : one.holder)]
+        }
     }
 }

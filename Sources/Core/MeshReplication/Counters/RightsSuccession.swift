@@ -1,33 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
-
-/// Passes the counter rights of a site's former servers to one of its present servers.
+/// Says which servers use the rights of others in one scope. `RightsDirectory` derives it.
 ///
-/// The successor is the server with the oldest ticket. Adding a server does not change it, so
-/// servers agree on it without coordination. When it goes too, its balance passes on with the rest.
+/// Servers are abbreviated as in `CounterCell.Transfer`.
 package struct RightsSuccession: Hashable, Sendable {
-    private var former: Set<UInt64> = []
-    private var successor: UInt64?
+    /// The successor of each server that was replaced or revoked, or has left.
+    var successors: [UInt64: UInt64] = [:]
+    /// The heir of each unreachable server whose rights an operator has released.
+    var heirs: [UInt64: UInt64] = [:]
+    /// This server, while it has to learn which of its rights an heir has claimed.
+    var suspended: UInt64?
+    /// Whether negative balances are charged to the holders. That needs them all to know the same
+    /// successors, which only the servers of one site and its centre do.
+    var chargesDebts: Bool = false
 
     /// Every server keeps its rights.
     package init() {}
 
-    /// Chooses the successor.
-    ///
-    /// - Parameters:
-    ///   - former: The site's servers that were replaced or revoked, or have left.
-    ///   - present: Its other servers, reachable or not, with the serials of their tickets.
-    package init(former: [NodeID], present: [(node: NodeID, serial: [UInt8])]) {
-        let oldest = present.min { one, other in
-            one.serial == other.serial
-                ? one.node < other.node : one.serial.lexicographicallyPrecedes(other.serial)
-        }
-        guard let oldest, !former.isEmpty else { return }
-        self.former = Set(former.map(CounterCell.Transfer.name))
-        successor = CounterCell.Transfer.name(of: oldest.node)
-    }
+    /// How many servers' rights another one uses.
+    package var count: Int { successors.count + heirs.count }
 
-    /// The server that holds a server's rights, both abbreviated as in `CounterCell.Transfer`.
-    func holder(of name: UInt64) -> UInt64 { former.contains(name) ? successor ?? name : name }
+    func successor(of name: UInt64) -> UInt64 { successors[name] ?? name }
+
+    /// The server that uses a server's rights now.
+    package func holder(of name: UInt64) -> UInt64 {
+        let present: UInt64 = successor(of: name)
+        return heirs[present] ?? present
+    }
 }

@@ -13,14 +13,21 @@ struct CellWriter {
         self.erasures = erasures
     }
 
-    /// The author's cell with one more increment, which may carry a transfer of rights.
+    /// The author's cell with one more increment. Unless that adds, the cell also claims the rights
+    /// that the author has inherited.
     func next(
-        of counter: KeyName, adding increment: Increment, transfer: CounterCell.Transfer? = nil,
+        of counter: KeyName, adding increment: Increment, succession: RightsSuccession,
         by author: Author, in work: Workspace
     ) -> CounterCell {
-        .grown(
-            by: increment, for: transfer, of: author, beside: work.live(counter).writtenCells,
+        let live: [HeldVersion] = work.live(counter)
+        var cell: CounterCell = .grown(
+            by: increment, of: author, beside: live.writtenCells,
             isComplete: !missing.mayAffect(counter.scope))
+        if increment.amount <= 0, succession.count > 0 {
+            let rights = CounterRights(live.cellsByNode, succession: succession)
+            cell.claim(rights.inherited(by: author.node), in: author.life)
+        }
+        return cell
     }
 
     func append(

@@ -20,6 +20,8 @@ struct RequestWriter {
         let policy: PolicyID
         let merge: MergeKind
         let number: SerialNumber?
+        let succession: RightsSuccession
+        let spread: RightsSpread
     }
 
     private let admission: WriteAdmission
@@ -27,7 +29,7 @@ struct RequestWriter {
     private let cells: CellWriter
     private let allocator: SeriesAllocator
     private let erasures: [Scope: ErasureSet]
-    private let succession: RightsSuccession
+    private let rights: RightsDirectory
 
     init(_ context: RuleContext, input: RuleInput) {
         admission = WriteAdmission(context)
@@ -35,7 +37,7 @@ struct RequestWriter {
         cells = CellWriter(missing: input.missing, erasures: context.erasures)
         allocator = SeriesAllocator(context, input: input)
         erasures = context.erasures
-        succession = input.succession
+        rights = input.rights
     }
 
     /// Adds what `write` reads.
@@ -110,7 +112,9 @@ struct RequestWriter {
             writer.avoidSupersedingLostRecords(of: part.scope, in: &work)
             var planner = WritePlanner(
                 author: writer.author.current, merge: policy.policy.merge, replays: replays,
-                succession: succession)
+                succession: policy.policy.merge == .counter
+                    ? rights.succession(in: part.scope) : RightsSuccession(),
+                spread: rights.spread(in: part.scope, under: policy.policy))
             planner.now = writer.author.upcomingStamp
             plans.append(.write(policy, try planner.plan(part, in: work)))
         }
@@ -153,7 +157,8 @@ struct RequestWriter {
         for (index, step) in plan.steps.enumerated() {
             let target = Target(
                 key: part.writes[index].key, scope: part.scope, policy: policy.id, merge: merge,
-                number: plan.numbers[index])
+                number: plan.numbers[index], succession: plan.succession,
+                spread: plan.spread(for: part.writes[index].key))
             receipts.append(
                 apply(step, to: target, with: &writer, in: &work, followUps: &followUps) { isNew in
                     part.extensions(of: index, isNew: isNew, withFingerprint: plan.hasFingerprints)
@@ -196,8 +201,11 @@ struct RequestWriter {
             let dot: Dot = writer.nextDot(
                 of: scope, under: target.policy, merge: target.merge, in: &work,
                 followUps: &followUps)
-            let cell: CounterCell = cells.next(
-                of: name, adding: increment, by: dot.author, in: work)
+            var cell: CounterCell = cells.next(
+                of: name, adding: increment, succession: target.succession, by: dot.author, in: work
+            )
+            // If the cell cannot list the transfers, the rights stay here until they are requested.
+            cell = cell.giving(target.spread.transfers(of: increment.amount, key: key)) ?? cell
             cells.append(cell, of: name, at: dot, with: &writer, in: &work, followUps: &followUps)
             last = dot
             value = work.live(name).counterValue

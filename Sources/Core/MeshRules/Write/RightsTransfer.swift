@@ -4,14 +4,14 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshTrust
 
-/// Gives a neighbour some of this node's rights to a bounded counter.
+/// Gives other servers some of this node's rights to a bounded counter.
 ///
 /// See "A floor" in the article `CounterFormat`.
 struct RightsTransfer {
     private let admission: WriteAdmission
     private let cells: CellWriter
     private let fleet: FleetState
-    private let succession: RightsSuccession
+    private let directory: RightsDirectory
     /// A random number that tells these transfers from those of another machine with the same key.
     private let nonce: UInt64
 
@@ -19,17 +19,22 @@ struct RightsTransfer {
         admission = WriteAdmission(context)
         cells = CellWriter(missing: input.missing, erasures: context.erasures)
         fleet = context.fleet
-        succession = input.succession
+        directory = input.rights
         nonce = input.spareLife.value
     }
 
     /// Adds what `grant` reads.
     static func addNeeds(of request: RightsWish, at node: NodeID, to needs: inout Needs) {
-        let scope: Scope = request.message.scope
-        needs.keys.insert(KeyName(scope: scope, key: request.message.key))
-        if let name = BuiltIn.policyKey(of: scope.namespace) { needs.keys.insert(name) }
-        needs.certificates.insert(request.receiver)
-        needs.families.insert(FamilyName(scope: scope, node: node))
+        let counter = KeyName(scope: request.message.scope, key: request.message.key)
+        addNeeds(of: counter, at: node, to: &needs)
+        needs.certificates.formUnion([request.receiver, request.sender])
+    }
+
+    /// Adds what `rebalance` reads.
+    static func addNeeds(of counter: KeyName, at node: NodeID, to needs: inout Needs) {
+        needs.keys.insert(counter)
+        if let name = BuiltIn.policyKey(of: counter.scope.namespace) { needs.keys.insert(name) }
+        needs.families.insert(FamilyName(scope: counter.scope, node: node))
     }
 
     /// Writes a cell that records the transfer, or counts the request as refused.
@@ -37,40 +42,87 @@ struct RightsTransfer {
         _ request: RightsWish, with writer: inout LogWriter, in work: inout Workspace,
         followUps: inout FollowUps
     ) {
-        let scope: Scope = request.message.scope
+        let (scope, wanted) = (request.message.scope, request.message.amount)
         let counter = KeyName(scope: scope, key: request.message.key)
         guard let policy = admission.policy(for: scope, in: &work), policy.policy.merge == .counter,
-            policy.policy.admits(
-                work.certificates(of: request.receiver).map(fleet.current), to: scope)
+            isAllowed(request, under: policy.policy, in: work)
         else { return work.counts.transfersRefused += 1 }
-        writer.avoidSupersedingLostRecords(of: scope, in: &work)
-        guard let cell = cell(granting: request, of: counter, by: writer.author.current, in: work)
-        else { return work.counts.transfersRefused += 1 }
-        let bytes: Int = work.live(counter).reduce(256) { $0 + $1.record.body.count }
-        writer.reserve(records: 1, bytes: bytes, of: scope, under: policy.id, in: &work)
-        let dot: Dot = writer.nextDot(
-            of: scope, under: policy.id, merge: .counter, in: &work, followUps: &followUps)
-        cells.append(cell, of: counter, at: dot, with: &writer, in: &work, followUps: &followUps)
-        work.counts.transferred += 1
+        let own: NodeID = writer.author.current.node
+        let (rights, spendable) = holdings(of: counter, at: own, in: work)
+        guard spendable > 0 else { return work.counts.transfersRefused += 1 }
+        // A site could not sell offline what the centre held in reserve.
+        let gift: Int64 =
+            directory.spread(in: scope, under: policy.policy).excludes(request.receiver)
+            ? min(wanted, spendable) : CounterRights.gift(wanted: wanted, of: spendable)
+        // Bounded: both are below 2^53.
+        let amount: Int64 = gift + rights.surcharge(from: own, to: request.receiver)
+        let transfer = CounterCell.Transfer(
+            to: CounterCell.Transfer.name(of: request.receiver), amount: amount)
+        write(
+            [transfer], of: counter, under: policy.id, with: &writer, in: &work,
+            followUps: &followUps)
     }
 
-    /// Returns nil if the author has no rights to give, or its cell cannot list another transfer.
-    private func cell(
-        granting request: RightsWish, of counter: KeyName, by author: Author, in work: Workspace
-    ) -> CounterCell? {
-        let rights: Int64 = CounterLimits(author: author, succession: succession)
-            .spendable(of: work.live(counter))
-        let amount: Int64 = CounterRights.gift(wanted: request.message.amount, of: rights)
-        guard amount > 0 else { return nil }
+    /// Gives the servers of a counter's site their shares of what this node holds.
+    func rebalance(
+        _ counter: KeyName, with writer: inout LogWriter, in work: inout Workspace,
+        followUps: inout FollowUps
+    ) {
+        guard let policy = admission.policy(for: counter.scope, in: &work) else { return }
+        let (rights, spendable) = holdings(of: counter, at: writer.author.current.node, in: work)
+        let transfers = directory.spread(in: counter.scope, under: policy.policy)
+            .rebalancing(spendable, of: rights, key: counter.key)
+        if transfers.isEmpty { return }
+        write(
+            transfers, of: counter, under: policy.id, with: &writer, in: &work,
+            followUps: &followUps)
+    }
+
+    /// A server of another site is unknown here until it writes. It gets rights only where every
+    /// server that holds the scope could take them anyway.
+    private func isAllowed(
+        _ request: RightsWish, under policy: NamespacePolicy, in work: Workspace
+    ) -> Bool {
+        let isKnown: Bool = !work.certificates(of: request.receiver).isEmpty
+        let isOpen: Bool =
+            policy.writers == .any || (policy.writers == .site && policy.audience != .all)
+        guard isKnown || isOpen else { return false }
+        return (isKnown ? [request.sender, request.receiver] : [request.sender]).allSatisfy {
+            policy.admits(work.certificates(of: $0).map(fleet.current), to: request.message.scope)
+        }
+    }
+
+    private func holdings(
+        of counter: KeyName, at node: NodeID, in work: Workspace
+    ) -> (rights: CounterRights, spendable: Int64) {
+        let live: [HeldVersion] = work.live(counter)
+        let rights = CounterRights(
+            live.cellsByNode, succession: directory.succession(in: counter.scope))
+        return (rights, min(rights.of(node), live.counterValue))
+    }
+
+    private func write(
+        _ transfers: [CounterCell.Transfer], of counter: KeyName, under policy: PolicyID,
+        with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
+    ) {
+        let scope: Scope = counter.scope
+        writer.avoidSupersedingLostRecords(of: scope, in: &work)
         var seed = WireWriter(reserving: 8)
         seed.u64(nonce)
         let marker = Increment(
             name: Increment.name(of: seed.bytes, at: work.counts.transferred), amount: 0)
-        let transfer = CounterCell.Transfer(
-            to: CounterCell.Transfer.name(of: request.receiver), amount: amount)
-        let cell: CounterCell = cells.next(
-            of: counter, adding: marker, transfer: transfer, by: author, in: work)
+        let next: CounterCell = cells.next(
+            of: counter, adding: marker, succession: directory.succession(in: scope),
+            by: writer.author.current, in: work)
         // Peers refuse a cell that is over its limits, which would block this log for good.
-        return cell.isValid ? cell : nil
+        guard let cell = next.giving(transfers), cell.isValid else {
+            return work.counts.transfersRefused += 1
+        }
+        let bytes: Int = cell.record(counter.key, stamp: writer.author.stamp).encoded.count + 64
+        writer.reserve(records: 1, bytes: bytes, of: scope, under: policy, in: &work)
+        let dot: Dot = writer.nextDot(
+            of: scope, under: policy, merge: .counter, in: &work, followUps: &followUps)
+        cells.append(cell, of: counter, at: dot, with: &writer, in: &work, followUps: &followUps)
+        work.counts.transferred += 1
     }
 }

@@ -12,6 +12,15 @@ struct WritePlan {
     var recordCount: Int = 0
     /// An upper bound of the records' size, without request fingerprints.
     var byteCount: Int = 0
+    var succession: RightsSuccession = RightsSuccession()
+    var spread: RightsSpread = RightsSpread()
+    /// The counters that the request subtracts from.
+    var decremented: Set<RecordKey> = []
+
+    /// An addition keeps its rights if the same request may spend them.
+    func spread(for key: RecordKey) -> RightsSpread {
+        decremented.contains(key) ? RightsSpread() : spread
+    }
 
     var fingerprintedByteCount: Int { byteCount + recordCount * RequestFingerprint.fieldByteCount }
 

@@ -9,10 +9,16 @@ struct WritePlanner {
     private let merge: MergeKind
     private let replays: ReplayLookup
     private let counters: CounterLimits
+    private let succession: RightsSuccession
+    private let spread: RightsSpread
     /// The start of the lifetimes that the writes ask for.
     var now: HybridTime = HybridTime(0)
 
-    init(author: Author, merge: MergeKind, replays: ReplayLookup, succession: RightsSuccession) {
+    init(
+        author: Author, merge: MergeKind, replays: ReplayLookup, succession: RightsSuccession,
+        spread: RightsSpread = RightsSpread()
+    ) {
+        (self.succession, self.spread) = (succession, spread)
         self.author = author
         self.merge = merge
         self.replays = replays
@@ -23,13 +29,20 @@ struct WritePlanner {
     func plan(_ part: RequestPart, in work: Workspace) throws(WriteRefusal) -> WritePlan {
         var keys: [RecordKey: PlannedKey] = [:]
         keys.reserveCapacity(part.writes.count)
-        var plan = WritePlan()
+        var plan = WritePlan(succession: succession, spread: spread)
         for (index, write) in part.writes.enumerated() {
             var key: PlannedKey = keys[write.key] ?? state(of: work.live(write.key, in: part.scope))
             let step: PlannedWrite
             do throws(WriteRefusal) {
                 step = try self.step(for: write, at: index, of: part, key: &key, in: work)
-            } catch { throw part.positions.attribute(error, toWrite: index) }
+            } catch {
+                let refusal: WriteRefusal = withFurtherNeeds(
+                    error, after: index, of: part, in: work)
+                throw part.positions.attribute(refusal, toWrite: index)
+            }
+            if case .increment(let increment) = step, increment.amount < 0 {
+                plan.decremented.insert(write.key)
+            }
             let records: Int = step.recordCount
             if records > 0 {
                 plan.recordCount += records
@@ -60,6 +73,29 @@ struct WritePlanner {
         return plan
     }
 
+    /// Adds the rights that later writes lack to a shortage, so that they are requested together.
+    private func withFurtherNeeds(
+        _ refusal: WriteRefusal, after index: Int, of part: RequestPart, in work: Workspace
+    ) -> WriteRefusal {
+        guard case .floor(var shortage) = refusal, !shortage.holders.isEmpty else { return refusal }
+        var seen: Set<RecordKey> = [shortage.lacking.key]
+        for write in part.writes.dropFirst(index + 1)
+        where shortage.further.count < RightsSearch.furtherMax && seen.insert(write.key).inserted {
+            guard case .increment(let amount, true) = write.effect else { continue }
+            let name = KeyName(scope: part.scope, key: write.key)
+            let live: [HeldVersion] = work.live(name)
+            do throws(WriteRefusal) {
+                try CounterLimits.check(amount: amount)
+                try counters.checkFloor(for: amount, of: name, live: live, after: state(of: live))
+            } catch {
+                // Any other refusal is reported when its write has its turn.
+                guard case .floor(let other) = error else { continue }
+                shortage.further.append(RightsSearch.Need(other.lacking, holders: other.holders))
+            }
+        }
+        return .floor(shortage)
+    }
+
     private func state(of live: [HeldVersion]) -> PlannedKey {
         let entries: Int = live.reduce(live.count) { $0 + $1.record.context.dots.count }
         var key = PlannedKey(
@@ -74,8 +110,15 @@ struct WritePlanner {
                 return version.dot.author.node == author.node
                     && generations < CounterTuning.livesMax
             }
-            key.cellBytes = absorbed.reduce(64) {
-                $0 + $1.record.body.count + ($1.record.extensions[Cancellation.tag]?.count ?? 0)
+            key.cellBytes = absorbed.reduce(64) { size, version in
+                version.record.extensions.fields.reduce(size + version.record.body.count) {
+                    $0 + $1.bytes.count
+                }
+            }
+            key.cellBytes += spread.receiverCount * CounterCell.Transfer.bytesMax
+            if succession.count > 0 {
+                let rights = CounterRights(live.cellsByNode, succession: succession)
+                key.cellBytes += RightsClaim.bytesMax(for: rights.inherited(by: author.node).count)
             }
             key.contextCount = 0
         case .fields:

@@ -9,6 +9,8 @@ internal import MeshStore
 ///
 /// In a namespace that has records per site, a `site` of nil means this node's site.
 public struct RecordService: Sendable {
+    /// The rights to bounded counters.
+    public let rights: RightsService
     package let writer: RecordWriter
     package let reader: RecordReader
     package let acknowledger: Acknowledger
@@ -23,6 +25,7 @@ public struct RecordService: Sendable {
             store: store, writes: writes, acknowledger: acknowledger, schemas: schemas)
         reader = RecordReader(store: store)
         conflicts = ConflictFinder(store: store)
+        rights = RightsService(store: store)
         readers = store.readers
     }
 

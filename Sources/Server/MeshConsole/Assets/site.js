@@ -12,7 +12,7 @@ import { link } from "./page.js";
 import { me } from "./session.js";
 import { summarise } from "./summary.js";
 import { drawing, isMember, peerTable } from "./topology.js";
-import { button, card, confirmChange, headline, loaded, muted } from "./widgets.js";
+import { button, card, confirmChange, headline, loaded, muted, table } from "./widgets.js";
 
 const EVENTS_SHOWN = 8;
 
@@ -52,6 +52,44 @@ const syncNow = () =>
     () => post(["sync"]).then(() => "The sync has started."),
   );
 
+/** @param {string} server */
+const releaseRights = (server) =>
+  confirmChange(
+    {
+      title: `Release the stock of ${server}?`,
+      body: [
+        h("p", null, "The other servers can then sell its share. Items can be sold twice unless all of this is true:"),
+        h(
+          "ul",
+          null,
+          h("li", null, "It is switched off. Pull its power plug: a server that is only disconnected keeps selling."),
+          h("li", null, "Its last sales had reached the other servers."),
+          h("li", null, "When it is next switched on, it is connected to the other servers, and they are running."),
+        ),
+      ],
+      action: "Release",
+      isDestructive: true,
+    },
+    () => post(["rights-releases", server]).then(() => `The stock of ${server} is released.`),
+  );
+
+/**
+ * Lists the servers whose counter rights are stranded or released, if there are any.
+ * @param {SiteRights} rights
+ */
+function rightsCard({ servers, heir, complete }) {
+  const rows = servers
+    .filter(({ stranded, released, reachable }) => stranded > 0 || released || (!complete && !reachable))
+    .map(({ server, stranded, released }) => [
+      server,
+      released
+        ? `Released to ${heir ?? "the site"} until it returns`
+        : `Its share of ${complete ? "" : "at least "}${count(stranded, "counter")} cannot be sold`,
+      !released && me().operator === "act" && button("Release stock", () => releaseRights(server)),
+    ]);
+  return rows.length > 0 && card("Stock of unreachable servers", table(["Server", "State", "Action"], rows));
+}
+
 /** @type {View} */
 export function siteView(page) {
   const { site, role } = me();
@@ -71,6 +109,8 @@ export function siteView(page) {
   const history = page.poll(10, () => get(["history"]));
   /** @type {Polled<{events: LogEvent[]}>} */
   const events = page.poll(10, () => get(["events"]));
+  /** @type {Polled<SiteRights>} */
+  const rights = page.poll(10, () => get(["rights"]));
   const connectors = pollConnectors(page, site);
 
   /** @param {NonNullable<typeof health.data>} data */
@@ -105,6 +145,7 @@ export function siteView(page) {
           : summary,
       ),
       problemCard([...issues.map(issueProblem), ...channels.flatMap(rolloutProblems)]),
+      rights.data && rightsCard(rights.data),
       h(
         "div.columns",
         null,

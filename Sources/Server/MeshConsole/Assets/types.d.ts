@@ -186,3 +186,9 @@ interface Version {
   siblings?: number;
   field?: string;
 }
+
+interface SiteRights {
+  servers: { server: string; reachable: boolean; released: boolean; stranded: number }[];
+  heir?: string;
+  complete: boolean;
+}

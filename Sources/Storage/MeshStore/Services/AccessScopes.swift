@@ -2,7 +2,7 @@
 
 package import MeshCore
 package import MeshReplication
-internal import MeshRules
+package import MeshRules
 internal import MeshTrust
 internal import Synchronization
 
@@ -27,7 +27,7 @@ package struct AccessScopes {
     private var catchUp: CatchUp { store.accessState.withLock { $0.catchUp } }
 
     /// Everything that the database may lack.
-    var missing: MissingRecords { catchUp.missing(after: rebuilds) }
+    package var missing: MissingRecords { catchUp.missing(after: rebuilds) }
 
     /// The scopes that wait for confirmation.
     package var unconfirmed: [Scope] {

@@ -47,7 +47,8 @@ struct RulesBench {
         input = RuleInput(
             life: Self.life, earlier: [], hasSkipped: false, isFeedAhead: false,
             spareLife: Self.spareLife, spareEpoch: [7], stamp: HybridTime(0),
-            wall: 1_700_000_000_000, succession: RightsSuccession())
+            wall: 1_700_000_000_000,
+            rights: RightsDirectory(own: peers[0].author.node, site: "s1"))
         writer = LogWriter(context, input: input)
         ingester = CommitIngester(context, input: input)
 

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import MeshAPI
+import MeshClient
+
+struct RightsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rights",
+        abstract: "Show and release the rights to sell from bounded counters.",
+        subcommands: [Status.self, Show.self, Release.self])
+
+    struct Status: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "List this site's servers and their stranded rights.",
+            discussion: """
+                STRANDED is the number of counters to which an unreachable server holds rights. \
+                Exits with 2 if there are any.
+
+                Example:
+                  meshctl rights status
+                """)
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var output: Output
+
+        func run() async throws {
+            let client = RightsClient(try connection.client())
+            try await output.show {
+                let view: SiteRightsView = try await client.site()
+                switch output.output {
+                case .json: try Console.json(view)
+                case .ndjson: for server in view.servers { try Console.json(server) }
+                case .name: for server in view.servers { Console.line(server.server) }
+                case .table, .wide:
+                    let rows: [[String]] = view.servers.map {
+                        [$0.server, yesOrNo($0.reachable), yesOrNo($0.released), "\($0.stranded)"]
+                    }
+                    Console.table(
+                        ["SERVER", "REACHABLE", "RELEASED", "STRANDED"], rows,
+                        noHeaders: output.noHeaders)
+                }
+                if !view.complete { Console.complain("warning: not all counters were examined") }
+                return view.servers.contains { $0.stranded > 0 } ? ExitCode(2) : .success
+            }
+        }
+    }
+
+    struct Show: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show which servers may subtract how much of a counter.",
+            discussion: """
+                Example:
+                  meshctl rights show stock soup
+                """)
+
+        @OptionGroup var connection: Connection
+        @OptionGroup var place: Place
+        @OptionGroup var output: Output
+        @Argument(help: "The namespace.") var namespace: String
+        @Argument(help: "The counter's key.") var key: String
+
+        func run() async throws {
+            let client = RightsClient(try connection.client())
+            try await output.show {
+                let view = try await client.holders(of: key, in: namespace, site: place.site)
+                switch output.output {
+                case .json: try Console.json(view)
+                case .ndjson: for holder in view.holders { try Console.json(holder) }
+                case .name: for holder in view.holders { Console.line(holder.server) }
+                case .table, .wide:
+                    let rows: [[String]] = view.holders.map {
+                        [$0.server, "\($0.rights)", $0.reachable.map(yesOrNo) ?? "-"]
+                    }
+                    Console.table(
+                        ["SERVER", "RIGHTS", "REACHABLE"], rows, noHeaders: output.noHeaders)
+                }
+                return .success
+            }
+        }
+    }
+
+    struct Release: AsyncParsableCommand {
+        private static let condition: String = """
+            This is safe only if the server is switched off, its sales had reached the other \
+            servers, and it next starts on the same network as they. Otherwise stock can be sold \
+            twice. A server that is merely disconnected keeps selling.
+            """
+
+        static let configuration = CommandConfiguration(
+            abstract: "Let this site sell the share of a server that is switched off.",
+            discussion: """
+                Run this against another server of the same site. It needs neither the centre nor \
+                the mesh's keys. The release ends by itself when the server returns.
+
+                \(condition)
+
+                Example:
+                  meshctl rights release shop1/b --confirm=b
+                """)
+
+        @OptionGroup var connection: Connection
+        @Argument(help: "The server: NAME, SITE/NAME or its node ID.") var server: String
+        @Option(help: "Confirm without a prompt by repeating the server's name.")
+        var confirm: String?
+
+        func run() async throws {
+            let client = RightsClient(try connection.client())
+            let name: String = server.split(separator: "/").last.map(String.init) ?? server
+            if confirm == nil { Console.complain(Self.condition) }
+            try Console.demand(name, given: confirm, to: "release the rights of \(server)")
+            let view: SiteRightsView = try await client.release(server)
+            Console.line("released the rights of \(server) to \(view.heir ?? "its site")")
+            for heir in view.servers where heir.server == view.heir && !heir.reachable {
+                Console.complain(
+                    "warning: \(heir.server) is unreachable too; if it is switched off, release its rights as well"
+                )
+            }
+        }
+    }
+}
+
+private func yesOrNo(_ value: Bool) -> String { value ? "yes" : "no" }

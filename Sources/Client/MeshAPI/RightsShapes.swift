@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Who may subtract how much of a bounded counter, as one server knows it.
+public struct CounterRightsView: Codable, Hashable, Sendable {
+    /// A server with rights.
+    public struct Holder: Codable, Hashable, Sendable {
+        /// `SITE/NAME`, or the start of the node ID of an unknown server.
+        public let server: String
+        /// How much it may subtract.
+        public let rights: Int64
+        /// Whether it seems to be running; nil if the responding server does not observe it.
+        public let reachable: Bool?
+
+        package init(server: String, rights: Int64, reachable: Bool?) {
+            (self.server, self.rights, self.reachable) = (server, rights, reachable)
+        }
+    }
+
+    /// The counter's value.
+    public let value: Int64
+    /// The richest comes first.
+    public let holders: [Holder]
+
+    package init(value: Int64, holders: [Holder]) { (self.value, self.holders) = (value, holders) }
+}
+
+/// The servers of a site, and the counter rights that nobody can use.
+public struct SiteRightsView: Codable, Hashable, Sendable {
+    /// A member of the site.
+    public struct Server: Codable, Hashable, Sendable {
+        /// `SITE/NAME`.
+        public let server: String
+        /// Whether it seems to be running.
+        public let reachable: Bool
+        /// Whether an operator has released its rights.
+        public let released: Bool
+        /// If it is unreachable, the number of counters to which it holds rights; otherwise 0.
+        public let stranded: Int
+
+        package init(server: String, reachable: Bool, released: Bool, stranded: Int) {
+            (self.server, self.reachable) = (server, reachable)
+            (self.released, self.stranded) = (released, stranded)
+        }
+    }
+
+    /// The one with the oldest ticket comes first.
+    public let servers: [Server]
+    /// The server that uses released rights.
+    public let heir: String?
+    /// False if there are too many counters to examine, so that `stranded` is a lower bound.
+    public let complete: Bool
+
+    package init(servers: [Server], heir: String?, complete: Bool) {
+        (self.servers, self.heir, self.complete) = (servers, heir, complete)
+    }
+}

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import MeshAPI
+
+/// Shows and releases the rights to bounded counters.
+public struct RightsClient: Sendable {
+    private let node: NodeClient
+
+    /// Uses the connection of a client.
+    public init(_ node: NodeClient) { self.node = node }
+
+    /// The servers of the connected server's site, with their stranded rights.
+    public func site() async throws -> SiteRightsView { try await node.get("/v1/rights") }
+
+    /// Who may subtract how much of one counter.
+    public func holders(
+        of key: String, in namespace: String, site: String? = nil
+    ) async throws -> CounterRightsView {
+        let query: String = site.map { "?site=\(NodeClient.escape($0))" } ?? ""
+        return try await node.get(
+            "/v1/rights/\(NodeClient.escape(namespace))/\(NodeClient.escape(key))\(query)")
+    }
+
+    /// Lets the site sell the share of a server that is switched off.
+    ///
+    /// Stock is sold twice if that server is running, or made sales that no neighbour has.
+    public func release(_ server: String) async throws -> SiteRightsView {
+        let call = Call(method: "POST", path: "/v1/rights-releases/\(NodeClient.escape(server))")
+        return try NodeClient.decode(try await node.connection.answer(call))
+    }
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Keeps the `RightsDirectory` up to date with the membership, and emits each change for the store.
+struct RightsHolders {
+    /// How long a server that starts waits for a neighbour to link.
+    private static let linkTimeout: Duration = .seconds(3)
+    /// Under load no round proves two servers equal. A link that is this old and idle suffices.
+    private static let settlingTime: Duration = .seconds(2)
+    private static let syncTimeout: Duration = .seconds(30)
+
+    private(set) var directory: RightsDirectory
+    private let own: Certificate
+    private var sites: [String: Set<NodeID>]
+    private var nodes: [UInt64: NodeID] = [:]
+    private var startedAt: Instant?
+
+    init(own: Certificate) {
+        self.own = own
+        directory = RightsDirectory(own: own.node, site: own.ticket.site)
+        sites = [own.ticket.site: [own.node]]
+    }
+
+    func node(named name: UInt64) -> NodeID? { nodes[name] }
+
+    mutating func memberChanged(
+        _ node: NodeID, membership: Membership, names: NameHolders, partitions: PartitionMap,
+        _ out: inout Output
+    ) {
+        guard let member = membership.member(node) else { return }
+        nodes[CounterCell.Transfer.name(of: node)] = node
+        sites[member.site, default: []].insert(node)
+        refresh(member.site, membership: membership, names: names, &out)
+        guard member.isCentral, partitions != directory.partitions else { return }
+        refresh(own.ticket.site, membership: membership, names: names, &out)
+        publish(.partitions(partitions), &out)
+    }
+
+    private mutating func refresh(
+        _ site: String, membership: Membership, names: NameHolders, _ out: inout Output
+    ) {
+        var dated: [(serial: [UInt8], server: RightsDirectory.Server)] = []
+        for node in sites[site] ?? [] {
+            let server: RightsDirectory.Server
+            if node == own.node {
+                server = .init(
+                    node, names.hasName(node) ? .alive : .former, isCentral: own.ticket.isCentral)
+            } else if let member = membership.member(node), member.site == site {
+                server = .init(node, Self.state(of: member), isCentral: member.isCentral)
+            } else {
+                continue
+            }
+            let serial: [UInt8]? = names.serial(of: node)
+            if serial != nil || server.state == .former { dated.append((serial ?? [], server)) }
+        }
+        dated.sort {
+            $0.serial == $1.serial
+                ? $0.server.node < $1.server.node : $0.serial.lexicographicallyPrecedes($1.serial)
+        }
+        let servers: [RightsDirectory.Server] = dated.map(\.server)
+        if servers != directory.servers(of: site) { publish(.site(site, servers), &out) }
+    }
+
+    private static func state(of member: Member) -> RightsDirectory.Server.State {
+        switch member.state {
+        case .alive: .alive
+        case .suspect: .suspect
+        case .away: member.isLinked ? .suspect : .unreachable(since: member.inStateSince)
+        case .left, .revoked: .former
+        }
+    }
+
+    /// Takes what the store has decided.
+    mutating func apply(_ update: RightsDirectory.Update) { directory.apply(update) }
+
+    /// Lets a server that has started or returned use its rights, once it has its neighbours'
+    /// records and thus their claims.
+    mutating func tick(
+        links: LinkTable, replicator: Replicator, now: Instant, _ out: inout Output
+    ) {
+        func isInSync(_ link: Link) -> Bool {
+            if let proof = replicator.progress.lastInSync(link.node), proof >= link.since {
+                return true
+            }
+            let age: Duration = now.since(link.since)
+            return age >= (replicator.isSyncing(link.id) ? Self.syncTimeout : Self.settlingTime)
+        }
+        for node in directory.released.sorted() {
+            if let link = links.link(to: node), isInSync(link) {
+                out.request(.endRightsRelease(node))
+            }
+        }
+        guard directory.isStarting else { return }
+        let uptime: Duration = now.since(startedAt ?? now)
+        startedAt = startedAt ?? now
+        let isInformed: Bool = directory.servers(of: own.ticket.site).allSatisfy { server in
+            if server.node == own.node || server.state == .former { return true }
+            return links.link(to: server.node).map(isInSync) ?? (uptime >= Self.linkTimeout)
+        }
+        if isInformed || uptime >= Self.syncTimeout { publish(.starting(false), &out) }
+    }
+
+    private mutating func publish(_ update: RightsDirectory.Update, _ out: inout Output) {
+        directory.apply(update)
+        out.emit(.rightsChanged(update))
+    }
+}

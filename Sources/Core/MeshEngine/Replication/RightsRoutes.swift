@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Finds the next hops of a request for rights: up through the gateway, across the partitions of
+/// the centre, and down into the holder's site.
+struct RightsRoutes {
+    let links: LinkTable
+    let membership: Membership
+
+    /// - Parameters:
+    ///   - holder: nil if it is unknown here, as the servers of other sites are at an edge.
+    ///   - source: the link on which the request arrived; nil if it is this server's own.
+    func nextHops(to holder: NodeID?, from source: Link? = nil) -> [Link] {
+        if let direct = holder.flatMap(links.link) { return [direct] }
+        let member: Member? = holder.flatMap(membership.member)
+        func others(_ isIncluded: (Link) -> Bool) -> [Link] {
+            links.sorted { $0.id != source?.id && isIncluded($0) }
+        }
+        if let member, member.site == links.own.ticket.site {
+            return member.state == .alive ? others(\.isSameSite) : []
+        }
+        let intoSite: [Link] = others { $0.site == member?.site }
+        if !intoSite.isEmpty { return intoSite }
+        // Central servers all link with each other, so one hop between them is enough.
+        if source?.isCentral == true { return [] }
+        let centres: [Link] = others(\.isCentral)
+        if links.own.ticket.isCentral || !centres.isEmpty { return centres }
+        let gateways: [Link] = others { $0.isSameSite && membership.claimsUplink($0.node) }
+        return gateways.isEmpty && membership.isLargeSite ? others(\.isSameSite) : gateways
+    }
+
+    /// Returns nil if there is no route.
+    func distance(to holder: NodeID?) -> RightsSearch.Distance? {
+        if nextHops(to: holder).isEmpty { return nil }
+        return holder.flatMap(membership.site) == links.own.ticket.site ? .near : .far
+    }
+}

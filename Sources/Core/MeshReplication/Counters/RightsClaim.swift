@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+
+/// Rights that a server has taken over from a former or released one.
+///
+/// The claim keeps them with their heir if the other server returns. The article `CounterFormat`
+/// has the layout.
+package struct RightsClaim: Hashable, Sendable {
+    /// The tag of the record extension.
+    package static let tag: UInt8 = 139
+    /// This many fit into one extension.
+    static let countMax: Int = 40
+    /// A cell takes over no more than this from earlier generations, which leaves room for more.
+    static let joinedMax: Int = 24
+
+    /// The generation of the heir that made the claim.
+    let life: Life
+    /// The previous holder, abbreviated as in `CounterCell.Transfer`.
+    let source: UInt64
+    /// The total that this generation has taken from it.
+    let amount: Int64
+
+    /// An upper bound of what some more claims add to a record.
+    package static func bytesMax(for count: Int) -> Int { min(count, countMax) * 28 }
+
+    func hasParties(of other: RightsClaim) -> Bool { life == other.life && source == other.source }
+
+    /// Merges the claims of one server. Totals only grow, so the greatest is the latest.
+    static func merged(_ claims: [RightsClaim]) -> [RightsClaim] {
+        let sorted: [RightsClaim] = claims.sorted {
+            ($0.life, $0.source, $1.amount) < ($1.life, $1.source, $0.amount)
+        }
+        return sorted.reduce(into: []) { merged, claim in
+            if merged.last?.hasParties(of: claim) != true { merged.append(claim) }
+        }
+    }
+
+    /// Reads a record's claims. A malformed list counts as empty.
+    static func list(in extensions: Extensions) -> [RightsClaim] {
+        guard let bytes = extensions[tag] else { return [] }
+        do throws(WireError) {
+            var reader = WireReader(bytes)
+            var list: [RightsClaim] = []
+            for _ in 0..<(try reader.count("claims", limit: countMax)) {
+                let (life, source) = (Life(try reader.u64()), try reader.u64())
+                let amount = Int64(clamping: try reader.varint())
+                guard (1...CounterSpecification.amountMax).contains(amount) else { return [] }
+                list.append(RightsClaim(life: life, source: source, amount: amount))
+            }
+            try reader.finish()
+            return list
+        } catch { return [] }
+    }
+
+    static func adding(_ list: [RightsClaim], to extensions: Extensions) -> Extensions {
+        if list.isEmpty { return extensions }
+        var writer = WireWriter()
+        writer.count(min(list.count, countMax))
+        for claim in list.prefix(countMax) {
+            writer.u64(claim.life.value)
+            writer.u64(claim.source)
+            writer.varint(UInt64(claim.amount))
+        }
+        return extensions.setting(Extensions.Field(tag: tag, bytes: writer.bytes))
+    }
+}
+
+extension CounterCell {
+    /// Records that a generation takes over the rights of other servers.
+    ///
+    /// Rights whose claim does not fit stay inherited, and spending them leaves a debt.
+    package mutating func claim(_ inherited: [CounterRights.Holder], in life: Life) {
+        for holder in inherited {
+            let earlier = claims.first { $0.life == life && $0.source == holder.name }
+            // Bounded: both are below 2^53.
+            let total: Int64 = (earlier?.amount ?? 0) + holder.amount
+            guard total <= CounterSpecification.amountMax,
+                earlier != nil || claims.count < RightsClaim.countMax
+            else { continue }
+            claims = RightsClaim.merged(
+                claims + [RightsClaim(life: life, source: holder.name, amount: total)])
+        }
+    }
+}

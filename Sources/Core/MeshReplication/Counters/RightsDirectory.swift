@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+package import MeshTrust
+
+/// What one server knows about the servers that can hold counter rights.
+///
+/// Rights that their holder cannot use pass to the server with the oldest ticket. Neither a new
+/// server nor a network partition changes which that is, so servers agree without coordination.
+package struct RightsDirectory: Sendable {
+    package struct Server: Hashable, Sendable {
+        package enum State: Hashable, Sendable {
+            case alive
+            /// It may be running, so its rights are neither added to nor taken.
+            case suspect
+            case unreachable(since: Instant)
+            /// It was replaced or revoked, or has left.
+            case former
+        }
+
+        package let node: NodeID
+        package let state: State
+        let isCentral: Bool
+
+        package init(_ node: NodeID, _ state: State, isCentral: Bool = false) {
+            (self.node, self.state, self.isCentral) = (node, state, isCentral)
+        }
+
+        package var name: UInt64 { CounterCell.Transfer.name(of: node) }
+        package var isUnreachable: Bool { lostAt != nil }
+
+        fileprivate var lostAt: Instant? {
+            if case .unreachable(let since) = state { since } else { nil }
+        }
+    }
+
+    package enum Update: Sendable {
+        /// All servers of a site, the one with the oldest ticket first.
+        case site(String, [Server])
+        case partitions(PartitionMap)
+        /// The servers of this site whose rights an operator has released.
+        case released(Set<NodeID>)
+        /// Whether this server has yet to hear from its neighbours since it started.
+        case starting(Bool)
+    }
+
+    /// Servers that became unreachable within this period are taken to have lost the same uplink.
+    private static let outagePeriod: Duration = .seconds(60)
+
+    private let own: NodeID
+    private let site: String
+    private var sites: [String: [Server]] = [:]
+    /// The sites that have a former central server.
+    private var formerCentres: Set<String> = []
+    package private(set) var partitions: PartitionMap?
+    package private(set) var released: Set<NodeID> = []
+    package private(set) var isStarting: Bool = false
+
+    package init(own: NodeID, site: String) { (self.own, self.site) = (own, site) }
+
+    package mutating func apply(_ update: Update) {
+        switch update {
+        case .site(let name, let servers):
+            sites[name] = servers
+            if servers.contains(where: { $0.isCentral && $0.state == .former }) {
+                formerCentres.insert(name)
+            }
+        case .partitions(let map): partitions = map
+        case .released(let nodes): released = nodes
+        case .starting(let value): isStarting = value
+        }
+    }
+
+    package func servers(of site: String) -> [Server] { sites[site] ?? [] }
+
+    /// Whether this server must neither spend nor give rights, since an heir may have claimed them.
+    package var isSuspended: Bool { isStarting || released.contains(own) }
+
+    /// A release stops having an effect as soon as its server is seen again.
+    package var releasedAndAway: [NodeID] {
+        servers(of: site).filter { $0.isUnreachable && released.contains($0.node) }.map(\.node)
+    }
+
+    /// The server that uses the rights of this site's released servers.
+    package var heir: Server? {
+        servers(of: site).first { $0.state != .former && !released.contains($0.node) }
+    }
+
+    package func succession(in scope: Scope) -> RightsSuccession {
+        var succession = RightsSuccession()
+        var concerned: Set<String> = formerCentres.union([site])
+        var partition: String? = partitions?.shares.first?.owner
+        if case .site(let owner) = scope.audience {
+            concerned.insert(owner)
+            partition = partitions?.share(of: owner).owner
+            succession.chargesDebts = true
+        }
+        for name in concerned {
+            for server in servers(of: name) where server.state == .former {
+                // A split leaves the old partition without servers.
+                let fallback: String? = server.isCentral ? partition : nil
+                succession.successors[server.name] = oldest(of: name) ?? fallback.flatMap(oldest)
+            }
+        }
+        for node in releasedAndAway {
+            succession.heirs[CounterCell.Transfer.name(of: node)] = heir?.name
+        }
+        if isSuspended { succession.suspended = CounterCell.Transfer.name(of: own) }
+        return succession
+    }
+
+    private func oldest(of site: String) -> UInt64? {
+        servers(of: site).first { $0.state != .former }?.name
+    }
+
+    /// Spreads a site's rights over its running servers or, if the site is offline, over those that
+    /// were seen last. Shared counters, and those that only the centre writes, are not spread.
+    package func spread(in scope: Scope, under policy: NamespacePolicy) -> RightsSpread {
+        guard case .site(let owner) = scope.audience, policy.merge == .counter,
+            policy.writers == .site || policy.writers == .any
+        else { return RightsSpread() }
+        let present: [Server] = servers(of: owner).filter { $0.state != .former }
+        var receivers: [Server] = present.filter { $0.state == .alive }
+        if receivers.isEmpty {
+            let last: Instant? = present.compactMap(\.lostAt).max()
+            receivers = present.filter { server in
+                guard let last, let lost = server.lostAt else { return true }
+                return last.since(lost) < Self.outagePeriod
+            }
+        }
+        return RightsSpread(over: receivers.map(\.node), by: own)
+    }
+}

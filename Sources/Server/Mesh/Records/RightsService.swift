@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import MeshAPI
+package import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+
+/// Shows who holds the rights to bounded counters, and releases those of a dead server.
+public struct RightsService: Sendable {
+    private static let pageSize: Int = 500
+    /// The search for stranded rights ends after about this many counters.
+    private static let examinedMax: Int = 10_000
+
+    let store: Store
+
+    /// Who may subtract how much of one counter.
+    public func holders(
+        of key: String, in namespace: String, site: String? = nil
+    ) async throws(MeshError) -> CounterRightsView {
+        try await store.readers.perform {
+            try holders(of: try RecordKey(key), in: namespace, site: site, as: .local)
+        }
+    }
+
+    /// The servers of this site, with their stranded rights.
+    public func site() async throws(MeshError) -> SiteRightsView {
+        try await store.readers.perform { try survey() }
+    }
+
+    /// Lets this site sell the share of a server that is switched off, until that server returns.
+    ///
+    /// Stock is sold twice if that server is running, or made sales that no neighbour has.
+    ///
+    /// - Parameter server: `NAME`, `SITE/NAME` or the node ID.
+    @discardableResult
+    public func release(_ server: String) async throws(MeshError) -> SiteRightsView {
+        try await store.readers.perform {
+            // Two servers that died in turn would otherwise both be released, and have no heir.
+            let request: WriteRequest = try store.rights.request(
+                releasing: [try unreachableNeighbour(server)], restoring: [store.author.node])
+            _ = try await store.write(request)
+            return try survey()
+        }
+    }
+
+    package func holders(
+        of key: RecordKey, in namespace: String, site: String?, as access: Access
+    ) throws -> CounterRightsView {
+        try access.requireReading(namespace, key.utf8)
+        let resolver = ScopeResolver(store: store)
+        let scope: Scope = try resolver.scope(of: namespace, site: site)
+        guard try resolver.policy(of: namespace).merge == .counter else {
+            throw MeshError(.wrongMerge, "\(namespace) is not a counter namespace")
+        }
+        try store.repairs.requireComplete(scope)
+        guard let cells = try store.get(key, in: scope)?.cells else {
+            throw MeshError(.notFound, "\(scope) has no '\(key)'")
+        }
+        let directory: RightsDirectory = store.rights.directory
+        let known: [Certificate] = try store.certificates.latest()
+        let rights = CounterRights(cells, succession: directory.succession(in: scope))
+        let holders: [CounterRightsView.Holder] = rights.holders.map { holder in
+            let certificate = known.first { CounterCell.Transfer.name(of: $0.node) == holder.name }
+            let digits = String(holder.name, radix: 16)
+            return CounterRightsView.Holder(
+                server: certificate.map(Self.name)
+                    ?? String(repeating: "0", count: 16 - digits.count) + digits,
+                rights: holder.amount,
+                reachable: certificate.flatMap { isReachable($0, in: directory) })
+        }
+        return CounterRightsView(value: CounterSum(cells).value, holders: holders)
+    }
+
+    private func isReachable(_ server: Certificate, in directory: RightsDirectory) -> Bool? {
+        let (own, site) = (store.identity.certificate, server.ticket.site)
+        if server.node == own.node { return true }
+        guard
+            site == store.site || own.ticket.serves(site: site)
+                || server.ticket.serves(site: store.site)
+        else { return nil }
+        return directory.servers(of: site).first { $0.node == server.node }
+            .map { !$0.isUnreachable && $0.state != .former }
+    }
+
+    private static func name(_ server: Certificate) -> String {
+        "\(server.ticket.site)/\(server.ticket.node)"
+    }
+
+    private func name(of node: NodeID) throws -> String {
+        try store.certificates.latest(of: node).map(Self.name) ?? node.description
+    }
+
+    /// The directory does not list a server that never had a neighbour.
+    private func members(in directory: RightsDirectory) -> [RightsDirectory.Server] {
+        let all: [RightsDirectory.Server] = directory.servers(of: store.site)
+        return all.isEmpty ? [.init(store.author.node, .alive)] : all.filter { $0.state != .former }
+    }
+
+    private func unreachableNeighbour(_ subject: String) throws -> NodeID {
+        for server in members(in: store.rights.directory) {
+            let name: String = try name(of: server.node)
+            guard
+                [subject, "\(store.site)/\(subject)"].contains(name) || subject == "\(server.node)"
+            else { continue }
+            guard server.isUnreachable else {
+                throw MeshError(
+                    .rightsInUse,
+                    "\(name) is running, or was a moment ago; switch it off, wait until it is listed as away, and release its rights at another server"
+                )
+            }
+            guard !store.rights.directory.isStarting else {
+                throw MeshError(
+                    .busy, "this server has just started, and is still looking for \(name)")
+            }
+            return server.node
+        }
+        throw MeshError(
+            .notFound,
+            "\(store.site) has no server '\(subject)'; release a server's rights at another server of its own site"
+        )
+    }
+
+    private func survey() throws -> SiteRightsView {
+        let directory: RightsDirectory = store.rights.directory
+        let members: [RightsDirectory.Server] = members(in: directory)
+        let stranded = members.filter { $0.isUnreachable && !directory.released.contains($0.node) }
+        let (counts, isComplete) = try countCounters(of: Set(stranded.map(\.name)), in: directory)
+        let servers: [SiteRightsView.Server] = try members.map { server in
+            SiteRightsView.Server(
+                server: try name(of: server.node), reachable: !server.isUnreachable,
+                released: directory.released.contains(server.node),
+                stranded: counts[server.name] ?? 0)
+        }
+        return SiteRightsView(
+            servers: servers, heir: try directory.heir.map { try name(of: $0.node) },
+            complete: isComplete)
+    }
+
+    /// Counts the counters of this site, and the shared ones, to which each holder has rights.
+    private func countCounters(
+        of holders: Set<UInt64>, in directory: RightsDirectory
+    ) throws -> (counts: [UInt64: Int], isComplete: Bool) {
+        if holders.isEmpty { return ([:], true) }
+        let scopes: [Scope] = try store.policies.all().filter { $0.policy.merge == .counter }
+            .map { $0.policy.scope(of: $0.namespace, site: store.appSite) }
+        var (counts, examined): ([UInt64: Int], Int) = ([:], 0)
+        for scope in Set(scopes).sorted() where store.fleet.certificate.allows(.read, scope) {
+            let succession: RightsSuccession = directory.succession(in: scope)
+            var page: [KeyState] = []
+            repeat {
+                guard examined < Self.examinedMax else { return (counts, false) }
+                page = try store.states(scope, after: page.last?.key, limit: Self.pageSize)
+                examined += page.count
+                let all = page.flatMap { CounterRights($0.cells, succession: succession).holders }
+                for holder in all where holders.contains(holder.name) {
+                    counts[holder.name, default: 0] += 1
+                }
+            } while page.count == Self.pageSize
+        }
+        return (counts, true)
+    }
+}

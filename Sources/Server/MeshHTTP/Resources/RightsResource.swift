@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+internal import MeshAPI
+internal import MeshHTTPServer
+internal import NIOHTTP1
+
+/// The rights to bounded counters.
+struct RightsResource: Sendable {
+    let service: RightsService
+
+    func site() async throws -> Response { try .json(try await service.site()) }
+
+    func holders(_ call: Call) throws -> Response {
+        try .json(
+            try service.holders(of: try call.key(), in: call.name, site: call.site, as: call.access)
+        )
+    }
+
+    func release(_ call: Call) async throws -> Response {
+        try .json(try await service.release(try Call.subject(call.last)))
+    }
+}
+
+extension RightsResource {
+    static let routes: [Route] = [
+        Route(
+            .GET, "/v1/rights",
+            summary: "List this site's servers and their stranded counter rights.",
+            permission: .operatorGrant(.read), placement: .local,
+            responses: [.json(200, "The servers.", schema: siteSchema)],
+            handler: .task { api, _ in try await api.rights.site() }),
+        Route(
+            .GET, "/v1/rights/\(.namespace)/\(rest: .key)",
+            summary: "Show which servers may subtract how much of a counter.",
+            permission: .authenticated, placement: .site, parameters: [.site],
+            responses: [.json(200, "The holders.", schema: counterSchema)],
+            handler: .inline { api, call in .read { try api.rights.holders(call) } }),
+        Route(
+            .POST, "/v1/rights-releases/\(rest: .server)",
+            summary: "Release the counter rights of a server of this site that is switched off.",
+            permission: .operatorGrant(.write), placement: .local,
+            responses: [.json(200, "The rights are released.", schema: siteSchema)],
+            handler: .task { try await $0.rights.release($1) }),
+    ]
+
+    private static let siteSchema: Schema = {
+        let server: Schema = .object(required: [
+            "server": .text("SITE/NAME."), "reachable": .flag("Whether it seems to be running."),
+            "released": .flag("Whether an operator has released its rights."),
+            "stranded": .count("Counters to which it holds rights while it is unreachable."),
+        ])
+        return .named(
+            "SiteRights",
+            .object(
+                required: [
+                    "servers": .list(server, "The one with the oldest ticket first."),
+                    "complete": .flag("False if not all counters were examined."),
+                ], optional: ["heir": .text("The server that uses released rights.")]))
+    }()
+
+    private static let counterSchema: Schema = {
+        let holder: Schema = .object(
+            required: [
+                "server": .text("SITE/NAME, or the start of a node ID."),
+                "rights": .count("How much it may subtract."),
+            ], optional: ["reachable": .flag("Absent if this server does not observe it.")])
+        return .named(
+            "CounterRights",
+            .object(required: [
+                "value": ["type": "integer", "description": "The counter's value."],
+                "holders": .list(holder, "The richest first."),
+            ]))
+    }()
+}

@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Spreads the counter rights that could not be spread when they were added: before a server was
+/// enrolled, while it was down, or by an earlier release.
+///
+/// It scans a site's counters in the background, one page at a time, after a server has appeared.
+final class RightsRebalancer: Sendable {
+    private struct Scan {
+        let scope: Scope
+        var after: RecordKey?
+    }
+
+    private struct State {
+        var seen: [String: Set<NodeID>] = [:]
+        var due: [String: Instant] = [:]
+        var scans: [Scan] = []
+        /// When the next page may begin; nil while one is being processed.
+        var next: Instant? = Instant(nanoseconds: 0)
+    }
+
+    /// The servers of a site tend to appear together, and one scan should cover them all.
+    private static let delay: Duration = .seconds(2)
+    private static let retryDelay: Duration = .seconds(30)
+    private static let pageSize: Int = 256
+
+    private let store: Store
+    private let state = Mutex(State())
+
+    init(store: Store) { self.store = store }
+
+    func note(_ update: RightsDirectory.Update, now: Instant) {
+        let own: Certificate = store.identity.certificate
+        let due: Instant = now.advanced(by: Self.delay)
+        state.withLock { state in
+            switch update {
+            case .site(let site, let servers)
+            where site == own.ticket.site || own.ticket.serves(site: site):
+                let alive = Set(servers.filter { $0.state == .alive }.map(\.node))
+                let seen: Set<NodeID> = state.seen[site] ?? [own.node]
+                if !alive.isSubset(of: seen) { state.due[site] = due }
+                // The centre spreads additions over an offline site too, so it ignores a return.
+                state.seen[site] = site == own.ticket.site ? alive : seen.union(alive)
+            case .partitions where own.ticket.isCentral:
+                // This server may have inherited the rights of another central server.
+                for (site, seen) in state.seen where seen.count > 1 { state.due[site] = due }
+            default: break
+            }
+        }
+    }
+
+    /// Returns the next blocking step, if one is due.
+    func nextPass(now: Instant) -> (@Sendable () -> Void)? {
+        let isDue: Bool = state.withLock { state in
+            guard let next = state.next, next <= now,
+                !state.scans.isEmpty || state.due.values.contains(where: { $0 <= now })
+            else { return false }
+            state.next = nil
+            return true
+        }
+        guard isDue else { return nil }
+        return { [self] in
+            do {
+                try planScans(now: now)
+                try scanPage(now: now)
+            } catch { fail(error, now: now) }
+        }
+    }
+
+    private func planScans(now: Instant) throws {
+        let due: [String: Instant] = state.withLock { state in
+            state.scans.isEmpty ? state.due.filter { $0.value <= now } : [:]
+        }
+        if due.isEmpty { return }
+        let counters = try store.policies.all().filter { $0.policy.merge == .counter }
+        let namespaces: Set<String> = Set(counters.map(\.namespace))
+        let scopes: [Scope] = try (namespaces.isEmpty ? [] : store.scopes()).filter { scope in
+            guard case .site(let site) = scope.audience else { return false }
+            return due[site] != nil && namespaces.contains(scope.namespace)
+        }
+        state.withLock { state in
+            state.scans = scopes.map { Scan(scope: $0) }
+            state.due = state.due.filter { due[$0.key] != $0.value }
+        }
+    }
+
+    private func scanPage(now: Instant) throws {
+        let directory: RightsDirectory = store.rights.directory
+        // An incomplete database may show rights that this server has spent.
+        guard let scan = state.withLock({ $0.scans.last }), !directory.isSuspended,
+            store.writeRefusal == nil, !store.accessScopes.missing.mayAffect(scan.scope)
+        else { return state.withLock { $0.next = now } }
+        guard let policy = try store.policies.current(of: scan.scope.namespace) else {
+            return advance(to: nil, now: now)
+        }
+        let spread: RightsSpread = directory.spread(in: scan.scope, under: policy)
+        guard spread.receiverCount > 0 else { return advance(to: nil, now: now) }
+        let succession: RightsSuccession = directory.succession(in: scan.scope)
+        let page: [KeyState] = try store.states(scan.scope, after: scan.after, limit: Self.pageSize)
+        let uneven: [KeyState] = page.filter { counter in
+            let rights = CounterRights(counter.cells, succession: succession)
+            let own: Int64 = rights.of(store.identity.certificate.node)
+            return !spread.rebalancing(own, of: rights, key: counter.key).isEmpty
+        }
+        let last: RecordKey? = page.count < Self.pageSize ? nil : page.last?.key
+        if uneven.isEmpty { return advance(to: last, now: now) }
+        store.rights.rebalance(uneven.map { KeyName(scope: scan.scope, key: $0.key) }) { [self] in
+            switch $0 {
+            case .success: advance(to: last, now: now)
+            case .failure(let error): fail(error, now: now)
+            }
+        }
+    }
+
+    /// - Parameter key: nil ends the current scan.
+    private func advance(to key: RecordKey?, now: Instant) {
+        state.withLock { state in
+            if let scan = state.scans.popLast(), let key {
+                state.scans.append(Scan(scope: scan.scope, after: key))
+            }
+            state.next = now
+        }
+    }
+
+    private func fail(_ error: any Error, now: Instant) {
+        store.report(operation: "spread counter rights", error: error)
+        state.withLock { $0.next = now.advanced(by: Self.retryDelay) }
+    }
+}

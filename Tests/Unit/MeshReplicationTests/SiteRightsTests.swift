@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshReplication
+import MeshTesting
+import Testing
+
+/// Three servers of a shop and two central ones, whose cells reach each other in any order.
+/// `stock` counts the goods independently of the cells.
+private struct Shop {
+    static let sellers: Range<Int> = 0..<3
+    private static let scope = Scope("stock@site/s1")!
+    private static let policy = NamespacePolicy(audience: .site, writers: .site, merge: .counter)
+
+    var stock: Int64 = 0
+    private var random: SeededGenerator
+    private let key: RecordKey
+    private var authors: [Author] = []
+    private var known: [[Int: CounterCell.Written]] = Array(repeating: [:], count: 5)
+    private var dead: Int?
+    /// The servers that have learnt of the dead server's release.
+    private var informed: Set<Int> = []
+
+    init(seed: UInt64) throws {
+        (random, key) = (SeededGenerator(seed: seed), try RecordKey("article-\(seed)"))
+        for number in (UInt8(1)...5).shuffled(using: &random) {
+            authors.append(Author(node: TestMesh.bytes(number, number), life: Life(UInt64(number))))
+        }
+    }
+
+    mutating func draw(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
+
+    private func directory(at server: Int) -> RightsDirectory {
+        var directory = RightsDirectory(own: authors[server].node, site: server < 3 ? "s1" : "hq")
+        let servers: [RightsDirectory.Server] = Self.sellers.map { index in
+            // The centre has not noticed the death, so rights keep arriving for the dead server.
+            let isAway: Bool = index == dead && server < 3
+            return .init(
+                authors[index].node, isAway ? .unreachable(since: Instant(nanoseconds: 0)) : .alive)
+        }
+        directory.apply(.site("s1", servers))
+        if let dead, informed.contains(server) { directory.apply(.released([authors[dead].node])) }
+        return directory
+    }
+
+    private func rights(at server: Int) -> CounterRights {
+        CounterRights(
+            known[server].values.map { ($0.author.node, $0.cell) },
+            succession: directory(at: server).succession(in: Self.scope))
+    }
+
+    private func spread(at server: Int) -> RightsSpread {
+        directory(at: server).spread(in: Self.scope, under: Self.policy)
+    }
+
+    /// The server's cap by the counter's value is left out, because it could hide a fault.
+    func spendable(at server: Int) -> Int64 {
+        server == dead ? 0 : max(0, rights(at: server).of(authors[server].node))
+    }
+
+    var totalSpendable: Int64 { authors.indices.reduce(0) { $0 + spendable(at: $1) } }
+
+    mutating func write(
+        _ amount: Int64, at server: Int, id: UInt64? = nil, giving: [CounterCell.Transfer] = []
+    ) throws {
+        let author: Author = authors[server]
+        var cell: CounterCell = .grown(
+            by: Increment(name: id ?? random.next(), amount: amount), of: author,
+            beside: Array(known[server].values))
+        if amount <= 0 {
+            cell.claim(rights(at: server).inherited(by: author.node), in: author.life)
+        }
+        let transfers = giving + spread(at: server).transfers(of: amount, key: key)
+        let record = try #require(cell.giving(transfers)).record(key, stamp: HybridTime(1))
+        known[server][server] = .init(author, try #require(CounterCell(record)))
+        stock += amount
+    }
+
+    mutating func publish(_ server: Int) {
+        let cell: CounterCell.Written? = known[server][server]
+        for other in known.indices { known[other][server] = cell }
+    }
+
+    mutating func converge() {
+        for server in known.indices { publish(server) }
+        informed = Set(Self.sellers)
+    }
+
+    mutating func step() throws {
+        let (server, other, amount) = (draw(5), draw(5), Int64(1 + draw(6)))
+        guard server != dead else { return }
+        let available: Int64 = spendable(at: server)
+        switch draw(12) {
+        case 0: try write(amount, at: server)
+        case 1...2 where available > 0: try write(-min(amount, available), at: server)
+        case 3...4 where available > 0 && server != other:
+            let receiver: NodeID = authors[other].node
+            let gift: Int64 =
+                CounterRights.gift(wanted: amount, of: available)
+                + rights(at: server).surcharge(from: authors[server].node, to: receiver)
+            try write(
+                0, at: server,
+                giving: [.init(to: CounterCell.Transfer.name(of: receiver), amount: gift)])
+        case 5:
+            let shares = spread(at: server).rebalancing(available, of: rights(at: server), key: key)
+            if !shares.isEmpty { try write(0, at: server, giving: shares) }
+        case 6 where server < 3: informed.insert(server)
+        case 7 where server < 3 && draw(3) == 0: killOrRevive(server)
+        default:
+            let cell: CounterCell.Written? = known[other][other]
+            known[server][other] = cell
+        }
+    }
+
+    /// Both keep the documented conditions of a release.
+    private mutating func killOrRevive(_ server: Int) {
+        informed = []
+        guard let returning = dead else {
+            dead = server
+            return publish(server)
+        }
+        for neighbour in Self.sellers {
+            let cell: CounterCell.Written? = known[neighbour][neighbour]
+            known[returning][neighbour] = cell
+        }
+        authors[returning] = Author(node: authors[returning].node, life: Life(random.next()))
+        dead = nil
+    }
+}
+
+@Suite struct `The rights of a site` {
+    enum Beginning: CaseIterable { case plain, retriedAddition, writeOff }
+
+    @Test(arguments: Beginning.allCases)
+    func `never exceed the stock, and cover it once the servers agree`(after: Beginning) throws {
+        for seed in UInt64(0)..<30 {
+            var shop = try Shop(seed: seed)
+            let (first, amount) = (shop.draw(5), Int64(1 + shop.draw(40)))
+            try shop.write(amount, at: first, id: 1)
+            let second: Int = (first + 1 + shop.draw(4)) % 5
+            if after == .retriedAddition {
+                try shop.write(amount, at: second, id: 1)
+                shop.stock = amount
+            }
+            if after == .writeOff { try shop.write(-(amount + 1) / 2, at: second) }
+            shop.converge()
+            for step in 0..<120 {
+                try shop.step()
+                let (spendable, stock) = (shop.totalSpendable, shop.stock)
+                try #require(spendable <= stock, "seed \(seed), step \(step)")
+            }
+            shop.converge()
+            let (spendable, stock) = (shop.totalSpendable, shop.stock)
+            #expect(spendable == stock, "seed \(seed)")
+        }
+    }
+}
