@@ -27,7 +27,7 @@ struct Call: Sendable {
     var wait = Duration.zero
     /// Is sent instead of `body`.
     var upload: FileUpload?
-    /// Whether the caller knows of an attempt that may have reached another server.
+    /// Whether the caller knows of an attempt that may have reached a server.
     var isRetry: Bool = false
 
     var idempotencyKey: String? { headers.first { $0.name == "Idempotency-Key" }?.value }
@@ -155,7 +155,7 @@ struct HTTPConnection: Sendable {
         }
         if let partition { headers.add(name: "Mesh-Partition", value: partition) }
         for (name, value) in call.headers { headers.add(name: name, value: value) }
-        if call.isRetry || (call.idempotencyKey != nil && attempts?.isRetry(at: endpoint) == true) {
+        if call.isRetry || (call.idempotencyKey != nil && attempts?.mayHaveLanded == true) {
             headers.add(name: "Mesh-Retry", value: "true")
         }
         let flow = Flow()
@@ -178,7 +178,7 @@ struct HTTPConnection: Sendable {
         while true {
             let answer = try await send(call)
             if answer.status >= 400, call.idempotencyKey != nil {
-                attempts?.record(answer.problem, from: endpoint)
+                attempts?.record(answer.problem)
             }
             if try await waitToRetry(answer, &waited) { continue }
             if answer.status >= 400 { throw answer.problem }
@@ -191,7 +191,7 @@ struct HTTPConnection: Sendable {
         if call.mayBeRepeated, call.upload == nil, mayUseKept, let kept = pool.take(endpoint) {
             let (parts, exchange) = prepare(call, isOnKept: true, keeps: true)
             exchange.end(with: kept)
-            if let key = call.idempotencyKey { attempts?.recordSending(key: key, to: endpoint) }
+            if let key = call.idempotencyKey { attempts?.recordSending(key: key) }
             kept.writeAndFlush(exchange).whenFailure { _ in
                 // Where the connection has told more of it, that was told before.
                 exchange.parts.finish(throwing: StaleConnection())
@@ -201,7 +201,7 @@ struct HTTPConnection: Sendable {
         // A response can overtake an upload, which leaves the connection unusable.
         let (parts, exchange) = prepare(call, isOnKept: false, keeps: call.upload == nil)
         try await open(exchange)
-        if let key = call.idempotencyKey { attempts?.recordSending(key: key, to: endpoint) }
+        if let key = call.idempotencyKey { attempts?.recordSending(key: key) }
         return try await collect(parts)
     }
 

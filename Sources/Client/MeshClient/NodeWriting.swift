@@ -24,7 +24,7 @@ extension NodeClient {
         public var ttl: String?
         /// The series from which a put takes the next receipt number. It needs an idempotency key.
         public var series: String?
-        /// Whether an earlier attempt may have reached another server. `SiteClient` tracks this.
+        /// Whether an earlier attempt got no definite response. `SiteClient` tracks this.
         public var isRetry: Bool = false
 
         /// Asks for nothing more.

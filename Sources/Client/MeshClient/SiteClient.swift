@@ -64,7 +64,7 @@ public actor SiteClient {
         _ work: @Sendable (NodeClient) async throws -> Answer
     ) async throws -> Answer {
         try await run(
-            WriteAttempts(key: UUID().uuidString), within: limit, judge: { Verdict($0) }, work)
+            WriteAttempts(), within: limit, judge: { Verdict($0) }, work)
     }
 
     /// Makes one write or batch with failover, and tells a refusal from an unknown outcome.
@@ -76,21 +76,13 @@ public actor SiteClient {
         repeating key: String? = nil, within limit: Duration = .seconds(10),
         _ work: @Sendable (NodeClient) async throws -> WriteView
     ) async throws -> WriteView {
-        let end: ContinuousClock.Instant = .now + limit
-        var earlier: [Endpoint] = []
-        if let key {
-            do { learn(try await ask(within: limit) { try await $0.servers() }) } catch {
-                throw OutcomeUnknown(idempotencyKey: key, cause: error)
-            }
-            earlier = urls.compactMap { Endpoint(url: $0, token: token, authority: authority) }
-        }
-        let attempts: WriteAttempts = WriteAttempts(key: key ?? UUID().uuidString, earlier: earlier)
+        let attempts: WriteAttempts = WriteAttempts(repeating: key)
         let isInDoubt: @Sendable (any Error) -> Bool = { error in
-            attempts.mayHaveLanded && (error as? Problem)?.holdsAtEveryServer != true
+            attempts.mayHaveLanded && (error as? Problem)?.coversEarlierAttempts != true
         }
         do {
             return try await run(
-                attempts, within: end - .now,
+                attempts, within: limit,
                 judge: { $0 is Problem && isInDoubt($0) ? Verdict.later : Verdict($0) }, work)
         } catch {
             guard isInDoubt(error) || (attempts.isUndecided && Verdict(error) == .later) else {

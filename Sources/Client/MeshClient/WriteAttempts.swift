@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Foundation
 internal import MeshAPI
 internal import Synchronization
 
@@ -11,62 +12,53 @@ public struct OutcomeUnknown: Error, Sendable {
     public let cause: any Error
 }
 
-/// Tracks at which servers the attempts of one write may have taken effect.
+/// Tracks whether an attempt of one write may have taken effect, or may still.
 final class WriteAttempts: Sendable {
     private struct State {
         var key: String
-        /// The number of attempts without a definite response, by server.
-        var unanswered: [Endpoint: Int] = [:]
+        /// The number of attempts that were sent and got no definite response.
+        var unanswered: Int
         /// Whether a server has responded `outcome_unknown`.
         var isUndecided: Bool = false
     }
 
     private let state: Mutex<State>
-    private let isRepeated: Bool
 
-    /// - Parameter earlier: the servers that an earlier call may have sent the write to.
-    init(key: String, earlier: [Endpoint] = []) {
-        var initial: State = State(key: key)
-        for server in earlier { initial.unanswered[server] = 1 }
-        state = Mutex(initial)
-        isRepeated = !earlier.isEmpty
+    /// - Parameter key: that of an earlier call whose outcome is unknown; nil for a new write.
+    init(repeating key: String? = nil) {
+        state = Mutex(State(key: key ?? UUID().uuidString, unanswered: key == nil ? 0 : 1))
     }
 
     var key: String { state.withLock { $0.key } }
-    var mayHaveLanded: Bool { state.withLock { !$0.unanswered.isEmpty } }
+    /// The next attempt then needs the header `Mesh-Retry`.
+    var mayHaveLanded: Bool { state.withLock { $0.unanswered > 0 } }
     var isUndecided: Bool { state.withLock { $0.isUndecided } }
 
-    /// Whether an attempt at this server needs the header `Mesh-Retry`.
-    func isRetry(at server: Endpoint) -> Bool {
-        isRepeated || state.withLock { state in state.unanswered.keys.contains { $0 != server } }
-    }
-
-    func recordSending(key: String, to server: Endpoint) {
+    func recordSending(key: String) {
         state.withLock { state in
             state.key = key
-            state.unanswered[server, default: 0] += 1
+            state.unanswered += 1
         }
     }
 
-    func record(_ problem: Problem, from server: Endpoint) {
+    func record(_ problem: Problem) {
         let code: ErrorCode? = ErrorCode(rawValue: problem.code)
         let hadNoEffect: Bool = code.map { $0.entry.remains == .nothing } ?? (problem.status < 500)
         guard hadNoEffect || code == .outcomeUnknown else { return }
-        // A server evaluates conditions only if it has not applied an earlier attempt.
-        let coversEarlier: Bool = problem.status == 409 || problem.status == 412
         state.withLock { state in
-            let left: Int = coversEarlier ? 0 : state.unanswered[server, default: 1] - 1
-            state.unanswered[server] = left > 0 ? left : nil
+            state.unanswered -= 1
             if code == .outcomeUnknown { state.isUndecided = true }
         }
     }
 }
 
 extension Problem {
-    /// Whether the refusal also holds for attempts at other servers. A failed condition, an unknown
-    /// token or a schema depends on what one server has received.
-    var holdsAtEveryServer: Bool {
-        [400, 413, 414, 415].contains(status)
-            || [ErrorCode.floor, .wrongMerge, .idempotencyMismatch].contains { $0.rawValue == code }
+    /// Whether the refusal of a marked retry also rules out the earlier attempts. One for a token or
+    /// by a schema does not, because it depends on what one server has received.
+    var coversEarlierAttempts: Bool {
+        let codes: [ErrorCode] = [
+            .floor, .exists, .preconditionFailed, .wrongMerge, .idempotencyMismatch,
+        ]
+        return [400, 413, 414, 415].contains(status) || codes.contains { $0.rawValue == code }
     }
 }
