@@ -109,7 +109,7 @@ extension RecordSnapshot {
     }
 
     /// Reads in short steps, because a whole page of chunks would take tens of megabytes.
-    private func feedWithoutFileParts(
+    func feedWithoutFileParts(
         after position: FeedPosition, limit: Int
     ) throws -> (entries: [FeedEntry], end: FeedPosition) {
         var (entries, end, left): ([FeedEntry], FeedPosition, Int) = ([], position, limit)

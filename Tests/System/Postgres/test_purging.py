@@ -15,6 +15,17 @@ class Purging(StoreTest):
         source = ["-h", self.database.folder, "-p", self.database.port, "-U", "holdfast"]
         return self.sandbox.run("/usr/bin/pg_dump", *source).stdout
 
+    def test_a_file_is_served_and_erased(self):
+        _, hq = self.serve()
+        self.mesh.namespace(hq, "photos", "register")
+        body = bytes(range(251)) * 2000
+        self.assertEqual(hq.http("PUT", "/v1/files/photos/a", body).status, 201)
+        self.assertEqual(hq.http("GET", "/v1/files/photos/a").body, body)
+        self.assertEqual([one["key"] for one in hq.http("GET", "/v1/records/photos").json()["records"]], ["a"])
+        self.assertGreater(len(self.keys("record", "photos@all")), 8)
+        hq.ctl("erase", "photos", "a", "--yes", f"--keys={self.mesh.keys}")
+        eventually(lambda: not self.keys("record", "photos@all"), "the erasure")
+
     def test_retention_and_erasure(self):
         centre, hq = self.serve()
         keys = f"--keys={self.mesh.keys}"

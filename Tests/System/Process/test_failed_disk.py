@@ -282,6 +282,14 @@ class FailedDiskTests(unittest.TestCase):
         shutil.rmtree(litter)
         self.assert_recovers()
 
+    def test_a_file_leaves_the_last_space_to_records(self):
+        self.start_with_data()
+        with (self.disk.path / "filler").open("wb") as filler:
+            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(self.disk.path).free - (72 << 20))
+        self.assertEqual(self.shop.http("PUT", "/v1/files/menu/large", bytes(6 << 20)).status, 507)
+        self.assertEqual(self.shop.http("PUT", "/v1/files/menu/small", bytes(1 << 20)).status, 201)
+        self.assertEqual(self.put("accepted").status, 201)
+
     def test_a_server_without_descriptors_keeps_its_clients_and_recovers(self):
         self.start_with_data()
         self.create_token()

@@ -62,6 +62,7 @@ class Settings(unittest.TestCase):
         for content, message in [
             ('content:\n  keep: "1"\n', ":2: content.keep must be 2 to 100 releases, not 1"),
             ("content:\n  keep: 2.5\n", ":2: content.keep must be a whole number, not '2.5'"),
+            ("files.grace: 0\n", ":1: files.grace must be 1 to 86400 seconds, not 0"),
             ("backup.max.age: -1\n", ":1: backup.max.age must be 0 to 8784 hours, not -1"),
             ("log:\n  level: loud\n", ":2: log.level must be"),
             ("log:\n  level: [info]\n", ":2: log.level must be text, not a list"),

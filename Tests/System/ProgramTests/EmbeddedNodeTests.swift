@@ -3,6 +3,7 @@
 import Foundation
 import Mesh
 import MeshClient
+import Synchronization
 import Testing
 
 /// A node inside the test process, in one site with a real `meshd`.
@@ -68,6 +69,30 @@ import Testing
             return error.code.rawValue
         } catch let problem as Problem {
             return problem.code
+        }
+    }
+
+    @Test func `a file is written in pieces of any size, and read by range`() async throws {
+        try await withSite { server, node in
+            _ = try Programs.ctl(
+                server, "namespace", "create", "photos", "--keys", server.scratch.path + "/keys",
+                "--audience", "site", "--writers", "site", "--merge", "register")
+            for _ in 0..<400 {
+                if (try? await node.records.list("photos")) != nil { break }
+                try await Task.sleep(for: .milliseconds(50))
+            }
+            let bytes: [UInt8] = (0..<200_000).map { UInt8($0 % 251) }
+            let pieces = Mutex<ArraySlice<Range<Int>>>([
+                0..<1, 1..<1, 1..<199_000, 199_000..<200_000,
+            ])
+            try await node.files.write(.put([], for: "a", in: "photos", contentType: "image/png")) {
+                pieces.withLock { $0.popFirst() }.map { Array(bytes[$0]) }
+            }
+            let file: MeshFile = try #require(try await node.files.get("a", in: "photos"))
+            var read: [UInt8] = []
+            try await file.read(5..<999_999) { read += $0 }
+            #expect(read == Array(bytes[5...]))
+            #expect(try await node.files.get("b", in: "photos") == nil)
         }
     }
 

@@ -42,7 +42,7 @@ struct PlanWriter {
             return
         }
         var options = NodeClient.WriteOptions()
-        (options.site, options.idempotencyKey) = (batch.site, key)
+        (options.site, options.idempotencyKey, options.ttl) = (batch.site, key, write.ttl)
         (options.ifMatch, options.ifAbsent) = (write.ifMatch, write.ifAbsent == true)
         let content: [UInt8] = try files.next(head)
         _ = try await retryingWhileBusy {

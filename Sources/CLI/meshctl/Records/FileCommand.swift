@@ -36,24 +36,34 @@ struct FileCommand: ParsableCommand {
         @Option(help: "The media type. Default: by the file's extension.") var type: String?
         @Option(help: "Write only if the key's current ETag is this one.") var ifMatch: String?
         @Flag(help: "Write only if the key has no value.") var ifAbsent = false
+        @Option(help: "Delete the file after this time, such as 12h.") var ttl: String?
 
         func run() async throws {
             var options: NodeClient.WriteOptions = durability.options(place)
             (options.ifMatch, options.ifAbsent) = (ifMatch, ifAbsent)
+            options.ttl = ttl
+            let written: WriteView = try await send(options)
+            Console.line(written.etags.first ?? "")
+            try Durability.check(written)
+        }
+
+        /// A pipe is read into memory, because a request may have to be repeated.
+        private func send(_ options: NodeClient.WriteOptions) async throws -> WriteView {
+            let mediaType: String = type ?? FileMediaType.of(path) ?? "application/octet-stream"
             let input =
                 path == "-"
                 ? try OpenFile(dup(STDIN_FILENO), name: "standard input")
                 : try OpenFile(open(path, O_RDONLY), name: path)
+            if path != "-", DraftFile.canReplace(path) {
+                return try await connection.client().putFile(
+                    namespace, key, from: path, contentType: mediaType, options: options)
+            }
             let bytes: [UInt8] = try input.read(FileHead.sizeMax + 1)
             guard bytes.count <= FileHead.sizeMax else {
                 throw Failure("\(input.name) is larger than 64 MiB, the limit for a file")
             }
-            let written: WriteView = try await connection.client().putFile(
-                namespace, key, body: bytes,
-                contentType: type ?? FileMediaType.of(path) ?? "application/octet-stream",
-                options: options)
-            Console.line(written.etags.first ?? "")
-            try Durability.check(written)
+            return try await connection.client().putFile(
+                namespace, key, body: bytes, contentType: mediaType, options: options)
         }
     }
 

@@ -19,8 +19,8 @@ struct ExpiringKeys: Sendable {
 
     /// The keys in one page of the feed whose lifetime may have changed; nil at the feed's end.
     func changed(after position: FeedPosition) throws -> (Set<KeyName>, end: FeedPosition)? {
-        let entries: [FeedEntry] = try store.read {
-            try $0.feed(after: position, limit: ExpiryQueue.pageSize)
+        let (entries, end) = try store.read {
+            try $0.feedWithoutFileParts(after: position, limit: ExpiryQueue.pageSize)
         }
         var names: Set<KeyName> = []
         for entry in entries {
@@ -31,7 +31,7 @@ struct ExpiringKeys: Sendable {
                 names.insert(KeyName(scope: scope, key: held.record.key))
             }
         }
-        return entries.last.map { (names.filter { !$0.scope.isOfMesh }, $0.position) }
+        return end == position ? nil : (names.filter { !$0.scope.isOfMesh }, end)
     }
 
     /// Returns nil if the key does not expire, or if that is up to another site.
