@@ -13,7 +13,8 @@ def find_bytes(directory: Path, needles: Iterable[str | bytes]) -> dict[str, set
         raise ValueError(f"nothing to search for, or no directory at {directory}")
     pattern = re.compile(b"|".join(map(re.escape, encoded)))
     found = {}
-    for path in sorted(directory.rglob("*")):
+    # A checkpoint moves bytes from NAME-wal to NAME, so the other order could miss them in both.
+    for path in sorted(directory.rglob("*"), reverse=True):
         try:
             matches = set(pattern.findall(path.read_bytes())) if path.is_file() else set()
         except FileNotFoundError:  # A running server removed it meanwhile.
