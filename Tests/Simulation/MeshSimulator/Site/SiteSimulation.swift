@@ -223,7 +223,7 @@ package final class SiteSimulation {
             post(server, .certificatesFound(id, shown[node].map { [$0] } ?? []))
         // These servers have no store, no keys to change and no clients.
         case .store, .correctClock, .note, .adopt, .enrol, .handedOver, .keeper, .fleetApplied,
-            .acknowledged, .transfer, .rightsSought, .rightsChanged:
+            .acknowledged, .transfer, .rightsSought, .rightsChanged, .storeFence, .fenceRoundEnded:
             break
         }
     }
