@@ -108,19 +108,12 @@ extension RecordSnapshot {
         return (changes, page.end)
     }
 
-    /// Reads in short steps, because a whole page of chunks would take tens of megabytes.
+    /// A page of the feed, and the position of its last entry, which may be one that is left out.
     func feedWithoutFileParts(
         after position: FeedPosition, limit: Int
     ) throws -> (entries: [FeedEntry], end: FeedPosition) {
-        var (entries, end, left): ([FeedEntry], FeedPosition, Int) = ([], position, limit)
-        while left > 0 {
-            let count: Int = min(left, StoreLimits.changesPerRead)
-            let step: [FeedEntry] = try feed(after: end, limit: count)
-            entries += step.filter { !FilePart.isPart($0.parts.key) }
-            end = step.last?.position ?? end
-            left = step.count < count ? 0 : left - count
-        }
-        return (entries, end)
+        let page: [FeedEntry] = try feed(after: position, limit: limit)
+        return (page.filter { !FilePart.isPart($0.parts.key) }, page.last?.position ?? position)
     }
 
     /// Looks each key up for itself, as a store may that has no better way.

@@ -34,8 +34,6 @@ package enum StoreLimits {
     static let changesResumed = 10_000
     /// Keys that a list loads at a time, and so the most that it loads beyond its end.
     static let keysPerRead = 32
-    /// A page of changes loads this many records at a time.
-    static let changesPerRead = 50
     /// Keys that one look for conflicts passes.
     static let keysPerLook = 20_000
     /// Keys with several records that it looks at closely: of fields and counters that is usual.
