@@ -28,7 +28,7 @@ HEADERS = {
     "Mesh-Misspelt": "1",
 }
 # These only read, although they are posted.
-POSTED_READS = {"/v1/query/{namespace}", "/v1/sql", "/v1/changes", "/v1/changes/backlog", "/v1/erasure-previews"}
+POSTED_READS = {"/v1/query/{namespace}", "/v1/sql", "/v1/changes", "/v1/changes/backlog"}
 # Values for the members that a body needs before the server looks at its namespace and site.
 MEMBERS = {
     "by": 1,
@@ -108,15 +108,21 @@ class RegularAPI(unittest.TestCase):
         self.assertGreater(len(self.operations), 50)
         for operation in self.operations:
             changes = operation.method != "GET" and operation.path not in POSTED_READS
-            for name in sorted(HEADERS.keys() - operation.headers):
-                with self.subTest(operation.name, header=name):
+            undeclared = sorted(HEADERS.keys() - operation.headers)
+            refused = [name for name in undeclared if changes and name in ("If-Match", "If-None-Match")]
+            ignored = [name for name in undeclared if name not in refused]
+            # A response has at most eight warnings.
+            for names in [ignored[::2], ignored[1::2], *([name] for name in refused)]:
+                with self.subTest(operation.name, headers=names):
                     # Every route refuses Content-Range after the check, so the walk carries nothing out.
-                    response = operation.send(self.shop, {name: HEADERS[name], "Content-Range": "bytes 0-0/2"})
-                    if changes and name in ("If-Match", "If-None-Match"):
+                    headers = {name: HEADERS[name] for name in names} | {"Content-Range": "bytes 0-0/2"}
+                    response = operation.send(self.shop, headers)
+                    if names[0] in refused:
                         self.assertEqual(outcome(response), (400, "bad_condition"))
                     else:
                         self.assertEqual(outcome(response), (400, "bad_request"))
-                        self.assertIn(name, response.headers.get("Mesh-Warning", ""))
+                        warnings = response.headers.get("Mesh-Warning", "").split(", ")
+                        self.assertCountEqual([text.split(" ")[0] for text in warnings], names)
 
     def test_every_route_refuses_an_unknown_parameter_and_a_compressed_body(self):
         self.centre.admin("PUT", "/v1/statements/k", {"sql": "SELECT key FROM stock"})
@@ -221,7 +227,7 @@ class RegularAPI(unittest.TestCase):
             (("POST", "/v1/sql", {"sql": "SELEC 1"}), "syntax error"),
             (("POST", "/v1/sql", {"sql": "SELECT * FROM orders"}), "meshctl index create"),
             (("PUT", "/v1/records/stock/large", bytes(70_000)), "/v1/files/"),
-            (("GET", "/v1/status?a=1"), "takes no parameters"),
+            (("GET", "/v1/namespaces?a=1"), "takes no parameters"),
             (("GET", "/v1/records/stock?nme=eq.a"), "the field 'nme'"),
             (("POST", "/v1/query/stock", {"order": []}), "sort"),
         ):

@@ -110,7 +110,7 @@ final class Route: Sendable {
     /// The method and the path, for messages.
     var title: String { "\(method.rawValue) \(path)" }
 
-    var makesChanges: Bool { method != .GET && diskUse != .reads }
+    var makesChanges: Bool { method != .GET && !(diskUse == .reads && traits.contains(.unaudited)) }
 
     /// Refuses query parameters that this route does not take.
     func check(_ request: Request) throws {
