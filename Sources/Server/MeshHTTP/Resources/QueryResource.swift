@@ -110,9 +110,14 @@ struct QueryResource: Sendable {
 
     private static func event(_ result: LiveResult) -> ByteBuffer {
         var buffer = ByteBuffer(string: "event: answer\nid: \(result.tag)\ndata: ")
-        buffer.writeBytes(result.json)
+        buffer.writeBytes(oneLine(result.json))
         buffer.writeString("\n\n")
         return buffer
+    }
+
+    /// A line break would end the event's data. In JSON it can only be white space.
+    private static func oneLine(_ json: [UInt8]) -> [UInt8] {
+        json.map { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") ? UInt8(ascii: " ") : $0 }
     }
 
     /// The changes between two results, or a heartbeat if there are none.
@@ -124,7 +129,7 @@ struct QueryResource: Sendable {
             buffer.writeString("event: \(name)\ndata: {")
             if let index { buffer.writeString("\"place\":\(index),") }
             buffer.writeString("\"record\":")
-            buffer.writeBytes(row.json)
+            buffer.writeBytes(oneLine(row.json))
             buffer.writeString("}\n\n")
         }
         for edit in edits {
