@@ -39,6 +39,8 @@ class OutcomeUnknown(HoldfastError):
         super().__init__(reason, request)
         self.request = request
         self.idempotency_key = request.idempotency_key
+        self.may_have_landed = request.may_have_landed
+        """This is false if every attempt got a response. The stock was then out of reach, and giving up is safe."""
 
     def __str__(self) -> str:
         return str(self.args[0])

@@ -4,6 +4,7 @@
 import json
 import os
 import sqlite3
+import uuid
 from dataclasses import dataclass
 
 from ._batch import Write
@@ -74,6 +75,12 @@ class Outbox:
         """A batch with a reason is refused, and one without waits."""
         statement = "UPDATE batches SET may_have_landed = ?, reason = ? WHERE id = ?"
         self._database.execute(statement, (may_have_landed, reason, batch))
+
+    def requeue(self, batch: int) -> None:
+        """A key stays refused after a final refusal, so the batch then gets a new one."""
+        statement = """UPDATE batches SET reason = NULL, idempotency_key = iif(may_have_landed, idempotency_key, ?)
+            WHERE id = ? AND reason IS NOT NULL"""
+        self._database.execute(statement, (uuid.uuid4().hex, batch))
 
     def remove(self, batch: int) -> None:
         size = self._database.execute("SELECT total(length(body)) FROM batches WHERE id = ?", (batch,)).fetchone()[0]

@@ -58,7 +58,7 @@ class Queue:
 
     def requeue(self, batch: RefusedBatch) -> None:
         with self._changed:
-            self._outbox.update(batch.id, batch.may_have_landed)
+            self._outbox.requeue(batch.id)
             self._changed.notify_all()
 
     def discard(self, batch: RefusedBatch) -> None:

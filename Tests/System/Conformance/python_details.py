@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: Apache-2.0
+"""test_python.py runs these tests with the installed package, against the site in $SERVERS."""
+
+import os
+import unittest
+from importlib.resources import files
+from pathlib import Path
+
+from holdfast import HoldfastError, Queue, QueueFull, Refused, Site, increment, put
+
+
+class Details(unittest.TestCase):
+    def setUp(self):
+        self.site = self.enterContext(Site(os.environ["SERVERS"], os.environ["TOKEN"], patience=30))
+
+    def test_the_package_declares_its_types(self):
+        self.assertTrue(files("holdfast").joinpath("py.typed").is_file())
+
+    def test_values_and_keys_come_back_unchanged(self):
+        values = {"v/a b+c?#": b"\x00\xff", "v/ä": b"text", "v/100%": 2**70, "v/null": None, "v/text": "\u2028"}
+        for key, value in values.items():
+            self.site.put("carts", key, value)
+            self.assertEqual(self.site.get("carts", key).value, value)
+        self.assertEqual({one.key: one.value for one in self.site.records("carts", prefix="v/")}, values)
+
+    def test_bad_arguments_fail_before_anything_is_sent(self):
+        for key, value, options, message in (
+            ("bad/../x", 1, {}, "component"),
+            ("bad/x", float("nan"), {}, "JSON"),
+            ("bad/x", 1, {"tll": "1s"}, "unknown option 'tll'"),
+            ("bad/x", 1, {"wait": 2}, "duration"),
+            ("bad/x", 1, {"idempotency_key": "a\nb"}, "printable"),
+        ):
+            with self.assertRaisesRegex((TypeError, ValueError), message):
+                self.site.put("carts", key, value, **options)
+        self.assertEqual(list(self.site.records("carts", prefix="bad")), [])
+
+    def test_a_failed_download_keeps_the_old_file(self):
+        Path("photo").write_bytes(b"old")
+        self.assertRaises(Refused, self.site.get_file, "photos", "missing", "photo")
+        self.assertEqual((Path("photo").read_bytes(), list(Path().glob(".*.part"))), (b"old", []))
+
+    def test_a_live_query_reads_indented_values(self):
+        results = self.site.live("items", {"cents": {"$gt": 0}}, sort=["cents"])
+        self.assertEqual(next(results).records, [])
+        for key, cents, expected in (("a", 5, "a"), ("b", 3, "ba"), ("c", 4, "bca"), ("b", 9, "cab"), ("a", 0, "cb")):
+            self.site.put("items", key, b'{\n\n "cents": %d\r\n}\n' % cents, content_type="application/json")
+            self.assertEqual("".join(record.key for record in next(results).records), expected)
+
+    def test_the_queue_keeps_a_refused_batch_until_it_can_succeed(self):
+        self.site.put("carts", "taken", 1)
+        with Queue(self.site, "queue", max_bytes=1000) as queue:
+            self.assertRaisesRegex(HoldfastError, "locked", Queue, self.site, "queue")
+            self.assertRaises(QueueFull, queue.add, [put("carts", "large", "x" * 1000)])
+            self.assertRaisesRegex(ValueError, "floor", queue.add, [increment("stock", "x", -1, floor=0)])
+            queue.add([put("carts", "taken", 2, if_absent=True)], idempotency_key="fenced")
+            self.assertTrue(queue.flush(60))
+        self.site.delete("carts", "taken")
+        with Queue(self.site, "queue") as queue:
+            queue.requeue(*queue.refused())
+            self.assertTrue(queue.flush(60))
+            self.assertEqual((queue.refused(), self.site.get("carts", "taken").value), ([], 2))
+
+
+if __name__ == "__main__":
+    unittest.main()
