@@ -26,12 +26,19 @@ struct Main: AsyncParsableCommand {
 
             Examples:
               meshd --dev
+              meshd --dev --example shop
               meshd --check
             """, version: meshVersion)
+
+    enum Example: String, CaseIterable, ExpressibleByArgument {
+        case shop
+    }
 
     @Flag(help: "Start a development mesh on loopback. Its data is temporary without --data.")
     var dev: Bool = false
     @Option(help: "With --dev: the number of nodes, 1 to \(DevDirectory.nodesMax).") var nodes: Int?
+    @Option(help: "With --dev: start an example application and print its link.")
+    var example: Example?
     @OptionGroup var data: SettingFlags<DataGroup>
     @Option(
         help:
@@ -54,6 +61,10 @@ struct Main: AsyncParsableCommand {
 
     func validate() throws {
         guard dev || nodes == nil else { throw ValidationError("--nodes needs --dev") }
+        guard dev || example == nil else { throw ValidationError("--example needs --dev") }
+        guard nodes == nil || example == nil else {
+            throw ValidationError("--nodes cannot be used with --example")
+        }
         guard (1...DevDirectory.nodesMax).contains(nodes ?? 1) else {
             throw ValidationError("--nodes must be 1 to \(DevDirectory.nodesMax)")
         }
@@ -74,7 +85,8 @@ struct Main: AsyncParsableCommand {
                 guard !settings.explicit.contains("store.url") else {
                     throw SettingsError(description: "store.url cannot be used with --dev")
                 }
-                return try await DevMesh(source: source, settings: settings).run(nodes: nodes)
+                let layout: DevLayout? = example == .shop ? .shop : nodes.map(DevLayout.oneSite)
+                return try await DevMesh(source: source, settings: settings).run(layout)
             }
             defer { needsJoin = settings.mesh.isOfNoMesh }
             guard check else {

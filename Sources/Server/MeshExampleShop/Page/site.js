@@ -40,7 +40,7 @@ async function showConnection() {
     const directory = await site.discover();
     shop = directory.site;
     show($('#shop'), `${capitalised(shop)} shop`);
-    show($('#connection'), `Served by ${directory.servers[0].node}`);
+    show($('#connection'), `Served by ${directory.servers[0].name}`);
   } catch (error) {
     showFailure(error);
   }

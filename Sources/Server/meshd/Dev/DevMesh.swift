@@ -14,7 +14,7 @@ struct DevMesh {
 
     private var isTemporary: Bool { !settings.explicit.contains("data") }
 
-    func run(nodes wanted: Int?) async throws {
+    func run(_ wanted: DevLayout?) async throws {
         guard settings.joinTicket == nil else {
             throw SettingsError(description: "--dev creates its own mesh; remove join.ticket")
         }
@@ -22,7 +22,8 @@ struct DevMesh {
         let directory: DevDirectory = try registry.register(
             data: isTemporary ? nil : settings.mesh.dataDirectory)
         defer { registry.unregister() }
-        let count: Int = try await DevProvisioning(directory: directory).prepare(nodes: wanted)
+        let layout: DevLayout = try await DevProvisioning(directory: directory).prepare(wanted)
+        let count: Int = layout.servers.count
         let perNode: [String: GivenSetting] = settings.given.byKey.filter {
             $1.setting.traits.contains(.perNode)
         }
@@ -30,20 +31,31 @@ struct DevMesh {
             throw SettingsError(description: "\(key) cannot be set for more than one node")
         }
         let nodes: [DevNode] = try DevNode.plan(
-            count: count, in: directory, source: source, settings: settings)
-        let banner: String = banner(nodes, directory)
-        guard count == 1 else { return try await DevSupervisor(nodes: nodes, banner: banner).run() }
+            layout, in: directory, source: source, settings: settings)
+        let summary: String = summary(nodes, layout: layout, directory: directory)
+        if layout == .shop {
+            for key in ShopExample.reservedSettings where settings.explicit.contains(key) {
+                throw SettingsError(description: "\(key) cannot be set with --example")
+            }
+            return try await ShopExample(nodes: nodes, directory: directory, summary: summary).run()
+        }
+        let banner: String = summary + suggestions(nodes)
+        if count > 1 {
+            let supervisor = DevSupervisor(nodes: nodes, layout: layout)
+            return try await supervisor.run { banner + supervisor.failoverCommands }
+        }
         let own: SettingsSource = nodes[0].source
         try await ServerProcess(source: own, settings: try await own.read()).run {
             StandardStream.output.write(banner.utf8)
         }
     }
 
-    private func banner(_ nodes: [DevNode], _ directory: DevDirectory) -> String {
+    private func summary(_ nodes: [DevNode], layout: DevLayout, directory: DevDirectory) -> String {
         let addresses: [String] = nodes.map {
-            "  \($0.name)       \($0.url) (mesh \($0.meshAddress))"
+            let name: String = $0.name.padding(toLength: 12, withPad: " ", startingAt: 0)
+            return "  \(name)\($0.url) (mesh \($0.meshAddress))"
         }
-        let namespaces: [String] = DevProvisioning.namespaces.map { "\($0) (\($1.merge.name))" }
+        let namespaces: [String] = layout.namespaces.map { "\($0) (\($1.merge.name))" }
         return """
             Holdfast \(meshVersion) development mesh. Do not use it in production. Ctrl-C stops it.
 
@@ -53,13 +65,19 @@ struct DevMesh {
               Data        \(directory.path)\(isTemporary ? " (deleted on exit; --data DIR keeps it)" : "")
               Keys        \(directory.keys)
 
-            Try:
-
-              curl -X PUT \(nodes[0].url)/v1/records/menu/soup -H 'Content-Type: application/json' -d '{"cents":450}'
-              curl \(nodes[0].url)/v1/records/menu/soup
-              meshctl peers
-
 
             """
+    }
+
+    private func suggestions(_ nodes: [DevNode]) -> String {
+        """
+        Try:
+
+          curl -X PUT \(nodes[0].url)/v1/records/menu/soup -H 'Content-Type: application/json' -d '{"cents":450}'
+          curl \(nodes[0].url)/v1/records/menu/soup
+          meshctl peers
+
+
+        """
     }
 }

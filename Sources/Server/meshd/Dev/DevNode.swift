@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshClient
 import MeshHTTP
 import MeshSetup
 
@@ -8,19 +9,28 @@ struct DevNode: Sendable {
     /// The distance between the HTTP ports of consecutive nodes, where those ports are free.
     private static let portStep: Int = 10
 
+    let site: String
     let name: String
     let url: String
-    let meshAddress: String
+    let http: Listener
+    let mesh: Listener
     let data: String
-    let source: SettingsSource
+    var source: SettingsSource
+
+    var meshAddress: String { mesh.localAddress }
+
+    /// A new client of the node's admin socket.
+    func admin(patience: Duration = .seconds(30)) -> NodeClient {
+        NodeClient(.socket(data + "/admin.sock"), patience: patience)
+    }
 
     /// Chooses ports and settings. Node 1 takes the addresses that the user gave.
     static func plan(
-        count: Int, in directory: DevDirectory, source: SettingsSource, settings: Settings
+        _ layout: DevLayout, in directory: DevDirectory, source: SettingsSource, settings: Settings
     ) throws -> [DevNode] {
         var (mesh, http) = try firstListeners(settings)
         var nodes: [DevNode] = []
-        for number in 1...count {
+        for (number, server) in zip(1..., layout.servers) {
             if number > 1 {
                 mesh = try mesh.on(port: 0).probe()
                 let next: Int = http.port + portStep
@@ -29,9 +39,10 @@ struct DevNode: Sendable {
                     try (try? http.on(port: isTaken ? 0 : next).probe()) ?? http.on(port: 0).probe()
             }
             let url: String = (settings.api.tls == nil ? "http://" : "https://") + http.localAddress
+            let seeds: [DevNode] = nodes.filter { [server.site, layout.centre].contains($0.site) }
             let defaults: [String: String] = [
                 "discovery.enabled": "false", "store.volatile": "true", "log.level": "warning",
-                "http.urls": url, "mesh.seeds": nodes.map(\.meshAddress).joined(separator: ","),
+                "http.urls": url, "mesh.seeds": seeds.map(\.meshAddress).joined(separator: ","),
             ]
             var source: SettingsSource = source
             source.flags.merge(defaults.filter { !settings.explicit.contains($0.key) }) { $1 }
@@ -40,7 +51,7 @@ struct DevNode: Sendable {
             source.flags["http.listen"] = http.address
             nodes.append(
                 DevNode(
-                    name: DevDirectory.name(of: number), url: url, meshAddress: mesh.localAddress,
+                    site: server.site, name: server.name, url: url, http: http, mesh: mesh,
                     data: directory.data(of: number), source: source))
         }
         return nodes

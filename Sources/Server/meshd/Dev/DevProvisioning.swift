@@ -13,22 +13,14 @@ import MeshTrust
 
 /// Creates the keys, nodes and namespaces of a development mesh.
 struct DevProvisioning {
-    /// The namespaces that every development mesh starts with.
-    static let namespaces: KeyValuePairs<String, NamespacePolicy> = [
-        "menu": NamespacePolicy(audience: .all, writers: .central, merge: .register),
-        "orders": NamespacePolicy(audience: .site, writers: .site, merge: .log),
-        "stock": NamespacePolicy(audience: .site, writers: .site, merge: .counter),
-        "products": NamespacePolicy(audience: .all, writers: .central, merge: .fields),
-    ]
-
     let directory: DevDirectory
 
     /// Creates the mesh unless it exists.
     ///
-    /// - Parameter wanted: nil for the size of the existing mesh, or 1.
-    /// - Returns: the number of nodes.
-    func prepare(nodes wanted: Int?) async throws -> Int {
-        if try isUnused() { try await create(nodes: wanted ?? 1) }
+    /// - Parameter wanted: nil for the layout of the existing mesh, or else one node.
+    func prepare(_ wanted: DevLayout?) async throws -> DevLayout {
+        try Sodium.start()
+        if try isUnused() { try await create(wanted ?? .oneSite(nodes: 1)) }
         guard directory.exists else {
             throw SetupError(
                 "\(directory.path) is not empty and holds no complete development mesh; give --data a new directory"
@@ -39,12 +31,14 @@ struct DevProvisioning {
         }
         let nodes: Int =
             (1...DevDirectory.nodesMax).last { DataDirectory(directory.data(of: $0)).isJoined } ?? 1
-        guard wanted ?? nodes == nodes else {
+        let site: String = try DataDirectory(directory.path).identity().certificate.ticket.site
+        let layout: DevLayout = site == DevLayout.shop.centre ? .shop : .oneSite(nodes: nodes)
+        guard wanted ?? layout == layout else {
             throw SetupError(
-                "the mesh in \(directory.path) was created with --nodes \(nodes); use that, or a new directory"
+                "the mesh in \(directory.path) was created with \(layout.option); use that, or a new directory"
             )
         }
-        return nodes
+        return layout
     }
 
     /// A directory that cannot be listed may hold keys, which `create` would overwrite.
@@ -59,14 +53,13 @@ struct DevProvisioning {
         }
     }
 
-    private func create(nodes: Int) async throws {
-        try Sodium.start()
+    private func create(_ layout: DevLayout) async throws {
         let now = UInt64(max(0, Date().timeIntervalSince1970 * 1000))
         let keys = try InitialKeys(name: "dev", roots: 1, threshold: 1, created: now)
-        // Central nodes of one site: each can take over every write from another.
-        let tickets: [TicketFile] = try (1...nodes).map {
-            try TicketOrder(site: "dev", node: DevDirectory.name(of: $0), isCentral: true).issue(
-                at: now, root: keys.root, enrol: keys.enrol, secrets: MeshSecrets(keys.secret))
+        let tickets: [TicketFile] = try layout.servers.map {
+            try TicketOrder(site: $0.site, node: $0.name, isCentral: $0.site == layout.centre)
+                .issue(
+                    at: now, root: keys.root, enrol: keys.enrol, secrets: MeshSecrets(keys.secret))
         }
         try makePrivate(directory.path)
         try makePrivate(directory.keys)
@@ -80,18 +73,19 @@ struct DevProvisioning {
         for (node, ticket) in zip(1..., tickets) {
             _ = try DataDirectory(directory.data(of: node)).join(ticket)
         }
-        try await writePolicies(keys, at: now)
+        try await writePolicies(of: layout, keys: keys, at: now)
         try DataDirectory.write([], to: directory.marker, mode: 0o600)
     }
 
     /// Runs before the first start, so that the namespaces exist as soon as the port is open.
-    private func writePolicies(_ keys: InitialKeys, at now: UInt64) async throws {
+    private func writePolicies(of layout: DevLayout, keys: InitialKeys, at now: UInt64) async throws
+    {
         let first = DataDirectory(directory.data(of: 1))
         let store = try Store(
             path: first.database, identity: try first.identity(), lock: nil,
             wallMilliseconds: { now })
         defer { store.close() }
-        for (name, policy) in Self.namespaces {
+        for (name, policy) in layout.namespaces {
             let document = PolicyDocument(
                 of: name, policy, acknowledged: .local, created: now, key: keys.enrol,
                 mesh: keys.root.meshID)

@@ -4,61 +4,96 @@ import Foundation
 import MeshClient
 import MeshProcess
 import MeshSetup
+import Synchronization
 import UnixSignals
 
 /// Runs each node of a development mesh in its own process, so that one can be killed.
-struct DevSupervisor {
+final class DevSupervisor: Sendable {
     private enum Event: Sendable {
-        case formed, restart, stop
+        case ready(banner: String)
+        case start([DevNode])
         case exited(String)
+        case stop((any Error)?)
     }
 
     let nodes: [DevNode]
-    let banner: String
+    private let layout: DevLayout
+    private let processes = Mutex<[String: pid_t]>([:])
+    private let events: AsyncStream<Event>
+    private let feed: AsyncStream<Event>.Continuation
 
-    /// Returns once every node has exited.
-    func run() async throws {
-        // At most one event for each node and each signal is pending.
-        let (events, feed) = AsyncStream.makeStream(of: Event.self)
+    init(nodes: [DevNode], layout: DevLayout) {
+        (self.nodes, self.layout) = (nodes, layout)
+        // The loop in `run` waits for nothing else, so events do not accumulate.
+        (events, feed) = AsyncStream.makeStream(of: Event.self)
+    }
+
+    /// The process IDs by node name.
+    var running: [String: pid_t] { processes.withLock { $0 } }
+
+    var failoverCommands: String {
+        let stops: [String] = running.sorted { $0.key < $1.key }.map {
+            "  kill \($1)  # stop \($0)\n"
+        }
+        let restart: String = "  kill -USR1 \(getpid())  # restart the stopped nodes\n\n"
+        return "Try failover:\n\n\(stops.joined())\(restart)"
+    }
+
+    /// Starts a node unless it is running.
+    func start(_ node: DevNode) { feed.yield(.start([node])) }
+
+    /// Ends a node without letting it hand anything over.
+    func crash(_ node: DevNode) {
+        if let process = running[node.name] { kill(process, SIGKILL) }
+    }
+
+    /// Runs until a signal or a failure has ended every node.
+    ///
+    /// - Parameter setUp: runs once the mesh has formed, and returns the text to print.
+    func run(setUp: @escaping @Sendable () async throws -> String) async throws {
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup, .sigusr1)
-        let watchers: [Task<Void, any Error>] = [
+        let watchers: [Task<Void, Never>] = [
             Task {
-                for await signal in signals { feed.yield(signal == .sigusr1 ? .restart : .stop) }
+                for await signal in signals {
+                    feed.yield(signal == .sigusr1 ? .start(nodes) : .stop(nil))
+                }
             },
             Task {
-                try await waitUntilFormed()
-                feed.yield(.formed)
+                do {
+                    try await waitUntilFormed()
+                    feed.yield(.ready(banner: try await setUp()))
+                } catch { feed.yield(.stop(error)) }
             },
         ]
         defer { for watcher in watchers { watcher.cancel() } }
-        var running: [String: pid_t] = [:]
-        var (isFormed, isStopping) = (false, false)
-        var failure: SetupError?
-        feed.yield(.restart)
+        var (isReady, isStopping) = (false, false)
+        var failure: (any Error)?
+        feed.yield(.start(nodes))
         for await event in events {
             switch event {
-            case .restart:
-                for node in nodes where running[node.name] == nil && !isStopping {
-                    let process: pid_t = try start(node, feed: feed)
-                    running[node.name] = process
-                    if isFormed { report("\(node.name) restarted as process \(process)") }
+            case .start(let wanted):
+                for node in wanted where running[node.name] == nil && !isStopping {
+                    let process: pid_t = try spawn(node)
+                    processes.withLock { $0[node.name] = process }
+                    if isReady { report("\(node.name) restarted as process \(process)") }
                 }
-            case .formed:
-                isFormed = true
-                announce(running)
-            case .stop:
+            case .ready(let banner):
+                isReady = true
+                StandardStream.output.write(banner.utf8)
+                report("ready")
+            case .stop(let cause):
+                if !isStopping { failure = cause }
                 isStopping = true
                 for process in running.values {
                     for signal in [SIGTERM, SIGCONT] { kill(process, signal) }
                 }
             case .exited(let name):
-                running[name] = nil
+                processes.withLock { $0[name] = nil }
                 guard !isStopping else { break }
-                if isFormed {
+                if isReady {
                     report("\(name) stopped (restart it with: kill -USR1 \(getpid()))")
                 } else {
-                    failure = SetupError("\(name) failed to start")
-                    feed.yield(.stop)
+                    feed.yield(.stop(SetupError("\(name) failed to start")))
                 }
             }
             if isStopping, running.isEmpty { break }
@@ -66,22 +101,22 @@ struct DevSupervisor {
         if let failure { throw failure }
     }
 
-    private func start(_ node: DevNode, feed: AsyncStream<Event>.Continuation) throws -> pid_t {
+    private func spawn(_ node: DevNode) throws -> pid_t {
         let forward: @Sendable (String) -> Void = { line in
             guard line != "meshd: ready" else { return }
             StandardStream.errors.write("\(node.name): \(line)\n".utf8)
         }
-        return try ChildProcess(settings: node.source, line: forward) { _ in
+        return try ChildProcess(settings: node.source, line: forward) { [feed] _ in
             feed.yield(.exited(node.name))
         }.id
     }
 
-    /// Waits until every node has the namespaces and sees all the others.
+    /// Waits until every node has the namespaces and sees the others of its site.
     private func waitUntilFormed() async throws {
         let deadline: ContinuousClock.Instant = .now + .seconds(30)
         for node in nodes {
-            let client = NodeClient(.socket(node.data + "/admin.sock"), patience: .seconds(5))
-            while (try? await hasJoinedOthers(client)) != true {
+            let client: NodeClient = node.admin(patience: .seconds(5))
+            while (try? await hasJoined(node.site, client)) != true {
                 guard .now < deadline else {
                     return report("\(node.name) does not see every node (run: meshctl peers)")
                 }
@@ -90,20 +125,13 @@ struct DevSupervisor {
         }
     }
 
-    private func hasJoinedOthers(_ client: NodeClient) async throws -> Bool {
+    private func hasJoined(_ site: String, _ client: NodeClient) async throws -> Bool {
         let known: [String] = try await client.namespaces().namespaces.map(\.name)
-        let alive: Int = try await client.peers().peers.count { [.own, .alive].contains($0.state) }
-        let servers: Int = try await client.servers().servers.count
-        return min(alive, servers) >= nodes.count
-            && DevProvisioning.namespaces.allSatisfy { known.contains($0.key) }
-    }
-
-    private func announce(_ running: [String: pid_t]) {
-        let stops: [String] = running.sorted { $0.key < $1.key }.map {
-            "  kill \($1)  # stop \($0)\n"
+        let alive: Int = try await client.peers().peers.count {
+            $0.site == site && [.own, .alive].contains($0.state)
         }
-        let restart: String = "  kill -USR1 \(getpid())  # restart the stopped nodes\n\n"
-        StandardStream.output.write("\(banner)Try failover:\n\n\(stops.joined())\(restart)".utf8)
-        report("ready")
+        let servers: Int = try await client.servers().servers.count
+        return min(alive, servers) >= nodes.count(where: { $0.site == site })
+            && layout.namespaces.allSatisfy { known.contains($0.key) }
     }
 }

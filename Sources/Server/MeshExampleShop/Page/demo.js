@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+// The switches of `meshd --dev --example shop`. They call its supervisor, which no real mesh has.
+/* global document, fetch, localStorage, matchMedia, setTimeout */
+import { shop } from './site.js';
+import { capitalised, h, onButton, show } from './view.js';
+
+const switches = h('div', {});
+const failure = h('p', { role: 'alert' });
+document.body.prepend(h('details', { id: 'demo', open: matchMedia('(width > 760px)').matches },
+  h('summary', {}, h('b', {}, 'Try to break it.'), ' Switch off a WAN or a server, then sell or reload.'),
+  switches, failure));
+
+async function call(method, path) {
+  const response = await fetch(`http://127.0.0.1:${Number(localStorage.demo)}/${path}`,
+    { method, headers: { Authorization: `Bearer ${localStorage.token}` } });
+  if (!response.ok) throw new Error(await response.text());
+  return response;
+}
+
+const toggle = (label, path, isOn) =>
+  h('button', { role: 'switch', value: path, 'aria-checked': String(isOn) }, label);
+const link = (label, href) => href && h('a', { href, target: '_blank' }, label);
+
+function group({ name, online, servers, kiosk, console }) {
+  const isCentre = 'centre' in servers;
+  return h('fieldset', {},
+    h('legend', {}, isCentre ? 'Head office' : `${capitalised(name)} shop`,
+      name === shop ? ' (here)' : link('Kiosk', kiosk), link('Console', console)),
+    !isCentre && toggle('WAN', `wan/${name}`, online),
+    Object.keys(servers).sort().map((node) => toggle(node, `servers/${node}`, servers[node])),
+    isCentre && h('button', { value: 'offer', disabled: !servers.centre }, 'Cut a price in 20 s'));
+}
+
+const button = (value) => switches.querySelector(`[value="${value}"]`);
+
+async function refresh() {
+  try {
+    const sites = await (await call('GET', 'sites')).json();
+    const focused = switches.querySelector(':focus')?.value;
+    show(switches, sites.sort((a, b) => b.name.localeCompare(a.name)).map(group));
+    button(focused)?.focus({ preventScroll: true });
+  } catch {
+    show(switches, 'Start meshd --dev --example shop, and open the link that it prints.');
+  }
+  setTimeout(refresh, 500);
+}
+refresh();
+
+onButton(switches, (path) => {
+  const action = { true: '/off', false: '/on' }[button(path).ariaChecked] ?? '';
+  call('POST', path + action).then(() => show(failure), (error) => show(failure, error.message));
+});

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshHTTPServer
+import NIOCore
+import NIOHTTP1
+import Synchronization
+
+/// The HTTP API behind the example's switches. The supervisor serves it; no server has these routes.
+final class ShopControls: RequestHandler {
+    private struct Site: Encodable {
+        let name: String
+        let online: Bool
+        /// Whether each server is running, by name.
+        let servers: [String: Bool]
+        let kiosk: String?
+        let console: String?
+    }
+
+    private static let connectionsMax: Int = 64
+    /// Any origin may call, because only a token, which no browser adds by itself, grants access.
+    private static let headers: Fields = [
+        .accessControlAllowOrigin: "*", .accessControlAllowHeaders: "Authorization",
+        .accessControlMaxAge: "600", .cacheControl: "no-store",
+    ]
+
+    private let port: Int
+    private let supervisor: DevSupervisor
+    private let network: DevNetwork
+    private let office: HeadOffice
+    private let tokens = Mutex<[String: String]>([:])
+    private let bodies = Allowance(total: 0) {}
+
+    init(port: Int, supervisor: DevSupervisor, network: DevNetwork, office: HeadOffice) {
+        (self.port, self.supervisor) = (port, supervisor)
+        (self.network, self.office) = (network, office)
+    }
+
+    /// Lets the kiosk of a shop use the switches.
+    func accept(_ token: String, of shop: String) { tokens.withLock { $0[shop] = token } }
+
+    /// The link that opens and enrols a shop's kiosk; nil while none of its servers is running.
+    func kioskLink(of shop: String) -> String? {
+        guard let token = tokens.withLock({ $0[shop] }), let url = url(of: shop) else { return nil }
+        return "\(url)/content/\(HeadOffice.channel)/#token=\(token)&demo=\(port)"
+    }
+
+    func serve() async throws {
+        let connections = Connections(
+            known: Allowance(total: Self.connectionsMax) {}, strangers: Self.connectionsMax
+        ) {}
+        try await HTTPServer(
+            name: "meshd", handler: self, executor: globalConcurrentExecutor,
+            connections: connections, encryption: nil
+        ).run(on: .tcp(host: "127.0.0.1", port: port)) {}
+    }
+
+    func admit(_ request: Request, mayBlock: Bool) -> Admission? {
+        if request.method == .OPTIONS {
+            return Admission(.respond(Response(status: .noContent)), headers: Self.headers)
+        }
+        let accepted: [String?] = tokens.withLock { $0.values.map { "Bearer " + $0 } }
+        guard accepted.contains(request.headers[.authorization]) else {
+            let refusal: Response = Self.text(.forbidden, "open the link that meshd printed")
+            return Admission(.respond(refusal), headers: Self.headers)
+        }
+        let terms = Acceptance(
+            limit: BodyLimit(bytes: 0), memory: Claim(on: bodies, for: ""), isUrgent: false
+        ) { (request: Request) -> Answer in .later { try await self.respond(to: request) } }
+        return Admission(.accept(terms), headers: Self.headers)
+    }
+
+    func response(for error: any Error) -> Response {
+        Self.text(error is HTTPFailure ? .badRequest : .serviceUnavailable, "\(error)")
+    }
+
+    func decorate(_ response: inout Response, for request: Request) {}
+    func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
+
+    private func respond(to request: Request) async throws -> Response {
+        if request.method == .GET, request.path == "/sites" {
+            return Response(
+                status: .ok, headers: [.contentType: "application/json"],
+                body: .bytes(ByteBuffer(bytes: try JSONEncoder().encode(sites))))
+        }
+        guard request.method == .POST, try await perform(request.path) else {
+            return Self.text(.notFound, "there is no switch \(request.method) \(request.path)")
+        }
+        return Response(status: .noContent)
+    }
+
+    /// - Returns: whether the path names an action.
+    private func perform(_ path: String) async throws -> Bool {
+        for node in supervisor.nodes {
+            switch path {
+            case "/servers/\(node.name)/on": supervisor.start(node)
+            case "/servers/\(node.name)/off": supervisor.crash(node)
+            case "/wan/\(node.site)/on": network.restore(node.site)
+            case "/wan/\(node.site)/off": network.cut(node.site)
+            case "/offer": try await office.scheduleOffer(in: 20)
+            default: continue
+            }
+            return true
+        }
+        return false
+    }
+
+    private var sites: [Site] {
+        let running: [String: pid_t] = supervisor.running
+        return Dictionary(grouping: supervisor.nodes, by: \.site).map { site, nodes in
+            Site(
+                name: site, online: network.isOnline(site),
+                servers: nodes.reduce(into: [:]) { $0[$1.name] = running[$1.name] != nil },
+                kiosk: kioskLink(of: site), console: url(of: site).map { $0 + "/ui" })
+        }
+    }
+
+    private func url(of site: String) -> String? {
+        supervisor.nodes.first { $0.site == site && supervisor.running[$0.name] != nil }?.url
+    }
+
+    private static func text(_ status: HTTPResponseStatus, _ text: String) -> Response {
+        Response(
+            status: status, headers: [.contentType: "text/plain; charset=utf-8"],
+            body: .bytes(ByteBuffer(string: text + "\n")))
+    }
+}
