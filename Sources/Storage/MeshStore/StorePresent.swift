@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
-package import MeshReplication
+internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
 internal import Synchronization

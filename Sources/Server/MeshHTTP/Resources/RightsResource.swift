@@ -3,6 +3,7 @@
 internal import Mesh
 internal import MeshAPI
 internal import MeshHTTPServer
+internal import MeshReplication
 internal import NIOHTTP1
 
 /// The rights to bounded counters.
