@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The suite's end of the driver protocol in README.md."""
+
+import json
+import os
+import queue
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+from harness import BIN, TOP, eventually
+
+_FOLDER = Path(__file__).with_name("drivers")
+_PYTHON = [sys.executable, _FOLDER / "python_driver.py"]
+COMMANDS = {
+    "javascript": ["node", _FOLDER / "javascript.js"],
+    "python": [*_PYTHON, "sync"],
+    "python-async": [*_PYTHON, "async"],
+    "swift": [BIN / "conformance-driver"],
+}
+
+
+class Driver:
+    def __init__(self, name):
+        self.name = name
+        self.has_live_queries = self.has_queue = name != "swift"
+        self._replies = queue.Queue()
+        self._events = []
+        environment = {**os.environ, "PYTHONPATH": str(TOP / "Sources/Client/Python"), "no_proxy": "127.0.0.1"}
+        self._process = subprocess.Popen(
+            COMMANDS[name], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment
+        )
+        threading.Thread(target=self._read, daemon=True).start()
+
+    def _read(self):
+        with self._process.stdout as lines:
+            for message in map(json.loads, lines):
+                (self._events.append if "id" in message else self._replies.put)(message)
+        self._replies.put({"error": "other", "detail": "the driver has exited"})
+
+    def attempt(self, op, **members):
+        """Return the reply, which may be an error."""
+        print(json.dumps({"op": op, **members}), file=self._process.stdin, flush=True)
+        try:
+            return self._replies.get(timeout=60)
+        except queue.Empty:
+            raise AssertionError(f"no reply to {op} {members}") from None
+
+    def call(self, op, **members):
+        reply = self.attempt(op, **members)
+        assert "ok" in reply, f"{op} {members}: {reply}"
+        return reply["ok"]
+
+    def refusal(self, op, **members):
+        reply = self.attempt(op, **members)
+        assert reply.get("error") == "refused", f"{op} {members}: {reply}"
+        return reply["code"]
+
+    def events(self, subscription):
+        return [event for event in self._events if event["id"] == subscription]
+
+    def wait_for(self, subscription, **members):
+        """Return the index of the first event that has these members."""
+
+        def matches():
+            return [n for n, event in enumerate(self.events(subscription)) if members.items() <= event.items()]
+
+        try:
+            return eventually(matches, f"{members} in {subscription}", 20)[0]
+        except AssertionError as error:
+            raise AssertionError(f"{error}; the last events: {self.events(subscription)[-5:]}") from None
+
+    def kill(self):
+        self._process.kill()
+        self._process.wait()
+        self._process.stdin.close()

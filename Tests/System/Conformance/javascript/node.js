@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: Apache-2.0
+// Uses the installed package, and pauses and finally kills the server that it is given.
+/* global Buffer, process */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { rm, writeFile } from 'node:fs/promises';
+import { fileQueue, OutcomeUnknown, QueueFull, Site } from 'holdfast-client';
+
+const [server, token, pid] = process.argv.slice(2);
+const open = options => new Site({ servers: [server], token, patience: 20_000, ...options });
+const copied = { ack: 'site:2', wait: '30s' };
+
+async function refusesMistakes() {
+  assert.throws(() => new Site({ token }), /'servers' must be/);
+  assert.throws(() => open({ patience: '2s' }), /'patience' must be a number/);
+  await assert.rejects(open().increment('stock', 'a', -1, { flor: 0 }), /no option 'flor'/);
+  await assert.rejects(open().put('carts', 'a', 1, { queue: true }), /has no queue/);
+  await assert.rejects(open().fetch('livez'), /does not start with/);
+  await assert.rejects(open({ timeout: 0 }).changes('carts', { since: '00-1' }).next(),
+    { code: 'cursor_gone' });
+}
+
+async function boundsAndRecoversTheQueue() {
+  const stuck = open({ token: 'expired', queue: fileQueue('queue'), queueLimit: 2 });
+  await stuck.put('stock', 'not-a-register', 1, { timeout: 0 });
+  await stuck.put('carts', 'binary', new Uint8Array([0, 255]), { timeout: 0, ...copied });
+  await assert.rejects(stuck.put('carts', 'overflow', 1), QueueFull);
+  stuck.close();
+
+  const corrupt = 'queue/waiting/000000000000000-0.json';
+  await writeFile(corrupt, '{"name');
+  const site = open({ queue: fileQueue('queue') });
+  const trouble = new Promise(resolve => { site.ontrouble = resolve; });
+  await new Promise(resolve => { site.onrefused = resolve; });
+  assert.match((await trouble).message, /0-0.json is corrupt/);
+  await rm(corrupt);
+  await site.again((await site.refused())[0]);
+  await site.flush();
+  const refused = await site.refused();
+  assert.deepEqual(refused.map(write => write.code), ['wrong_merge']);
+  await site.forget(refused[0]);
+  assert.deepEqual(await site.refused(), []);
+}
+
+async function retriesAnUnknownOutcome() {
+  await open().increment('stock', 'card', 50, copied);
+  const site = open({ patience: 1000 });
+  await site.discover();
+  process.kill(pid, 'SIGSTOP');
+  let outcome = await site.increment('stock', 'card', -50, { floor: 0, timeout: 0 }).catch(e => e);
+  process.kill(pid, 'SIGCONT');
+  assert.ok(outcome instanceof OutcomeUnknown, outcome);
+  while (outcome instanceof OutcomeUnknown) outcome = await outcome.retry().catch(error => error);
+  assert.ok(outcome.ack, outcome);
+}
+
+async function resumesADownload() {
+  // The file exceeds the sockets' buffers, so the server dies before it has sent everything.
+  const content = randomBytes(12 << 20);
+  const site = open();
+  await site.putFile('photos', 'large', content, copied);
+  assert.equal(await site.getFile('photos', 'missing'), null);
+  const file = await site.getFile('photos', 'large', { start: 5, end: content.length - 5 });
+  assert.equal(file.size, content.length);
+  const chunks = [];
+  for await (const chunk of file.body) if (chunks.push(chunk) === 1) process.kill(pid, 'SIGKILL');
+  assert.ok(Buffer.concat(chunks).equals(content.subarray(5, -5)));
+  assert.notEqual(site.servers[0], server);
+  await site.deleteFile('photos', 'large');
+  assert.equal(await site.getFile('photos', 'large'), null);
+}
+
+await refusesMistakes();
+await boundsAndRecoversTheQueue();
+await retriesAnUnknownOutcome();
+await resumesADownload();
