@@ -155,7 +155,7 @@ struct NodeRunner: Sendable {
         tasks.addTask(executorPreference: readers) { await collector.run() }
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
         tasks.addTask(executorPreference: readers) { await retention.run() }
-        tasks.addTask(executorPreference: readers) { await expiry.run() }
+        tasks.addTask(executorPreference: readers) { await expiry.run(timedBy: parts.group.next()) }
         tasks.addTask(executorPreference: readers) { await storageMonitor.run() }
         tasks.addTask(executorPreference: readers) { await catchUp.run { await engine.snapshot() } }
         tasks.addTask(executorPreference: readers) { await fleetRecorder.run() }

@@ -7,6 +7,7 @@ internal import MeshMembership
 internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
+internal import NIOCore
 
 /// Runs an `Expirer` on a reader thread, gives it the engine's evidence and reports its failures.
 struct ExpiryWorker: Sendable {
@@ -15,6 +16,7 @@ struct ExpiryWorker: Sendable {
     private static let clockInterval: Duration = .seconds(5)
     /// A shorter failure, such as a busy moment, is no health issue.
     private static let failureGrace: Duration = .seconds(3)
+    private static let saving: String = "save the progress of expiry"
 
     let store: Store
     let engine: EngineHandle
@@ -22,22 +24,28 @@ struct ExpiryWorker: Sendable {
     let logger: Logger
 
     /// Runs until the task is cancelled.
-    func run() async {
+    ///
+    /// - Parameter loop: Its timers, unlike `Task.sleep`, work under libfaketime, which tests use.
+    func run(timedBy loop: any EventLoop) async {
+        let (stream, tick) = AsyncStream.makeStream(
+            of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        let period = TimeAmount(Self.interval)
+        let timer: RepeatedTask = loop.scheduleRepeatedTask(initialDelay: period, delay: period) {
+            (_: RepeatedTask) -> Void in tick.yield()
+        }
+        defer { timer.cancel() }
         var expirer = Expirer(store) { [clock] in clock.now }
         var lastRound: Instant = clock.now
         var failingSince: Instant?
         var isReported: Bool = false
-        var isBusy: Bool = false
-        while !Task.isCancelled {
-            if !isBusy { try? await Task.sleep(for: Self.interval, tolerance: Self.interval / 4) }
-            isBusy = false
+        for await _ in stream {
             let needsClock: Bool =
                 expirer.hasTimers && expirer.confirmedClock == nil
                 && clock.now.since(lastRound) >= Self.clockInterval
             do {
                 if expirer.hasWork || needsClock {
                     lastRound = clock.now
-                    isBusy = try await runRound(&expirer)
+                    try await runRound(&expirer)
                 }
                 failingSince = nil
             } catch {
@@ -51,17 +59,16 @@ struct ExpiryWorker: Sendable {
             let isFailing: Bool = clock.now.since(failingSince ?? clock.now) >= Self.failureGrace
             if isFailing != isReported { engine.post(.maintenance(.expiryFailing(isFailing))) }
             isReported = isFailing
-            store.attempt("save the progress of expiry") {
-                try expirer.saveProgress(isStopping: Task.isCancelled)
-            }
+            store.attempt(Self.saving) { try expirer.saveProgress(isStopping: false) }
         }
+        store.attempt(Self.saving) { try expirer.saveProgress(isStopping: true) }
     }
 
-    /// - Returns: Whether work is left, which needs fresh evidence.
-    private func runRound(_ expirer: inout Expirer) async throws -> Bool {
+    /// Works until the next tick at most, so that the evidence stays fresh.
+    private func runRound(_ expirer: inout Expirer) async throws {
         let snapshot: NodeSnapshot = await engine.snapshot()
         // A node that stops has an empty snapshot.
-        guard let reading = snapshot.clock else { return false }
+        guard let reading = snapshot.clock else { return }
         // The servers of one site may share a wrong time, as after a power cut.
         let isTrusted: Bool =
             reading.isJudgedByCentre || store.identity.certificate.ticket.isCentral
@@ -69,10 +76,9 @@ struct ExpiryWorker: Sendable {
             isTrusted && reading.standing == .confirmed ? (reading.wall, reading.at) : nil
         let duty: ExpiryDuty = duty(in: snapshot)
         while !Task.isCancelled, try await expirer.step(duty) {
-            if clock.now.since(snapshot.at) >= Self.interval { return true }
+            if clock.now.since(snapshot.at) >= Self.interval { return }
             await Task.yield()
         }
-        return false
     }
 
     private func duty(in snapshot: NodeSnapshot) -> ExpiryDuty {
