@@ -84,7 +84,7 @@ struct Replicator {
             try receiver.receive(commits: bytes, on: link, now: now, &out)
             antiEntropy.peerIsActive(id, now: now)
         case .credit(let byteCount):
-            sender.receive(credit: Int(byteCount), on: id)
+            sender.receive(credit: Int(byteCount), on: id, now: now)
             antiEntropy.peerIsActive(id, now: now)
             pump(link, &out)
         case .window(let byteCount):
@@ -103,7 +103,7 @@ struct Replicator {
         case .syncAnswer(let bytes): try antiEntropy.receive(answer: bytes, on: id, now: now, &out)
         case .syncEnd:
             guard try antiEntropy.receiveEnd(on: id, &out) else { break }
-            if sender.isDrained(id) { antiEntropy.streamsSent(on: id, &out) }
+            if sender.hasSentQueued(id) { antiEntropy.streamsSent(on: id, &out) }
             return finishRound(id, &out)
         default: break
         }
@@ -129,14 +129,18 @@ struct Replicator {
         guard message.through > message.after else { return }
         progress.count(message, &out)
         var encoded: [UInt8]?
+        let isChunk: Bool = message.hasFileChunk
         for id in Broadcast.candidates(for: message.scope, in: links) {
             guard let link = links[id] else { continue }
             switch broadcast.mode(of: message, from: source, on: link, isLargeSite: isLargeSite) {
             case nil: break
             case .lazy: out.send(.have(message.log, through: message.through), to: id)
+            case .eager where sender.deferIfBlocked(message, isChunk: isChunk, on: id):
+                progress.missed(message, by: link.node)
+                pump(link, &out)
             case .eager where sender.hasCredit(id, for: message.scope):
                 out.count(.commitsPushed)
-                if link.isMultiplexed { antiEntropy.pushed(message, on: id) }
+                if link.isMultiplexed || isChunk { antiEntropy.pushed(message, on: id) }
                 let bytes: [UInt8] = encoded ?? message.encoded
                 encoded = bytes
                 sender.send(message, encoded: bytes, to: id, &out)
@@ -273,11 +277,12 @@ struct Replicator {
         if let outcome = result.findings(in: session) {
             for (log, range) in outcome.backfills.sorted(by: { $0.key < $1.key })
             where log.author.node == link.node { out.send(.backfill(log, range), to: link.id) }
-            sender.queue(antiEntropy.withoutPushed(outcome.streams, on: link.id), to: link.id, &out)
+            let streams: [StreamRequest] = antiEntropy.withoutPushed(outcome.streams, on: link.id)
+            sender.queue(found: streams, to: link.id, &out)
         }
         return antiEntropy.advance(
             result, of: session, on: link, isInSync: isInSync,
-            isDrained: sender.isDrained(link.id), &out)
+            isDrained: sender.hasSentQueued(link.id), &out)
     }
 
     /// Ends a round if the store has processed everything that the peer sent in it.
@@ -326,6 +331,7 @@ struct Replicator {
     mutating func pollRound(
         on id: LinkID, liveness: Liveness, now: Instant, _ out: inout Output
     ) -> AntiEntropy.Action? {
+        if let roundTrip = liveness.roundTrip { sender.measured(roundTrip: roundTrip, on: id) }
         let isBusy: Bool = !sender.isDrained(id) || !receiver.isIdle(id)
         return antiEntropy.tick(id, isTransferring: isBusy, liveness: liveness, now: now, &out)
     }
@@ -336,8 +342,9 @@ struct Replicator {
     mutating func pump(_ link: Link, _ out: inout Output) {
         guard !losers.isReading(link.id) else { return }
         sender.readNext(for: link, &out)
+        if sender.hasSentQueued(link.id) { antiEntropy.streamsSent(on: link.id, &out) }
         guard sender.isDrained(link.id) else { return }
-        antiEntropy.streamsSent(on: link.id, &out)
+        if sender.takeOwedRound(link.id) { antiEntropy.requestRound(link.id) }
         if sender.hasCredit(link.id) { losers.readNext(for: link, &out) }
     }
 
@@ -345,12 +352,15 @@ struct Replicator {
     mutating func send(
         chunk: [CommitsMessage], rest: StreamRequest?, to link: Link, _ out: inout Output
     ) {
+        var messages: [CommitsMessage] = chunk
+        let isDeferred: Bool = chunk.contains { sender.isDeferring($0.log, on: link.id) }
         if losers.isReading(link.id) {
             losers.didRead(rest: rest, for: link.id)
         } else {
-            sender.didRead(rest: rest, for: link.id)
+            messages = sender.didRead(chunk, rest: rest, for: link.id)
         }
-        for message in chunk {
+        for message in messages {
+            if isDeferred, message.isRun { antiEntropy.pushed(message, on: link.id) }
             sender.send(message, encoded: message.encoded, to: link.id, &out)
             progress.sent(message, to: link.node)
         }

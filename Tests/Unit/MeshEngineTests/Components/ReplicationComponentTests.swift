@@ -107,7 +107,7 @@ import Testing
         _ = f.effects()
         sender.readNext(for: link, &f.out)
         #expect(f.effects().isEmpty)
-        sender.receive(credit: message.encoded.count, on: link.id)
+        sender.receive(credit: message.encoded.count, on: link.id, now: Instant(nanoseconds: 0))
         sender.readNext(for: link, &f.out)
         #expect(
             f.effects().contains {
@@ -167,11 +167,13 @@ import Testing
     @Test func `limit a peer's open requests for counter rights`() throws {
         var limits = EngineLimits()
         limits.rightsWanted = 1
-        var broker = RightsBroker(limits: limits)
+        var broker = RightsBroker(own: f.own, limits: limits)
         let link = f.link()
         let request = RightsMessage(Scope("prices@site/s1")!, try RecordKey("k"), amount: 3).encoded
         func ask() throws -> Int {
-            try broker.receive(request: request, on: link, own: f.own, isRevoked: false, &f.out)
+            try broker.receive(
+                request: request, on: link, own: f.own, isRevoked: false,
+                now: Instant(nanoseconds: 0), &f.out)
             return f.effects().count
         }
         #expect(try [ask(), ask()] == [1, 0])

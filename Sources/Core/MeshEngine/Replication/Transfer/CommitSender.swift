@@ -13,11 +13,20 @@ struct LogTail {
 }
 
 /// Sends commits within each peer's flow-control credit, and queues the streams that wait for it.
+///
+/// File chunks yield to other commits: `ChunkPacer` keeps few of them in flight, and the rest of
+/// their log waits on disk, in `DeferredLogs`.
 struct CommitSender {
     private struct State {
         let isMultiplexed: Bool
         var window: SendWindow
         var outbox: Outbox
+        var pacer: ChunkPacer
+        var deferred: DeferredLogs = DeferredLogs()
+        /// The outbox and the deferred logs take turns.
+        var isDeferredNext: Bool = false
+        /// Whether a round has ended without waiting for a deferred log.
+        var owesRound: Bool = false
         var load: ScopeLoad = ScopeLoad()
         /// How far the logs of groups that this site has left were queued.
         var withdrawn: [LogName: UInt64] = [:]
@@ -29,6 +38,60 @@ struct CommitSender {
             if window.hasCredit { return true }
             guard isMultiplexed, window.hasReserve, let scope else { return false }
             return load.bytes(of: scope) < window.inFlight / 16
+        }
+
+        func maySend(_ entry: DeferredLogs.Entry) -> Bool {
+            hasCredit(for: entry.log.scope)
+                && (!entry.isPaced || window.hasRoomForChunk(limit: pacer.limit))
+        }
+
+        func mayRead(_ scope: Scope, as peer: Certificate) -> Bool {
+            peer.allows(.read, scope) || withdrawn.keys.contains { $0.scope == scope }
+        }
+
+        mutating func nextDeferred(for peer: Certificate) -> StreamRequest? {
+            var logs: DeferredLogs = deferred
+            logs.removeAll { !mayRead($0, as: peer) }
+            let stream: StreamRequest? = logs.next { maySend($0) }
+            deferred = logs
+            return stream
+        }
+
+        mutating func nextQueued(for peer: Certificate, _ out: inout Output) -> StreamRequest? {
+            // Moved out, so that the closures can read this state without copying the queues.
+            var queues: Outbox = exchange(&outbox, with: Outbox())
+            defer { outbox = queues }
+            if !window.hasCredit {
+                guard window.hasReserve, queues.prefer({ hasCredit(for: $0) }) else { return nil }
+            }
+            let next = queues.next { request in
+                request.scope.map { !mayRead($0, as: peer) } ?? false
+            }
+            if next.refused > 0 { out.count(.streamNotGranted, UInt64(next.refused)) }
+            return next.stream
+        }
+
+        mutating func nextRead(for peer: Certificate, _ out: inout Output) -> StreamRequest? {
+            guard !outbox.isReading, !deferred.isReading else { return nil }
+            defer { isDeferredNext = !deferred.isReading }
+            if isDeferredNext, let stream = nextDeferred(for: peer) { return stream }
+            if let stream = nextQueued(for: peer, &out) { return stream }
+            return nextDeferred(for: peer)
+        }
+
+        mutating func didRead(_ messages: [CommitsMessage], rest: StreamRequest?)
+            -> [CommitsMessage]
+        {
+            if deferred.isReading { return deferred.didRead(messages, hasMore: rest != nil) }
+            var rest: StreamRequest? = rest
+            if case .tail? = rest, let run = messages.last(where: \.isRun), run.hasFileChunk,
+                deferred.add(DeferredLogs.Entry(log: run.log, after: run.through, isPaced: true))
+            {
+                rest = nil
+                owesRound = true
+            }
+            outbox.read(rest: rest)
+            return messages
         }
     }
 
@@ -49,7 +112,16 @@ struct CommitSender {
     }
 
     /// Whether no stream is queued or being read.
-    func isDrained(_ id: LinkID) -> Bool { states[id]?.outbox.isEmpty ?? true }
+    func isDrained(_ id: LinkID) -> Bool {
+        hasSentQueued(id) && states[id]?.deferred.isEmpty != false
+    }
+
+    func isDeferring(_ log: LogName, on id: LinkID) -> Bool {
+        states[id]?.deferred.contains(log) ?? false
+    }
+
+    /// Whether only deferred logs are left, for which no round waits.
+    func hasSentQueued(_ id: LinkID) -> Bool { states[id]?.outbox.isEmpty ?? true }
 
     func recordsSent(_ id: LinkID) -> UInt64 { states[id]?.recordsSent ?? 0 }
 
@@ -58,7 +130,8 @@ struct CommitSender {
     mutating func add(_ link: Link) {
         states[link.id] = State(
             isMultiplexed: link.isMultiplexed, window: SendWindow(limit: limits.bytesInFlight),
-            outbox: Outbox(isFair: link.isMultiplexed))
+            outbox: Outbox(isFair: link.isMultiplexed),
+            pacer: ChunkPacer(roundTrip: link.origin.roundTrip))
     }
 
     mutating func remove(_ id: LinkID) { states[id] = nil }
@@ -78,9 +151,27 @@ struct CommitSender {
         return true
     }
 
-    mutating func receive(credit: Int, on id: LinkID) { states[id]?.window.credit(credit) }
+    mutating func receive(credit: Int, on id: LinkID, now: Instant) {
+        states[id]?.window.credit(credit)
+        states[id]?.pacer.credited(credit, now: now)
+    }
+
+    mutating func measured(roundTrip: Duration, on id: LinkID) {
+        states[id]?.pacer.measured(roundTrip: roundTrip)
+    }
 
     mutating func receive(window: Int, on id: LinkID) { states[id]?.window.advertise(window) }
+
+    /// Defers a new commit that follows a deferred one, or that lacks credit because of a file.
+    ///
+    /// - Returns: whether it did, so that the commit must not be pushed.
+    mutating func deferIfBlocked(_ message: CommitsMessage, isChunk: Bool, on id: LinkID) -> Bool {
+        guard isChunk || states[id]?.deferred.isEmpty == false else { return false }
+        let entry = DeferredLogs.Entry(log: message.log, after: message.after, isPaced: isChunk)
+        guard states[id]?.deferred.contains(entry.log) == true || states[id]?.maySend(entry) != true
+        else { return false }
+        return states[id]?.deferred.add(entry) ?? false
+    }
 
     /// The caller checks the credit first.
     mutating func send(
@@ -92,7 +183,8 @@ struct CommitSender {
     }
 
     private static func charge(_ state: inout State, for message: CommitsMessage, byteCount: Int) {
-        state.window.sent(byteCount, records: message.userRecordCount)
+        state.window.sent(
+            byteCount, records: message.userRecordCount, isChunk: message.hasFileChunk)
         if state.isMultiplexed {
             state.load.add(byteCount, to: message.scope, inFlight: state.window.inFlight)
         }
@@ -103,6 +195,28 @@ struct CommitSender {
     mutating func queue(_ streams: [StreamRequest], to id: LinkID, _ out: inout Output) {
         let dropped: Int = states[id]?.outbox.add(streams, limit: limits.streams) ?? 0
         if dropped > 0 { out.count(.streamOverLimit, UInt64(dropped)) }
+    }
+
+    /// Queues what a round has found missing. A deferred log continues from the position found.
+    mutating func queue(found streams: [StreamRequest], to id: LinkID, _ out: inout Output) {
+        var others: [StreamRequest] = []
+        for stream in streams {
+            if case .tail(let scope, let author, let after) = stream,
+                states[id]?.deferred.reposition(LogName(scope: scope, author: author), after: after)
+                    == true
+            {
+                states[id]?.owesRound = true
+            } else {
+                others.append(stream)
+            }
+        }
+        queue(others, to: id, &out)
+    }
+
+    /// Returns true once if a round has left a deferred log behind, so that another should follow.
+    mutating func takeOwedRound(_ id: LinkID) -> Bool {
+        defer { states[id]?.owesRound = false }
+        return states[id]?.owesRound ?? false
     }
 
     /// Queues the part of a former group's log that this link has not carried, if there is any.
@@ -133,24 +247,16 @@ struct CommitSender {
 
     /// Has the store read one chunk of the next stream that has credit and that the peer may read.
     mutating func readNext(for link: Link, _ out: inout Output) {
-        guard !isDrained(link.id), let withdrawn = states[link.id]?.withdrawn else { return }
-        // A copy of the state must not outlive this block, or the outbox would be copied below.
-        if let state = states[link.id], !state.window.hasCredit {
-            guard state.window.hasReserve, states[link.id]?.outbox.prefer(state.hasCredit) == true
-            else { return }
-        }
-        let next = states[link.id]?.outbox.next { request in
-            guard let scope = request.scope, !link.certificate.allows(.read, scope) else {
-                return false
-            }
-            return !withdrawn.keys.contains { $0.scope == scope }
-        }
-        if let next, next.refused > 0 { out.count(.streamNotGranted, UInt64(next.refused)) }
-        guard let stream = next?.stream else { return }
+        guard !isDrained(link.id),
+            let stream = states[link.id]?.nextRead(for: link.certificate, &out)
+        else { return }
         out.request(.readStream(link.id, link.sharesClients ? stream.forNeighbour : stream))
     }
 
-    mutating func didRead(rest: StreamRequest?, for id: LinkID) {
-        states[id]?.outbox.read(rest: rest)
+    /// - Returns: the messages that are still worth sending.
+    mutating func didRead(
+        _ messages: [CommitsMessage], rest: StreamRequest?, for id: LinkID
+    ) -> [CommitsMessage] {
+        states[id]?.didRead(messages, rest: rest) ?? []
     }
 }

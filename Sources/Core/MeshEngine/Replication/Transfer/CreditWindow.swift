@@ -12,7 +12,7 @@ struct SendWindow {
     /// The window that the peer has advertised.
     private var advertised: Int
     /// The messages in flight, oldest first. Small ones are merged.
-    private var batches: [(bytes: Int, records: UInt64)] = []
+    private var batches: [(bytes: Int, records: UInt64, isChunk: Bool)] = []
 
     init(limit: Int) { (self.limit, share, advertised) = (limit, limit, limit) }
 
@@ -27,14 +27,21 @@ struct SendWindow {
         inFlight < SyncSpecification.creditKeptMax ? 0 : batches.reduce(0) { $0 &+ $1.records }
     }
 
+    /// Whether less than `limit` of file chunks is in flight. They leave half of the window free.
+    func hasRoomForChunk(limit: Int) -> Bool {
+        let half: Int = max(min(share, advertised) / 2, SyncSpecification.creditKeptMax)
+        let chunks: Int = batches.reduce(0) { $0 + ($1.isChunk ? $1.bytes : 0) }
+        return chunks < min(limit, half)
+    }
+
     mutating func advertise(_ byteCount: Int) { advertised = min(byteCount, limit) }
 
-    mutating func sent(_ byteCount: Int, records: UInt64) {
+    mutating func sent(_ byteCount: Int, records: UInt64, isChunk: Bool) {
         inFlight += byteCount
         if let last = batches.last, last.bytes < SyncSpecification.creditKeptMax {
-            batches[batches.count - 1] = (last.bytes + byteCount, last.records &+ records)
+            batches[batches.count - 1] = (last.bytes + byteCount, last.records &+ records, isChunk)
         } else {
-            batches.append((byteCount, records))
+            batches.append((byteCount, records, isChunk))
         }
     }
 

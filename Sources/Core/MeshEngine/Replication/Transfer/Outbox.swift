@@ -24,6 +24,8 @@ struct Outbox {
     /// Whether nothing waits and nothing is read.
     var isEmpty: Bool { phase == .resting && turns.isEmpty }
 
+    var isReading: Bool { phase == .reading }
+
     /// Adds streams behind those that wait.
     ///
     /// - Returns: how many there was no room for; a later comparison asks for them again.

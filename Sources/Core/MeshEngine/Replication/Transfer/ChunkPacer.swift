@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+
+/// Limits the file chunks in flight on a link to about what the path holds without queueing.
+///
+/// Nothing can overtake a chunk that waits in a modem or for the peer's disk. The limit is what the
+/// peer has credited within the last base round trip, plus a margin that lets the rate grow.
+struct ChunkPacer {
+    private static let margin: Int = 32 << 10
+    private static let bytesMax: Int = 1 << 20
+    /// Credit follows the peer's transaction, which a ping does not measure.
+    private static let storeTime: Duration = .milliseconds(20)
+
+    private let estimate: Duration
+    private var baseRoundTrip: Duration?
+    /// Oldest first. Peers send little credit seldom, so this count covers `bytesMax`.
+    private var credits: [(at: Instant, bytes: Int)] = []
+    private static let creditsMax: Int = bytesMax / SyncSpecification.creditKeptMax
+
+    /// - Parameter roundTrip: is used until one has been measured.
+    init(roundTrip: Duration) { estimate = roundTrip }
+
+    /// Another chunk may be sent while fewer bytes of chunks than this are in flight.
+    var limit: Int { min(credits.reduce(Self.margin) { $0 + $1.bytes }, Self.bytesMax) }
+
+    mutating func measured(roundTrip: Duration) {
+        baseRoundTrip = min(baseRoundTrip ?? roundTrip, roundTrip)
+    }
+
+    mutating func credited(_ byteCount: Int, now: Instant) {
+        let horizon: Duration = (baseRoundTrip ?? estimate) + Self.storeTime
+        credits.removeAll { now.since($0.at) > horizon }
+        if credits.count == Self.creditsMax { credits.removeFirst() }
+        credits.append((now, byteCount))
+    }
+}
+
+extension CommitsMessage {
+    /// Whether it has part of a file. A part too small to delay anything does not count.
+    var hasFileChunk: Bool {
+        commits.contains { commit in
+            commit.records.contains { bytes in
+                guard bytes.count >= SyncSpecification.creditKeptMax,
+                    let record = try? Record(decoding: bytes)
+                else { return false }
+                return FilePart.isPart(record.key)
+            }
+        }
+    }
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+
+/// The logs that one peer gets from the store instead of by broadcast, until it has caught up.
+///
+/// A file can take hours to cross a link. Anti-entropy rounds therefore do not wait for these logs,
+/// and keep repairing the others. Each round corrects the positions here. The logs take turns.
+struct DeferredLogs {
+    struct Entry {
+        let log: LogName
+        /// The sequence number through which the log has been sent.
+        var after: UInt64
+        /// Whether the log is within a file, so that `ChunkPacer` applies.
+        var isPaced: Bool
+    }
+
+    private static let countMax: Int = 256
+
+    private var entries: [Entry] = []
+    /// `hasGrown` says that a commit may have come too late for the store's snapshot.
+    private var reading: (entry: Entry, hasGrown: Bool)?
+
+    var isEmpty: Bool { entries.isEmpty }
+    var isReading: Bool { reading != nil }
+
+    func contains(_ log: LogName) -> Bool { index(of: log) != nil }
+
+    /// Notes that a log has more to send. One that is already here keeps the lower position.
+    ///
+    /// - Returns: false if there is no room, which leaves the log to anti-entropy.
+    mutating func add(_ entry: Entry) -> Bool {
+        if let index = index(of: entry.log) {
+            entries[index].after = min(entries[index].after, entry.after)
+            if reading?.entry.log == entry.log { reading?.hasGrown = true }
+            return true
+        }
+        guard entries.count < Self.countMax else { return false }
+        entries.append(entry)
+        return true
+    }
+
+    /// Continues from where a round has found the peer, and returns whether the log is here.
+    mutating func reposition(_ log: LogName, after: UInt64) -> Bool {
+        guard let index = index(of: log) else { return false }
+        entries[index].after = after
+        return true
+    }
+
+    mutating func removeAll(where isRefused: (Scope) -> Bool) {
+        entries.removeAll { isRefused($0.log.scope) }
+    }
+
+    /// Begins a read of the first log that may be sent now.
+    mutating func next(where hasCredit: (Entry) -> Bool) -> StreamRequest? {
+        guard reading == nil, let entry = entries.first(where: hasCredit) else { return nil }
+        reading = (entry, false)
+        return .tail(entry.log.scope, entry.log.author, after: entry.after)
+    }
+
+    /// - Returns: the messages to send, which are none if the position has changed meanwhile.
+    mutating func didRead(_ messages: [CommitsMessage], hasMore: Bool) -> [CommitsMessage] {
+        defer { reading = nil }
+        guard let read = reading, let index = index(of: read.entry.log),
+            entries[index].after == read.entry.after
+        else { return [] }
+        var entry: Entry = entries.remove(at: index)
+        if let run = messages.last(where: \.isRun) {
+            (entry.after, entry.isPaced) = (run.through, run.hasFileChunk)
+        }
+        if hasMore || read.hasGrown { entries.append(entry) }
+        return messages
+    }
+
+    private func index(of log: LogName) -> Int? { entries.firstIndex { $0.log == log } }
+}

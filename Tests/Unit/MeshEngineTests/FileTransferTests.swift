@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshLink
+import MeshReplication
+import MeshTesting
+import MeshTrust
+import Testing
+
+@testable import MeshEngine
+
+extension [Effect] {
+    fileprivate var reads: [StreamRequest] {
+        compactMap { if case .store(.readStream(_, let stream)) = $0 { stream } else { nil } }
+    }
+    fileprivate var commits: [[UInt8]] {
+        sent.compactMap { if case .commits(let bytes) = $0.message { bytes } else { nil } }
+    }
+}
+
+@Suite struct `A file on a link` {
+    private let scope = Scope("photos@site/s1")!
+    private let author: Author
+    private let order: CommitsMessage
+    private let id: LinkID
+    private var bench: Bench
+
+    init() throws {
+        let mesh = try TestMesh()
+        let own = mesh.identity("a", site: "s1").certificate
+        let centre = mesh.identity("c", site: "hq", central: true).certificate
+        var bench = Bench(own)
+        id = bench.link(centre, dialled: false, wireVersion: 2).0
+        self.bench = bench
+        order = try mesh.message(own)
+        author = Author(node: own.node, life: Life(1))
+    }
+
+    private func chunk(_ sequence: UInt64) throws -> CommitsMessage {
+        let record = Record(
+            kind: .put, stamp: HybridTime(1), key: try RecordKey(validating: FilePart.prefix),
+            context: .empty, contentType: "", body: [UInt8](repeating: 0, count: 1 << 16))
+        let commit = Commit(
+            signing: [record.encoded], ids: [Record.id(of: record.encoded, in: Bench.mesh)],
+            scope: scope, author: author, first: sequence, previous: .zero, policy: .builtIn,
+            key: Bench.key, mesh: Bench.mesh)
+        return CommitsMessage(
+            scope: scope, author: author, after: sequence - 1, through: sequence, commits: [commit])
+    }
+
+    private func tail(after sequence: UInt64) -> StreamRequest {
+        .tail(scope, author, after: sequence)
+    }
+
+    private mutating func credit() -> [Effect] {
+        bench.give(.message(id, LinkMessage.credit(1 << 16).encoded))
+    }
+
+    private mutating func find(peerAt sequence: UInt64, in session: SyncSession) {
+        var outcome = SyncSession.Outcome()
+        outcome.streams = [tail(after: sequence)]
+        _ = bench.give(.compared(id, session, .outcome(outcome)))
+    }
+
+    @Test mutating func `waits on disk while an order passes, and resumes with credit`() throws {
+        let first = try chunk(1)
+        let pushed = bench.give(.committed(try [first, chunk(2), chunk(3), order]))
+        #expect(pushed.commits == [first.encoded, order.encoded])
+        #expect(pushed.reads.isEmpty)
+        let resumed = credit()
+        #expect(resumed.reads == [tail(after: 1)])
+    }
+
+    @Test mutating func `misses no commit that is written during its last read`() throws {
+        _ = bench.give(.committed(try [chunk(1), chunk(2)]))
+        _ = credit()
+        let pushed = bench.give(.committed([try chunk(3)]))
+        #expect(pushed.commits.isEmpty)
+        let read = bench.give(.chunk(id, [try chunk(2)], rest: nil))
+        #expect(read.reads == [tail(after: 2)])
+    }
+
+    @Test mutating func `does not keep a round from ending`() throws {
+        let session = try bench.beginRound(on: id)
+        find(peerAt: 0, in: session)
+        _ = bench.give(.chunk(id, [try chunk(1)], rest: tail(after: 1)))
+        let ended = bench.give(.message(id, LinkMessage.syncEnd.encoded))
+        #expect(ended.sent.contains { $0.message == .syncEnd })
+    }
+
+    @Test mutating func `goes back to where a round finds the peer`() throws {
+        _ = bench.give(.committed(try [chunk(8), chunk(9)]))
+        _ = credit()
+        let session = try bench.beginRound(on: id)
+        find(peerAt: 3, in: session)
+        let stale = bench.give(.chunk(id, [try chunk(9)], rest: nil))
+        #expect(stale.commits.isEmpty)
+        #expect(stale.reads == [tail(after: 3)])
+    }
+}
