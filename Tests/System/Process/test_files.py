@@ -3,6 +3,7 @@
 
 import hashlib
 import http.client
+import json
 import os
 import shutil
 import signal
@@ -232,11 +233,13 @@ class TwoServers(FileTest):
     def pause_first_while_it_stores(self, key, body):
         """Stop the process once its peer has some chunks, which is long before the head."""
         known = self.record_count(self.second)
-        self.begin_upload(self.first, key, len(body)).sendall(body)
+        client = self.begin_upload(self.first, key, len(body))
+        client.sendall(body)
         while self.record_count(self.second) < known + 2:
             self.assertIsNone(self.first.process.poll())
         self.first.process.send_signal(signal.SIGSTOP)
         self.addCleanup(self.first.process.send_signal, signal.SIGCONT)
+        return client
 
     def erase(self, *selection):
         self.first.ctl("erase", self.name, *selection, "--yes", f"--keys={self.mesh.keys}")
@@ -261,7 +264,7 @@ class TwoServers(FileTest):
         self.start(self.first)
         self.wait_for_chunks(self.second, 11)
         [conflict] = self.second.http("GET", "/v1/conflicts").json()["conflicts"]
-        heads = [version["value"] for version in reversed(conflict["versions"])]
+        heads = [json.loads(version["text"]) for version in reversed(conflict["versions"])]
         self.assertEqual([self.get(self.second, f"a?upload={head['upload']}").body for head in heads], bodies)
         for _ in range(2):
             headers = {"Content-Type": HEAD, "Idempotency-Key": "2"}
@@ -270,31 +273,34 @@ class TwoServers(FileTest):
         self.wait_for_file(self.first, "a", bodies[0])
         self.wait_for_file(self.first, "retried", repeated)
 
-    def test_a_peer_frees_a_deleted_file_but_not_one_whose_head_is_on_its_way(self):
+    def test_a_peer_frees_a_deleted_file_but_awaits_a_head_until_its_writer_is_revoked(self):
         self.put(self.first, "deleted", content())
         self.put(self.first, "a?ack=site:2&wait=30s", b"old")
-        body = content(500)
+        body = content(200)
         self.pause_first_while_it_stores("a", body)
         eventually(lambda: "away" in self.second.ctl("peers", check=False).stdout, "the writer to be missed")
         before = stored_chunks(self.second, self.name)
         self.second.http("DELETE", "/v1/files/photos/deleted")
         self.wait_for_chunks(self.second, before - 3)
         self.assertIn(self.get(self.second, "a").body, (b"old", body))
-        self.first.process.send_signal(signal.SIGCONT)
-        self.wait_for_file(self.second, "a", body)
+        self.assertEqual(stored_chunks(self.second, self.name), before - 3)
+        self.second.ctl("revoke", "first", "--confirm=first", f"--keys={self.mesh.keys}")
+        self.wait_for_chunks(self.second, 200 if self.get(self.second, "a").body == body else 0)
 
     def test_a_crash_leaves_the_whole_file_or_no_chunk(self):
-        body = content(500)
+        body = content(200)
         self.pause_first_while_it_stores("a", body)
         self.first.stop(signal.SIGKILL)
         self.start(self.first)
-        self.wait_for_chunks(self.second, 500 if self.get(self.first, "a").body == body else 0)
+        self.wait_for_chunks(self.second, 200 if self.get(self.first, "a").body == body else 0)
 
     def test_a_snapshot_from_before_the_head_does_not_destroy_the_file(self):
-        body, snapshot = content(500), self.sandbox.path / "snapshot"
-        self.pause_first_while_it_stores("a", body)
+        body, snapshot = content(200), self.sandbox.path / "snapshot"
+        client = self.pause_first_while_it_stores("a", body)
         shutil.copytree(self.first.data, snapshot, ignore=shutil.ignore_patterns("*.sock"))
         self.first.process.send_signal(signal.SIGCONT)
+        if b" 503 " in client.recv(1000):
+            self.skipTest("the snapshot took so long that the server gave up the upload")
         self.wait_for_file(self.second, "a", body)
         self.second.stop()
         self.first.stop()

@@ -33,7 +33,10 @@ struct HistoryTrim {
         for undo in UndoClass.allCases {
             let over = Trim.excess(of: shares.filter { $0.key.undo == undo }, room: undo.room)
             excess.merge(over) { one, _ in one }
-            needs.oldest.merge(Trim.rows(of: over)) { one, _ in one }
+            for (share, rows) in Trim.rows(of: over) {
+                guard let usage = shares[share], let surplus = over[share] else { continue }
+                needs.oldest[share] = min(rows, Trim.rowEstimate(for: surplus, of: usage))
+            }
         }
         if needs.oldest.isEmpty { return nil }
         phase = .selecting(excess)

@@ -6,6 +6,7 @@ package enum Trim {
     package static let rowsMax = 2048
     /// Records beyond the room before a trim is worth its while.
     package static let slack = 512
+    private static let estimateMarginBytes: Int = 1 << 20
 
     /// By how much each share has more than its part, where all have more than there is room for:
     /// those that have most make way for those that have less.
@@ -36,6 +37,14 @@ package enum Trim {
             left -= wanted
         }
         return rows
+    }
+
+    /// A generous estimate of the records that make up an excess, from their average size.
+    ///
+    /// Without this limit, each trim of a share of large records would read the whole share.
+    static func rowEstimate(for excess: UndoUsage, of usage: UndoUsage) -> Int {
+        let average: Int = max(1, usage.bytes / max(1, usage.rows))
+        return max(excess.rows, excess.bytes / average + estimateMarginBytes / average + 1)
     }
 
     /// By how much each goes beyond the highest level at which all together fit the room.

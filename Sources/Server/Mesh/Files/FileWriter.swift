@@ -108,7 +108,7 @@ package struct FileWriter: Sendable {
             try FileParts(of: scope, in: store).completeCopy(of: head, at: copy.owner) != nil
         else {
             throw MeshError(
-                .busy, "a clock change, repair or erasure interrupted the upload; try again")
+                .busy, "a pause, clock change or repair interrupted the upload; try again")
         }
         return author
     }
