@@ -143,7 +143,7 @@ class Groups(Fleet):
         self.assertEqual(server.admin("PUT", "/v1/records/offers/x", 1).status, 403)
         self.assertEqual(server.admin("POST", "/v1/query/offers", {}).status, 403)
         self.assertEqual(server.admin("POST", "/v1/sql", {"sql": "select * from offers"}).status, 400)
-        self.assertEqual(server.admin("GET", "/v1/export/offers").status, 404)
+        self.assertEqual(server.admin("GET", "/v1/export/offers").status, 403)
         paged = server.admin("POST", "/v1/changes", {"follow": False})
         for feed in (server.admin("GET", "/v1/changes?follow=false"), paged):
             self.assertIn(b"menu", feed.body)

@@ -34,6 +34,9 @@ extension Schema {
         ["type": "string", "pattern": .string("^\(pattern)$")]
     }
 
+    /// Client generators tell variants apart by an enumeration, but not by `const`.
+    static func constant(_ text: String) -> Schema { ["type": "string", "enum": .strings([text])] }
+
     static func count(_ description: String) -> Schema {
         ["type": "integer", "minimum": 0, "description": .string(description)]
     }

@@ -24,12 +24,12 @@ struct TLSResource: Sendable {
     }
 
     func post(_ call: Call) async throws -> Response {
+        let records: TLSRecords = try directory.records(of: call.site)
         let view = try call.request.json(TLSRenewalView.self, members: ["certificate", "renewal"])
         do {
             let original = try X509Certificate(der: Array(view.certificate))
             let renewal = try Renewal(decoding: Array(view.renewal), of: original)
-            try await directory.records(of: call.site)
-                .setRenewal(renewal.encoded, of: original.fingerprint)
+            try await records.setRenewal(renewal.encoded, of: original.fingerprint)
         } catch let error as X509Error {
             throw Problem(.badBody, "\(error)")
         }

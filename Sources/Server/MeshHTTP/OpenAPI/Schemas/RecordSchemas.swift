@@ -135,14 +135,14 @@ enum RecordSchemas {
             "oneOf": [
                 put("value", ["description": "A value as JSON."]),
                 put("text", .text("A value as text.")), put("base64", base64),
-                batchWrite(["op": ["const": "delete"]], required: []),
+                batchWrite(["op": .constant("delete")], required: []),
                 batchWrite(
                     [
-                        "op": ["const": "increment"], "by": amount,
+                        "op": .constant("increment"), "by": amount,
                         "floor": ["type": ["integer", "null"], "minimum": 0, "maximum": 0],
                     ], required: ["by"]),
                 batchWrite(
-                    ["op": ["const": "patch"], "value": fields, "ttl": ttl], required: ["value"]),
+                    ["op": .constant("patch"), "value": fields, "ttl": ttl], required: ["value"]),
             ]
         ]
         return .named(
@@ -204,7 +204,7 @@ enum RecordSchemas {
         ]
         return batchWrite(
             [
-                "op": ["const": "put"], name: value, "content_type": type, "ttl": ttl,
+                "op": .constant("put"), name: value, "content_type": type, "ttl": ttl,
                 "series": series,
             ],
             required: [name])
