@@ -176,6 +176,7 @@ class RegularAPI(unittest.TestCase):
 
         honoured = {"Idempotency-Key": "w", "If-None-Match": "*", "Mesh-Origin": "till", "Accept": "*/*"}
         self.assertEqual(warning("PUT", "/v1/records/stock/w", 1, honoured), "")
+        self.assertEqual(warning("GET", "/v1/root", None, {"Prefer": "return=minimal"}), "")
         self.assertEqual(warning("GET", "/v1/records/stock?total=true", None, {"If-None-Match": '"0"'}), "")
         for name, value in (("If-None-Match", '"0"'), ("If-Match", '"0"'), ("Accept", "text/event-stream")):
             self.assertEqual(warning("GET", "/v1/records/stock", None, {name: value}).count(name), 1)

@@ -150,14 +150,18 @@ struct RootResource: Sendable {
     let root: TrustRoot
 
     func get(_ call: Call) throws -> Response {
-        try .json(root.current(isMinimal: call.prefersMinimal))
+        try .json(root.current(isMinimal: call.prefersMinimal), headers: headers(for: call))
     }
 
     func put(_ call: Call) throws -> Response {
         let (view, isCurrent) = try root.adopt(
             try call.request.body(upTo: RootDocument.carriedBytesMax),
             isMinimal: call.prefersMinimal)
-        return try .json(view, status: isCurrent ? .ok : .accepted)
+        return try .json(view, status: isCurrent ? .ok : .accepted, headers: headers(for: call))
+    }
+
+    private func headers(for call: Call) -> Fields {
+        call.prefersMinimal ? [.preferenceApplied: "return=minimal"] : [:]
     }
 
     func putSecret(_ call: Call) throws -> Response {

@@ -19,7 +19,8 @@ struct RequestBody: Sendable {
     /// A body of any type, which the handler reads from `Request.bodyReader` as it arrives.
     static func stream(limit: BodyLimit) -> RequestBody {
         RequestBody(
-            content: ["*/*": .anything], limit: BodyLimit(bytes: limit.bytes, isStreamed: true))
+            content: ["application/octet-stream": .bytes],
+            limit: BodyLimit(bytes: limit.bytes, isStreamed: true))
     }
 
     static func binary(limit: BodyLimit = .document) -> RequestBody {
