@@ -163,7 +163,7 @@ class Conformance(unittest.TestCase):
 
     def test_paused_server(self):
         # Each role has its own clients, so that each meets the paused server.
-        watchers, counters, payers = self.open(), self.open(), self.open(timeout_ms=4000)
+        watchers, counters, payers = self.open(), self.open(), self.open(timeout_ms=3000)
         self.subscribe(watchers)
         self.shop.batch(self.a, [write("increment", f"stock/card/{name}", by=5000) for name in NAMES])
         keys = {}
@@ -182,6 +182,10 @@ class Conformance(unittest.TestCase):
                 reply = pay(client)
                 self.assertEqual(reply.get("error"), "unknown", reply)
                 keys[client.name] = reply["idempotency_key"]
+                # The paused server may hold an earlier attempt, whose condition it could still accept.
+                retry = {"match": '"0000"', "idempotency_key": f"earlier-{client.name}"}
+                reply = client.attempt("put", namespace="carts", key="marker", value=2, **retry)
+                self.assertEqual(reply.get("error"), "unknown", reply)
 
         def counts_once(client):
             def decision():

@@ -46,6 +46,7 @@ class JavaScript(unittest.TestCase):
         self.shop.a.process.wait(20)
         self.shop.revive()
         self.shop.expect("stock/card", {"value": 0})
+        self.shop.expect("stock/restocked", {"value": 9})
         self.shop.expect("carts/overflow", None)
         self.assertEqual(self.shop.http(self.shop.b, "GET", "/v1/records/carts/binary").body, b"\x00\xff")
 

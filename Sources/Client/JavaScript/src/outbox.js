@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import { QueueFull } from './errors.js';
 import { Semaphore } from './tasks.js';
+import { fencedCodes } from './verdicts.js';
 
 /** The stored writes of a queue: those that wait, and those that were refused. */
 export class Outbox {
@@ -65,16 +66,21 @@ export class Outbox {
    */
   again(write) {
     const request = without(write, ['code', 'detail', 'isOutcomeUnknown', 'number', 'id']);
-    return this.add({ ...request, isAgain: true });
+    // A refusal that an earlier release stored may hide an applied attempt, so it keeps its key.
+    const isKeySpent = write.isOutcomeUnknown === false && fencedCodes.includes(write.code);
+    const name = isKeySpent ? successorOf(write.name) : write.name;
+    return this.add({ ...request, name, replaces: write.name, isAgain: true });
   }
 
-  /** @param {{name: string}} write */
-  async forget({ name }) {
+  /** @param {Api.StoredWrite} write */
+  async forget({ name, replaces }) {
     for (const [key, skippedName] of this.#skipped) {
-      if (skippedName === name) await this.remove(key).then(() => this.#skipped.delete(key));
+      if (![name, replaces].includes(skippedName)) continue;
+      await this.remove(key);
+      this.#skipped.delete(key);
     }
     for (const { key, write } of await this.#refusals()) {
-      if (write.name === name) await this.#refused.delete(key);
+      if ([name, replaces].includes(write.name)) await this.#refused.delete(key);
     }
   }
 
@@ -87,6 +93,12 @@ export class Outbox {
     return refusals;
   }
 }
+
+/**
+ * The key is derived, so that a write counts once if two pages queue it again.
+ * @param {string} key
+ */
+const successorOf = key => key.replace(/(?:~again(\d+))?$/, (_, n = 0) => `~again${Number(n) + 1}`);
 
 /** @param {object} row @param {string[]} names @returns {any} */
 const without = (row, names) =>

@@ -8,11 +8,12 @@ const serverSpecificCodes = ['unauthorised', 'unknown_namespace', 'revoked', 'no
 /** These failures occur before the server applies anything. */
 const harmlessCodes = ['busy', 'leaving', 'locked', 'damaged', 'disk_full', 'outcome_unknown'];
 
-/** These refusals hold for all attempts. For the first three, the site has fenced the others. */
-const universalCodes = [
-  'floor', 'exists', 'precondition_failed',
-  'idempotency_mismatch', 'wrong_merge', 'bad_key', 'too_large',
-];
+/** Before a retry gets one of these, all servers promise never to apply its key. */
+export const fencedCodes = ['floor', 'exists', 'precondition_failed'];
+
+/** These refusals hold for all attempts of a request, at any server. */
+const universalCodes =
+  [...fencedCodes, 'idempotency_mismatch', 'wrong_merge', 'bad_key', 'too_large'];
 
 /** @param {unknown} error @param {string[]} codes */
 export const hasCode = (error, ...codes) =>

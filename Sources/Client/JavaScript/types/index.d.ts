@@ -74,7 +74,7 @@ export class Site {
   /** Resolves once every queued write is accepted or among `refused()`. */
   flush(): Promise<void>;
   refused(): Promise<RefusedWrite[]>;
-  /** Queues a refused write again, with the same key. */
+  /** Queues a refused write again. It counts once, however often this is called. */
   again(write: RefusedWrite): Promise<void>;
   forget(write: RefusedWrite): Promise<void>;
 }
@@ -324,6 +324,8 @@ export interface StoredWrite {
   delay?: number;
   id?: string;
   isAgain?: boolean;
+  /** The name of the refused write that this one repeats. */
+  replaces?: string;
   /** Whether more than one page or process may have sent it. */
   isShared?: boolean;
 }

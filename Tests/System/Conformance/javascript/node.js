@@ -42,6 +42,21 @@ async function boundsAndRecoversTheQueue() {
   assert.deepEqual(await site.refused(), []);
 }
 
+async function sendsAFencedWriteAgain() {
+  const sale = { floor: 0, wait: '20s', timeout: 0 };
+  const stuck = open({ token: 'expired', queue: fileQueue('fenced') });
+  await stuck.increment('stock', 'restocked', -1, sale);
+  stuck.close();
+  const site = open({ queue: fileQueue('fenced') });
+  await site.flush();
+  const [refused] = await site.refused();
+  assert.equal(refused.code, 'floor');
+  await site.increment('stock', 'restocked', 10);
+  await Promise.all([site.again(refused), site.again(refused)]);
+  await site.flush();
+  assert.deepEqual(await site.refused(), []);
+}
+
 async function retriesAnUnknownOutcome() {
   await open().increment('stock', 'card', 50, copied);
   const site = open({ patience: 1000 });
@@ -72,5 +87,6 @@ async function resumesADownload() {
 
 await refusesMistakes();
 await boundsAndRecoversTheQueue();
+await sendsAFencedWriteAgain();
 await retriesAnUnknownOutcome();
 await resumesADownload();
