@@ -37,6 +37,17 @@ class CheckerTests(unittest.TestCase):
     def test_a_correct_result_passes(self):
         self.assertEqual(verdict(snapshot()), "")
 
+    def test_receipt_numbers_must_be_stored_unique_and_without_gaps(self):
+        history = [replace(HISTORY[0], numbers=[("a", 1)]), *HISTORY[1:]]
+        for first, second, expected in (
+            ([("b", 1), ("a", 1)], [("a", 2)], ""),
+            ([("a", 1)], [("a", 1)], "1 misnumbered"),
+            ([("a", 1)], [("a", 3)], "1 misnumbered"),
+            ([("a", 2)], [("a", 1)], "1 misnumbered"),
+        ):
+            result = replace(snapshot(), numbers={"orders/1": first, "orders/2": second})
+            self.assertEqual(summarize(check(history, {"one": result})), expected)
+
     def test_lost_writes(self):
         self.assertEqual(verdict(snapshot({"orders/2": None})), "1 lost")
         self.assertEqual(verdict(snapshot({"carts/a": None})), "1 lost")

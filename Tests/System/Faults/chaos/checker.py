@@ -6,8 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
+from .receipts import Number, check_series
+
 Value = Mapping[str, object]
-Kind = Literal["lost", "doubled", "revived", "phantom", "conflict", "diverged", "refused", "unavailable", "crashed"]
+Kind = Literal[
+    "lost", "doubled", "revived", "phantom", "conflict", "diverged", "refused", "unavailable", "crashed", "misnumbered"
+]
 
 
 @dataclass(frozen=True)
@@ -23,6 +27,8 @@ class Write:
     """False if the client gave up, so that the write may or may not have happened."""
     copies: int = 1
     """How often it may take effect. More than once only where an older release may have received a retry."""
+    numbers: Sequence[Number] | None = None
+    """The receipt numbers in the response, if the request asked for one."""
 
 
 @dataclass(frozen=True)
@@ -32,6 +38,7 @@ class Snapshot:
     records: Sequence[tuple[str, Value]]
     counters: Mapping[str, int]
     conflicts: frozenset[str] = frozenset()
+    numbers: Mapping[str, Sequence[Number]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -53,7 +60,11 @@ def check(history: Sequence[Write], snapshots: Mapping[str, Snapshot]) -> list[V
             by_counter[key].append(write)
     servers: dict[Violation, list[str]] = defaultdict(list)
     for name, snapshot in snapshots.items():
-        for violation in (*_check_records(by_key, snapshot), *_check_counters(by_counter, snapshot)):
+        for violation in (
+            *_check_records(by_key, snapshot),
+            *_check_counters(by_counter, snapshot),
+            *_check_numbers(by_key, snapshot),
+        ):
             servers[violation].append(name)
     found = [Violation(v.kind, v.subject, f"{v.detail} at {', '.join(at)}", v.count) for v, at in servers.items()]
     return found + list(_check_agreement(snapshots))
@@ -119,6 +130,15 @@ def _check_counters(by_counter: Mapping[str, Sequence[Write]], snapshot: Snapsho
             yield Violation("lost", key, f"expected {expected}, found {found}", least - sign * found)
         elif sign * found > most:
             yield Violation("doubled", key, f"expected {expected}, found {found}", sign * found - most)
+
+
+def _check_numbers(by_key: Mapping[str, Sequence[Write]], snapshot: Snapshot) -> Iterator[Violation]:
+    for key, (write, *_) in by_key.items():
+        found = snapshot.numbers.get(key, ())
+        if write.acknowledged and write.numbers is not None and not set(write.numbers) & set(found):
+            yield Violation("misnumbered", key, f"the client got {write.numbers}, found {found}")
+    for problem in check_series(snapshot.numbers):
+        yield Violation("misnumbered", problem, "found")
 
 
 def _check_agreement(snapshots: Mapping[str, Snapshot]) -> Iterator[Violation]:

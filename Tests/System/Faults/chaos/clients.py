@@ -14,7 +14,8 @@ from random import Random
 
 from .checker import Value, Violation, Write
 from .cluster import HTTP_PORT
-from .workload import Request, documents, sales
+from .receipts import Number, numbers
+from .workload import Request, documents, files, holds, receipts, sales
 
 SELLERS_PER_SERVER = 4
 TIMEOUT_SECONDS = 1.0
@@ -22,6 +23,7 @@ GIVE_UP_SECONDS = 120.0
 REVERTED_SECONDS = 10.0
 """How long a client looks for its last write before it accepts that a late retry has reverted it."""
 EDIT_PAUSE_SECONDS = 0.1
+FILE_PAUSE_SECONDS = 1.0
 ABANDONED = 0.01
 """The share of attempts whose response is lost, so that the retry races the first attempt."""
 
@@ -59,6 +61,16 @@ class Clients:
                 requests = documents(f"{namespace}{home}", namespace, Random(random.random()))
                 self._spawn(Session(self, home, Random(random.random())), requests, pause=EDIT_PAUSE_SECONDS)
 
+    def use_recent_features(self, random: Random) -> None:
+        """Add clients for receipt numbers, expiry and files, which servers before 0.3.0 refuse."""
+        for home in range(len(self.servers)):
+            for requests, pause in (
+                (receipts(f"pos{home}"), EDIT_PAUSE_SECONDS),
+                (holds(f"pos{home}"), EDIT_PAUSE_SECONDS),
+                (files(f"pos{home}", Random(random.random())), FILE_PAUSE_SECONDS),
+            ):
+                self._spawn(Session(self, home, Random(random.random())), requests, pause)
+
     @contextmanager
     def suspended(self) -> Iterator[None]:
         """No request is in progress during the block."""
@@ -95,6 +107,8 @@ class Clients:
             failure: Violation | None = Violation("crashed", request.write.id, "the client failed")
             try:
                 failure = session.perform(request)
+                if request.write.numbers is not None:
+                    request = replace(request, write=replace(request.write, numbers=session.numbers))
             finally:
                 self._record(request, session.sent, tolerant, failure)
             if failure:
@@ -121,6 +135,7 @@ class Session:
     def __init__(self, clients: Clients, home: int, random: Random) -> None:
         self.sent = 0
         """How often the latest request was sent."""
+        self.numbers: Sequence[Number] = ()
         self._clients = clients
         self._home = home
         self._random = random
@@ -149,7 +164,7 @@ class Session:
                 status, body = 0, repr(error).encode()
             outcome = f"{request.method} {request.path} at {server}: {status or ''} {body.decode()}"
             if status in (200, 201):
-                self._has_last_write = True
+                self._has_last_write, self.numbers = True, numbers(json.loads(body))
                 if self.sent > 1 and self._clients.expect_reverts:
                     self._repeatable += filter(None, request.write.sets.values())
                 return None
@@ -185,7 +200,9 @@ class Session:
         ack = "site:2" if request.replicated or self._clients.always_replicate else "local"
         headers |= {"Idempotency-Key": request.write.id, "Content-Type": request.content_type}
         self.sent += 1
-        self._connection.request(request.method, f"{request.path}?ack={ack}&wait=500ms", request.body, headers)
+        self._connection.request(
+            request.method, f"{request.path}?ack={ack}&wait=500ms{request.parameters}", request.body, headers
+        )
         if self._random.random() < ABANDONED:
             return 0, b"abandoned"
         response = self._connection.getresponse()

@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A centre and a site of three servers, each on its own host and its own resizable disk."""
+"""A centre and the servers of a site, each on its own host and its own resizable disk."""
 
 import http.client
 import json
 import subprocess
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
 from itertools import count
 from pathlib import Path
@@ -17,13 +17,18 @@ from harness.network.line import CENTRE
 
 from .checker import Snapshot
 from .network import Network
+from .receipts import numbers
+from .workload import file_value
 
 SITE = "s1"
 HTTP_PORT = 7373
 MESH_PORT = 7374
 DISK_BYTES = 8 << 30
-RECORDS = {"orders": "log", "carts": "register", "tabs": "fields"}
+RECORDS = {"orders": "log", "carts": "register", "tabs": "fields", "receipts": "log"}
+FILES = "photos"
+HOLDS = "holds"
 COUNTERS = "stock"
+NAMESPACES = RECORDS | {FILES: "register", HOLDS: "register", COUNTERS: "counter"}
 PROBES = "probes"
 
 
@@ -66,33 +71,41 @@ class Host(Server):
                 return None
 
     def get(self, path: str) -> Any:
-        """Read JSON through the admin socket, which no network fault affects."""
+        return json.loads(self.read(path))
+
+    def read(self, path: str) -> bytes:
+        """Read through the admin socket, which no network fault affects."""
         try:
             response = self.admin("GET", path)
         except (OSError, http.client.HTTPException) as error:
             raise ConnectionError(f"{self.name}: GET {path}: {error!r}") from error
         if response.status != 200:
             raise ConnectionError(f"{self.name}: GET {path}: {response.status} {response.body!r}")
-        return response.json()
+        return response.body
 
     def digests(self) -> dict[str, str]:
         return {s["scope"]: s["root"] for s in self.get("/v1/digest")["digests"] if not s["scope"].startswith("_")}
 
+    def records(self, namespace: str) -> Iterator[Any]:
+        return self.pages(f"/v1/records/{namespace}?site={SITE}&limit=1000", "records")
+
     def snapshot(self) -> Snapshot:
         def values(namespace: str) -> Iterator[tuple[str, Any]]:
-            for record in self._pages(f"/v1/records/{namespace}?site={SITE}&limit=1000", "records"):
+            for record in self.records(namespace):
                 yield f"{namespace}/{record['key']}", json.loads(record["text"])
 
-        listed = self._pages("/v1/conflicts?limit=1000", "conflicts")
+        listed = self.pages("/v1/conflicts?limit=1000", "conflicts")
         # Log entries that share a key are judged with the records.
         conflicts = [item for item in listed if not item["versions"][0].get("twin")]
+        files = [(key, file_value(self.read(f"/v1/files/{key}?site={SITE}"))) for key, _ in values(FILES)]
         return Snapshot(
-            records=[record for namespace in RECORDS for record in values(namespace)],
+            records=[record for namespace in (*RECORDS, HOLDS) for record in values(namespace)] + files,
+            numbers={f"receipts/{record['key']}": numbers(record) for record in self.records("receipts")},
             counters={key: body["value"] for key, body in values(COUNTERS)},
             conflicts=frozenset(f"{item['scope'].partition('@')[0]}/{item['key']}" for item in conflicts),
         )
 
-    def _pages(self, path: str, member: str) -> Iterator[Any]:
+    def pages(self, path: str, member: str) -> Iterator[Any]:
         page = self.get(path)
         yield from page[member]
         while page.get("next"):
@@ -103,23 +116,27 @@ class Host(Server):
 class Cluster:
     """Starts with all servers linked, and the namespaces and the clients' token replicated."""
 
-    def __init__(self, programs: Path, cleanup: ExitStack) -> None:
+    def __init__(
+        self, programs: Path, cleanup: ExitStack, servers: int = 3, namespaces: Mapping[str, str] = NAMESPACES
+    ) -> None:
         self.network = Network()
         self.sandbox = cleanup.enter_context(Sandbox(programs))
         mesh = Mesh(self.sandbox)
         self.centre = Host(mesh, self.network, "centre", CENTRE, cleanup)
-        self.site = [Host(mesh, self.network, f"{SITE}-{n}", self.network.add_host(n), cleanup) for n in (1, 2, 3)]
+        self.site = [
+            Host(mesh, self.network, f"{SITE}-{n}", self.network.add_host(n), cleanup) for n in range(1, servers + 1)
+        ]
         self.hosts = [self.centre, *self.site]
         self._probes = count()
         for host in self.hosts:
             host.start()
-        for name, merge in (*RECORDS.items(), (COUNTERS, "counter")):
+        for name, merge in namespaces.items():
             mesh.namespace(self.centre, name, merge, audience="site", writers="site")
         mesh.namespace(self.centre, PROBES, "register")
         self.token: str = self.site[0].admin("POST", "/v1/tokens", {"name": "pos", "allow": ["*:w"]}).json()["secret"]
 
         def usable(host: Host) -> bool:
-            paths = (f"/v1/records/{name}" for name in (*RECORDS, COUNTERS, PROBES))
+            paths = (f"/v1/records/{name}" for name in (*namespaces, PROBES))
             return all(host.status_for_clients(path, 10, self.token) == 200 for path in paths)
 
         eventually(lambda: all(map(usable, self.site)), "the namespaces and the token to reach the site")

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Argument types that the modes of cluster/chaos share."""
+"""What the modes of cluster/chaos need to know about the programs under test."""
 
 import argparse
 import os
+import subprocess
 from pathlib import Path
 
 
@@ -11,3 +12,8 @@ def programs(text: str) -> Path:
     if not all(os.access(path / name, os.X_OK) for name in ("meshd", "meshctl")):
         raise argparse.ArgumentTypeError(f"{path} does not contain meshd and meshctl; build them first")
     return path
+
+
+def has_recent_features(folder: Path) -> bool:
+    """Whether the programs have files, expiry and receipt numbers."""
+    return subprocess.check_output([folder / "meshd", "--version"], text=True).strip() not in ("0.1.0", "0.2.0")

@@ -13,8 +13,10 @@ from harness import eventually
 
 from .checker import Snapshot, Violation, check
 from .clients import TIMEOUT_SECONDS, Clients
-from .cluster import Cluster, Host, wait_for_equal_digests
+from .cluster import HOLDS, Cluster, Host, wait_for_equal_digests
 from .faults import CENTRE_FAULTS, SITE_FAULTS, Injection
+from .options import has_recent_features
+from .workload import SHORT_HOLD
 
 TRIES = 4
 """How often a kind of fault may miss before the run fails for it."""
@@ -45,7 +47,7 @@ class Run:
         self._violations: list[Violation] = []
         self._sales = sales
         self._kinds = kinds
-        self._random = Random(seed)
+        self._seed, self._random = seed, Random(seed)
         self._began = time.monotonic()
 
     @property
@@ -56,6 +58,8 @@ class Run:
         try:
             if upgrade_to:
                 self._upgrade(upgrade_to)
+            if has_recent_features(self.cluster.centre.programs):
+                self.clients.use_recent_features(Random(self._seed))
             self._inject_faults()
         except (AssertionError, OSError) as error:
             self._violations.append(Violation("unavailable", "cluster", str(error)))
@@ -133,6 +137,7 @@ class Run:
                 host.process.send_signal(signal.SIGCONT)
             else:
                 self._violations.append(Violation("unavailable", host.name, "not running at the end"))
+        self._await_expiry(running)
         snapshots: dict[str, Snapshot] = {}
         # Late corrections, or a rebuild that the reading triggers, can change a server. All are then read again.
         for _ in range(TRIES):
@@ -151,6 +156,15 @@ class Run:
         else:
             self._violations.append(Violation("diverged", "digests", "the servers keep changing without writes"))
         return snapshots
+
+    def _await_expiry(self, hosts: Sequence[Host]) -> None:
+        def have_expired() -> bool:
+            return not any(one["key"].startswith(SHORT_HOLD) for host in hosts for one in host.records(HOLDS))
+
+        try:
+            eventually(have_expired, "the short holds to expire", HEAL_SECONDS)
+        except AssertionError as error:
+            self._violations.append(Violation("revived", HOLDS, str(error)))
 
     def _say(self, text: str) -> None:
         print(f"[{time.monotonic() - self._began:4.0f} s, {self.clients.sales:6} sales] {text}", flush=True)

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The endless sequences of requests that clients send."""
 
+import hashlib
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -8,6 +9,8 @@ from itertools import count
 from random import Random
 
 from .checker import Value, Write
+
+SHORT_HOLD = "short-"
 
 
 @dataclass(frozen=True)
@@ -19,6 +22,7 @@ class Request:
     replicated: bool = True
     """Whether it asks for `ack=site:2` instead of `local`."""
     replaces: Value | None = None
+    parameters: str = ""
 
     @property
     def is_sale(self) -> bool:
@@ -26,6 +30,8 @@ class Request:
 
     @property
     def content_type(self) -> str:
+        if self.path.startswith("/v1/files/"):
+            return "application/octet-stream"
         return "application/merge-patch+json" if self.method == "PATCH" else "application/json"
 
 
@@ -50,6 +56,34 @@ def sales(client: str, random: Random, replicated: bool) -> Iterator[Request]:
         ]
         write = Write(name, sets={f"orders/{name}": order}, adds={f"stock/{item}": -1})
         yield Request(write, "POST", "/v1/batch", _encode({"writes": batch}), replicated)
+
+
+def receipts(client: str) -> Iterator[Request]:
+    for number in count():
+        key, value = f"receipts/{client}-{number}", {"sale": number}
+        write = Write(key, {key: value}, numbers=())
+        yield Request(write, "PUT", f"/v1/records/{key}", _encode(value), parameters="&series=receipt")
+
+
+def holds(client: str) -> Iterator[Request]:
+    """Every second hold must expire during the run, and the others must outlast it."""
+    for number in count():
+        value = {"seat": number}
+        for prefix, ttl, result in ((SHORT_HOLD, "2s", None), ("long-", "7d", value)):
+            key = f"holds/{prefix}{client}-{number}"
+            write = Write(key, {key: result})
+            yield Request(write, "PUT", f"/v1/records/{key}", _encode(value), parameters=f"&ttl={ttl}")
+
+
+def file_value(content: bytes) -> Value:
+    return {"sha256": hashlib.sha256(content).hexdigest()}
+
+
+def files(client: str, random: Random) -> Iterator[Request]:
+    """Files have up to four chunks."""
+    for number in count():
+        key, content = f"photos/{client}-{number}", random.randbytes(random.randrange(200_000))
+        yield Request(Write(key, {key: file_value(content)}), "PUT", f"/v1/files/{key}", content)
 
 
 def documents(client: str, namespace: str, random: Random) -> Iterator[Request]:

@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from http.client import HTTPException
 
+from chaos.options import has_recent_features
+from chaos.receipts import Number, numbers
 from harness import Mesh, Response, Sandbox, Server, eventually
 from harness.pgcluster import Database
 
@@ -17,8 +19,8 @@ from .checker import Violation
 from .language import FIRST_SERVERS, GROUP, INDEXED_NAMESPACES, NAMESPACES, SERVERS, SHOPS, TILL_NAMESPACE, Operation
 from .model import Disk, Model, Scope, scope_at
 from .nodes import Node, PostgresNode
+from .values import FIELD, HOLD_NAMESPACE, put_request, records_path, stored_key
 
-FIELD = "label"
 SHORT_PERIOD_SECONDS = 2
 PERIODS = {"short": f"{SHORT_PERIOD_SECONDS}s", "forever": "forever"}
 WITHOUT_NETWORK = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
@@ -33,20 +35,6 @@ class Failure(Exception):
         self.violations = violations
 
 
-def stored_key(key: str) -> str:
-    """The key and its value are delimited, so that a search of the files finds no other record."""
-    return f"key-{key}-end"
-
-
-def stored_value(key: str) -> str:
-    return f"value-{key}-end"
-
-
-def records_path(scope: Scope, key: str | None = None, query: str = "") -> str:
-    parameters = "&".join(filter(None, [scope.site and f"site={scope.site}", query]))
-    return f"/v1/records/{scope.namespace}" + (f"/{stored_key(key)}" if key else "") + (parameters and f"?{parameters}")
-
-
 class Fleet:
     """Reads the model only for names and scopes. Perform an operation here first, and then apply it to the model."""
 
@@ -56,6 +44,8 @@ class Fleet:
         self.former: dict[Disk, Node] = {}
         self.secrets: dict[str, str] = {}
         self.erasures: dict[str, str] = {}
+        self.receipts: dict[str, tuple[Number, ...]] = {}
+        self.has_recent_features = has_recent_features(sandbox.programs)
         self._thefts: dict[str, str] = {}
         self._numbers = itertools.count(1)
         mesh = Mesh(sandbox)
@@ -66,6 +56,7 @@ class Fleet:
             self._join(name)
         for namespace in NAMESPACES:
             self._define("c1", namespace)
+        mesh.namespace(self.nodes["c1"].active, HOLD_NAMESPACE, "register", audience="site")
         for namespace in INDEXED_NAMESPACES:
             self._put_as_admin("c1", f"/v1/indexes/{namespace}", {"fields": [FIELD]})
 
@@ -84,16 +75,20 @@ class Fleet:
 
     def write(self, name: str, scope: Scope, key: str, method: str = "PUT") -> None:
         """Retry at the same server until it acknowledges the write."""
-        body = {FIELD: stored_value(key)} if method == "PUT" else None
+        path, body = put_request(scope, key, self.has_recent_features)
+        if method == "DELETE":
+            path, body = records_path(scope, key), None
         headers = {"Idempotency-Key": f"request-{next(self._numbers)}"}
         deadline = time.monotonic() + self.patience
         while True:
             try:
-                response = self.nodes[name].active.http(method, records_path(scope, key), body, headers)
+                response = self.nodes[name].active.http(method, path, body, headers)
             except CONNECTION_ERRORS as error:
                 rule, result = "unavailable", repr(error)
             else:
                 if response.status < 300:
+                    if "series=" in path:
+                        self.receipts[key] = numbers(response.json())
                     return
                 rule, result = "refused" if response.status < 500 else "unavailable", describe(response)
             if rule == "refused" or time.monotonic() > deadline:
@@ -107,8 +102,8 @@ class Fleet:
                 self.write(name, scope_at(SERVERS[name], namespace), key)
             case "put":
                 with self._isolated(name):
-                    path = records_path(scope_at(SERVERS[name], namespace), key)
-                    self._put_as_admin(name, path, {FIELD: stored_value(key)})
+                    scope = scope_at(SERVERS[name], namespace)
+                    self._put_as_admin(name, *put_request(scope, key, self.has_recent_features))
             case "delete":
                 self.write(name, self.model.records[key].scope, key, "DELETE")
             case "token-create":

@@ -53,6 +53,7 @@ class Job:
                         f"{Path(self.name).stem}: {time.monotonic() - began:3.0f} s {step:3} {operation}\n"
                     )
                     run.step(operation)
+                run.finish()
             except Failure as failure:
                 self._report(failure.violations, step, sandbox)
                 return False

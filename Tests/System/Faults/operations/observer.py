@@ -3,16 +3,18 @@
 
 import json
 import uuid
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 from urllib.parse import quote
 
+from chaos.receipts import Number, numbers
 from harness import Server
 
 from .checker import Observation, Report, View, Violation
-from .fleet import FIELD, INCOMPLETE, Failure, Fleet, describe, records_path, stored_key, stored_value
+from .fleet import INCOMPLETE, Failure, Fleet, describe
 from .language import INDEXED_NAMESPACES, NAMESPACES, TILL_NAMESPACE
 from .model import Disk, Scope
+from .values import FIELD, FILE_TYPE, HOLD_NAMESPACE, records_path, stored_file, stored_key, stored_value
 
 # A server may accept a probe until it learns of the drop or the removal, so listings leave probes out.
 PROBE_PREFIX = "probe-"
@@ -49,10 +51,10 @@ def observe(fleet: Fleet, views: dict[Disk, View]) -> Observation:
 
 def add_client_responses(view: View, fleet: Fleet, disk: Disk, server: Server) -> None:
     for scope in fleet.model.scopes(disk):
-        view.listings[scope] = listing(server, scope, "limit=1000")
+        view.listings[scope] = listing(server, scope, "limit=1000", fleet.receipts)
         if scope.namespace in INDEXED_NAMESPACES:
             # The query also copies the values into the index file, which an erasure must then clear.
-            view.queries[scope] = listing(server, scope, f"limit=1000&order={FIELD}")
+            view.queries[scope] = listing(server, scope, f"limit=1000&order={FIELD}", {})
     for namespace in NAMESPACES:
         if fleet.model.must_refuse_writes(disk, namespace):
             view.writes[namespace] = server.http(
@@ -70,18 +72,38 @@ def fetch(server: Server, path: str) -> Any:
     return response.json()
 
 
-def listing(server: Server, scope: Scope, options: str) -> list[str] | int:
+def listing(server: Server, scope: Scope, options: str, receipts: Mapping[str, tuple[Number, ...]]) -> list[str] | int:
     keys, query = [], options
     while (response := server.http("GET", records_path(scope, query=query))).status == 200:
         page = response.json()
         for record in page["records"]:
-            key, value = record["key"].removeprefix("key-").removesuffix("-end"), record.get("value")
-            if not key.startswith(PROBE_PREFIX):
-                keys.append(key if value == {FIELD: stored_value(key)} else f"{key} with the value {value!r}")
+            key = record["key"].removeprefix("key-").removesuffix("-end")
+            if key in receipts and (not receipts[key] or numbers(record) != receipts[key]):
+                keys.append(f"{key} with the numbers {numbers(record)} instead of {receipts[key]}")
+            elif not key.startswith(PROBE_PREFIX):
+                keys.append(key + wrong_value(server, scope, key, record))
         if not page.get("next"):
             return keys
         query = f"{options}&after={quote(page['next'])}"
     return response.status
+
+
+def wrong_value(server: Server, scope: Scope, key: str, record: Mapping[str, Any]) -> str:
+    """Return "" if the record or the file has the content that was written."""
+    if record.get("content_type") != FILE_TYPE:
+        return "" if record.get("value") == {FIELD: stored_value(key)} else f" with the value {record.get('value')!r}"
+    response = server.http("GET", records_path(scope, key, route="files"))
+    return "" if response.body == stored_file(key) else f" with the content {describe(response)[:300]}"
+
+
+def remaining_holds(fleet: Fleet) -> list[Violation]:
+    violations = []
+    for disk in fleet.model.online:
+        with fleet.reach(disk.name) as server:
+            for site in {scope.site for scope in fleet.model.scopes(disk) if scope.site}:
+                if holds := listing(server, Scope(HOLD_NAMESPACE, site), "limit=1000", {}):
+                    violations.append(Violation("unexpired", f"{disk.name} lists for the holds of {site}: {holds}"))
+    return violations
 
 
 def report(server: Server, erasure: str) -> Report:

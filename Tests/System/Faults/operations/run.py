@@ -6,15 +6,17 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from chaos.receipts import check_series
 from harness import Sandbox
 from harness.pgcluster import Database
 
 from .checker import Violation, check, check_progress
 from .fleet import SHORT_PERIOD_SECONDS, Failure, Fleet
 from .language import NAMESPACES, OPENING, SERVERS, TILL_NAMESPACE, Operation
-from .model import Expect, Model, scope_at
+from .model import Expect, Model, Scope, client_site, scope_at
 from .nodes import PostgresNode
-from .observer import observe, observe_progress, residue
+from .observer import observe, observe_progress, remaining_holds, residue
+from .values import HOLD_NAMESPACE
 
 # The tills slow down during a long operation, so that a busy machine does not get ever more to do.
 TILL_SECONDS, TILL_SECONDS_MAX = 0.05, 0.5
@@ -30,6 +32,7 @@ class Run:
         self.model, self.patience = Model(postgres=cluster is not None), patience
         self.fleet = Fleet(sandbox, cluster, self.model, patience)
         self.orders = 0
+        self._is_finished = False
         self._numbers = itertools.count(1)
         self._settle()
         for operation in OPENING:
@@ -40,6 +43,7 @@ class Run:
     def step(self, operation: Operation) -> None:
         if operation.kind == "erase":
             self._prove_search(operation["SERVER"], operation["KEY"])
+        self._hold(operation["TARGET"] or operation["SERVER"])
         # The target's till pauses, because the model could not tell which of its last orders survive.
         others = [disk.name for disk in self.model.online if disk.name != operation["TARGET"]]
         if operation.kind == "split":
@@ -64,6 +68,18 @@ class Run:
         if operation.kind == "revoke-since" and has_lists and self.model.servers[operation["TARGET"]].central:
             time.sleep(HOLD_SECONDS)
             self._settle()
+
+    def finish(self) -> None:
+        """Check the receipt numbers that the tills got, and that every hold expires."""
+        if problems := list(check_series(self.fleet.receipts)):
+            raise Failure(*(Violation("misnumbered", problem) for problem in problems))
+        self._is_finished = True
+        self._settle()
+
+    def _hold(self, name: str) -> None:
+        """Write a record that is due to expire while the operation affects its server."""
+        if self.fleet.has_recent_features and self.model.servers[name].online:
+            self.fleet.write(name, Scope(HOLD_NAMESPACE, client_site(SERVERS[name])), f"hold-{next(self._numbers)}")
 
     def _makes_tombstones_due(self, operation: Operation) -> bool:
         deleted = {record.scope.namespace for record in self.model.records.values() if record.deletion}
@@ -117,6 +133,8 @@ class Run:
         try:
             views = observe_progress(self.fleet)
             if not thorough and (violations := check_progress(self.model, views)):
+                return violations
+            if self._is_finished and (violations := remaining_holds(self.fleet)):
                 return violations
             return check(self.model, observe(self.fleet, views))
         except Failure as failure:

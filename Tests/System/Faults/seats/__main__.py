@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Let two tills on two servers contend for every seat of a show, by the manual's recipe, once for each fault."""
+
+import argparse
+import os
+import signal
+import sys
+from contextlib import ExitStack
+
+from chaos.cluster import HTTP_PORT, Cluster
+from chaos.options import programs
+from harness import BIN
+from holdfast import Site
+
+from .faults import FAULTS
+from .show import Show
+
+EXAMPLES = 10
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="cluster/chaos", description=__doc__)
+    add = parser.add_argument
+    add("--seats", type=int, nargs="?", const=1000, required=True, metavar="N", help="1 to 1000, which is the default")
+    add("--fault", action="append", choices=FAULTS, help="default: all")
+    add("--programs", type=programs, default=str(BIN), metavar="DIR", help="default: $HOLDFAST_BIN or .build/debug")
+    options = parser.parse_args()
+    if not 1 <= options.seats <= 1000:
+        parser.error("--seats must be 1 to 1000")
+    if os.geteuid() != 0:
+        parser.error("network namespaces and mounts need root")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    violations: list[str] = []
+    with ExitStack() as cleanup:
+        cluster = Cluster(options.programs, cleanup, servers=2, namespaces={"seats": "counter", "tickets": "log"})
+        token = cluster.centre.admin("POST", "/v1/tokens", {"name": "office", "allow": ["seats:w"]}).json()["secret"]
+        office = cleanup.enter_context(Site(f"http://{cluster.centre.ip}:{HTTP_PORT}", token, patience=30))
+        for fault in FAULTS:
+            if fault in (options.fault or FAULTS):
+                violations += Show(cluster, fault, options.seats).run(office)
+    print(*violations[:EXAMPLES], f"seats: {f'FAILED: {len(violations)} violations' if violations else 'ok'}", sep="\n")
+    return 1 if violations else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
