@@ -32,7 +32,8 @@ struct Main: AsyncParsableCommand {
                 subcommands: [
                     NamespaceCommand.self, Put.self, Get.self, Delete.self, FileCommand.self,
                     IncrementCommand.self,
-                    PatchCommand.self, List.self, Watch.self, Conflicts.self, RightsCommand.self, Import.self,
+                    PatchCommand.self, List.self, Watch.self, Conflicts.self, RightsCommand.self,
+                    Import.self,
                     Export.self, ContentCommand.self,
                     Erase.self, Erasures.self,
                 ]),

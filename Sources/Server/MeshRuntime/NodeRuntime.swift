@@ -59,6 +59,7 @@ package final class NodeRuntime: Sendable {
             scheduler.post(.revoked(revocations))
             host.revoked(revocations)
         }
+        observers.rightsReleased = { [scheduler] in scheduler.post(.rightsChanged($0)) }
         observers.fleetChanged = { [scheduler] state in
             scheduler.post(.fleet(state))
             host.fleetChanged(state)
@@ -68,7 +69,6 @@ package final class NodeRuntime: Sendable {
             scheduler.post(.syncNow)
             host.damaged()
         }
-        observers.rightsReleased = { [scheduler] in scheduler.post(.rightsChanged($0)) }
         store.observe(observers)
         for input in try Startup(store: store).run() { scheduler.post(input) }
     }

@@ -31,16 +31,7 @@ struct Startup {
         store.attempt("republish revocations") { try store.revocations.republishMissing() }
         if let nodes = store.attempt("load the known servers", { try KnownNode.all(in: store) }) {
             inputs.append(.known(nodes))
-            let hasNeighbours: Bool = nodes.contains {
-                $0.certificate.ticket.site == store.site && $0.certificate.node != store.author.node
-            }
-            // A neighbour may have claimed this server's counter rights while it was off.
-            if hasNeighbours {
-                store.rights.apply(.starting(true))
-                inputs.append(.rightsChanged(.starting(true)))
-            }
         }
-        store.attempt("read the releases of counter rights", store.rights.load)
         inputs.append(.fleet(store.fleet.state))
         if let logs = store.attempt("load the delivery to the centre", storedDelivery) {
             inputs.append(.recalledDelivery(logs))
@@ -51,7 +42,20 @@ struct Startup {
         {
             inputs.append(.keepsLosers(of: authors))
         }
-        return inputs
+        return inputs + suspendRights()
+    }
+
+    /// A neighbour may have claimed this server's counter rights while it was off.
+    private func suspendRights() -> [Input] {
+        store.attempt("read the releases of counter rights", store.rights.load)
+        let hasNeighbours: Bool? = store.attempt("load the neighbours") {
+            try store.certificates.latest().contains {
+                $0.ticket.site == store.site && $0.node != store.author.node
+            }
+        }
+        if hasNeighbours == false { return [] }
+        store.rights.apply(.starting(true))
+        return [.rightsChanged(.starting(true))]
     }
 
     /// This site's logs with what the centre had confirmed before the start. The unsent records

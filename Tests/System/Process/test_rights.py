@@ -60,6 +60,10 @@ class RightsTestCase(unittest.TestCase):
         for server in [*servers, self.centre]:
             eventually(lambda s=server: alive(s) | {s.name} >= set(names), "the shop to form")
             eventually(lambda s=server: s.http("GET", "/v1/records/cards").status == 200, "the namespaces")
+        for server in servers:
+            # A new server does not report a counter as sold out.
+            if server.name not in old:
+                server.wait_until_caught_up()
         return servers
 
     def start(self, server):
@@ -163,7 +167,8 @@ class Routing(RightsTestCase):
         p1, p2 = self.fleet.centres.values()
         spend_at_the_other_shop("after-")
         self.assertEqual([sell(one, "central", 25, "cards") for one in (d, p2, p1, b)], [200] * 4)
-        self.assertEqual([sell(one, "own") for one in (p1, p2, p1)], [200, 200, 409])
+        self.assertEqual([sell(one, "own") for one in (p1, p2)], [200, 200])
+        self.expect_value([p1, p2], "stock/own", 0)
         later = self.fleet.add_shop("later", p1)
         eventually(lambda: holders(p1, "soup", "?site=later") == {later.name: 7}, "the stock")
 

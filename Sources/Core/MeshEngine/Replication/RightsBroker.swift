@@ -40,7 +40,7 @@ struct RightsBroker {
         requestsMax = limits.rightsWanted
     }
 
-    /// Whether an operator has declared a server to be switched off, and it has not been seen since.
+    /// Whether an operator has declared a server to be switched off, and it is still away.
     func isReleased(_ node: NodeID) -> Bool { holders.directory.releasedAndAway.contains(node) }
 
     mutating func remove(_ id: LinkID) {
