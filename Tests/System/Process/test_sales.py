@@ -3,11 +3,13 @@
 
 import http.client
 import json
+import os
 import shutil
 import signal
 import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from harness import Mesh, Sandbox, eventually
 
@@ -148,6 +150,21 @@ class Site(ServerTestCase):
         self.start(self.one)
         eventually(lambda: "b" in listed(self.one), "the lost receipt", 20)
         self.assertNotEqual(number(self.one, "c")[0], series)
+
+
+@unittest.skipUnless(os.environ.get("HOLDFAST_OLD_BIN"), "set HOLDFAST_OLD_BIN to the programs of an older release")
+class Upgrade(ServerTestCase):
+    def test_an_old_neighbour_confirms_no_fence_and_keeps_numbers(self):
+        old = self.mesh.join("old")
+        old.programs = Path(os.environ["HOLDFAST_OLD_BIN"])
+        old.start("--mesh-seeds", self.one.address)
+        receipt = number(self.one, "a", "&ack=site:2&wait=30s")
+        self.assertEqual(outcome(pay(self.one, "empty", 1, RETRY)), UNKNOWN)
+        old.stop()
+        old.programs = self.one.programs
+        old.start("--mesh-seeds", self.one.address)
+        self.assertEqual(number(old, "a"), receipt)
+        self.assertEqual(settled(lambda: pay(self.one, "empty", 1, RETRY)), SOLD_OUT)
 
 
 class Numbers(ServerTestCase):

@@ -118,7 +118,16 @@ struct ReplayLookup {
             stored.receipts.count == part.count, !isRevoked(stored, of: part.scope, in: work),
             NeighbourRequest.matches(stored, part, fingerprint: naming.fingerprint)
         else { return nil }
-        return Array(stored.receipts[part.start..<part.start + part.writes.count])
+        return zip(part.writes, stored.receipts[part.start...]).map { write, receipt in
+            guard write.series != nil, receipt.number == nil else { return receipt }
+            // Release 0.2.0 stored the entry without the number that the record carries.
+            let held: HeldVersion? = work.live(write.key, in: part.scope).first {
+                $0.dot == receipt.dot
+            }
+            var numbered: Receipt = receipt
+            numbered.number = held.flatMap { SerialNumber($0.record.extensions) }
+            return numbered
+        }
     }
 
     private func attempts(
