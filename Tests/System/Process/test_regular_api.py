@@ -121,8 +121,8 @@ class RegularAPI(unittest.TestCase):
                         self.assertEqual(outcome(response), (400, "bad_condition"))
                     else:
                         self.assertEqual(outcome(response), (400, "bad_request"))
-                        warnings = response.headers.get("Mesh-Warning", "").split(", ")
-                        self.assertCountEqual([text.split(" ")[0] for text in warnings], names)
+                        warnings = response.headers.get("Mesh-Warning", "")
+                        self.assertCountEqual(re.findall("ignored (.*?) because", warnings), names)
 
     def test_every_route_refuses_an_unknown_parameter_and_a_compressed_body(self):
         self.centre.admin("PUT", "/v1/statements/k", {"sql": "SELECT key FROM stock"})

@@ -89,7 +89,7 @@ extension FileResource {
         .header("If-Range", "The range applies only to this entity tag.", schema: .anyText),
     ]
     private static let content: [String: Schema] = [
-        "application/octet-stream": .bytes, "*/*": .anything,
+        "application/octet-stream": .bytes, "*/*": .bytes,
     ]
 
     /// A file is written with the parameters and responses of a record.

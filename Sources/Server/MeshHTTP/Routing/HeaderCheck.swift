@@ -70,7 +70,7 @@ enum HeaderCheck {
     }
 
     static func warning(ignoring subject: String) -> String {
-        "\(subject) does not apply to this request and was ignored"
+        "ignored \(subject) because it does not apply to this request"
     }
 
     private static func refusal(of header: String, by route: Route) -> Problem {
