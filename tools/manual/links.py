@@ -77,7 +77,7 @@ def install(root: Path, folder: Path) -> None:
     for page in pages:
         text = page.read_text()
         for match, target, _ in reversed(list(_local_links(page, text))):
-            if target.suffix == ".png" and target.exists():
+            if target.suffix in (".png", ".webp") and target.exists():
                 image = folder / target.relative_to(root)
                 image.parent.mkdir(parents=True, exist_ok=True)
                 image.write_bytes(target.read_bytes())

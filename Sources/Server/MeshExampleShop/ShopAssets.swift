@@ -31,7 +31,7 @@ package struct ShopAssets: Sendable {
             [Product].self, from: Data(PackageResources.products_json))
     }
 
-    /// The page and a generated picture of each product, by path. `Package.swift` lists the page too.
+    /// The page and the generated pictures, by path. `Package.swift` lists the page too.
     package var files: [String: [UInt8]] {
         var files: [String: [UInt8]] = [
             "index.html": PackageResources.index_html,

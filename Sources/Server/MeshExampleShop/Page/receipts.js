@@ -2,14 +2,14 @@
 // The latest receipts, and the return of an item with a photo.
 /* global setTimeout, URL */
 import { OutcomeUnknown } from '/client.js';
-import { follow, site } from './site.js';
+import { follow, showRefusal, site } from './site.js';
 import { $, h, money, onButton, show } from './view.js';
 
 let sales = [];
 site.liveQuery('sales', { sort: [{ at: 'desc' }], limit: 5 }, ({ records }) => {
   sales = records;
   draw();
-});
+}, { onerror: showRefusal });
 const returns = follow('returns', draw);
 const photoURLs = new Map();
 

@@ -11,16 +11,16 @@ for (const [name, value] of new URLSearchParams(location.hash.slice(1))) {
 history.replaceState(null, '', location.pathname);
 addEventListener('hashchange', () => location.reload());
 
-// The till must know each outcome, so nothing is queued behind its back.
+// The till must know each outcome, so nothing is queued for later.
 export const site = new Site({ token: localStorage.token ?? 'missing', queue: false });
 export let shop;
 
 navigator.serviceWorker?.register('worker.js', { type: 'module' });
 
-function showFailure(error) {
-  let text = error instanceof Refused ? error.message : 'No server responds. Figures may be old.';
-  if (error.status === 401) text = 'This kiosk has no valid token. Open the link that sets it up.';
-  show($('#connection'), h('span', { class: 'warning' }, text));
+export function showRefusal(error) {
+  if (!(error instanceof Refused) || error.status >= 500) return;
+  const hint = 'This kiosk has no valid token. Open the link that sets it up.';
+  show($('#refusal'), error.status === 401 ? hint : error.message);
 }
 
 /** Returns a map of records by key, which stays current and calls `changed` after each update. */
@@ -31,7 +31,7 @@ export function follow(namespace, changed, prefix = '') {
     for (const record of records) byKey.set(record.key, record);
     changed();
   };
-  site.live(namespace, update, { prefix, onerror: showFailure });
+  site.live(namespace, update, { prefix, onerror: showRefusal });
   return byKey;
 }
 
@@ -40,9 +40,10 @@ async function showConnection() {
     const directory = await site.discover();
     shop = directory.site;
     show($('#shop'), `${capitalised(shop)} shop`);
-    show($('#connection'), `Served by ${directory.servers[0].name}`);
-  } catch (error) {
-    showFailure(error);
+    show($('#connection'), `Served by ${directory.servers[0].server}`);
+  } catch {
+    const text = 'No server responds. Figures may be old.';
+    show($('#connection'), h('span', { class: 'warning' }, text));
   }
   setTimeout(showConnection, 2000);
 }

@@ -73,8 +73,10 @@ function draw() {
 const warn = (error) => say('failure', `The basket may not have changed: ${error.message}`);
 
 // An item keeps its price while it is in the basket, and an abandoned basket empties itself.
-onButton($('#products'), (sku) =>
-  site.put('baskets', `${till}/${crypto.randomUUID()}`, article(sku), { ttl: '15m' }).catch(warn));
+onButton($('#products'), (sku) => {
+  show($('#outcome'));
+  site.put('baskets', `${till}/${crypto.randomUUID()}`, article(sku), { ttl: '15m' }).catch(warn);
+});
 onButton($('#basket'), (key) => site.delete('baskets', key).catch(warn));
 onButton($('#pay'), () => {
   show($('#outcome'));

@@ -6,7 +6,7 @@ import NIOCore
 import NIOHTTP1
 import Synchronization
 
-/// The HTTP API behind the example's switches. The supervisor serves it; no server has these routes.
+/// The HTTP API behind the example's switches. Only the supervisor serves it.
 final class ShopControls: RequestHandler {
     private struct Site: Encodable {
         let name: String

@@ -1,0 +1,142 @@
+# SPDX-License-Identifier: Apache-2.0
+"""meshd --dev --example shop, used as its manual suggests. $SHOP_SCREENSHOT names a WebP file for the README."""
+
+import base64
+import os
+import re
+import shutil
+import signal
+from pathlib import Path
+
+from console import ConsoleTest
+from harness import Server, eventually, request
+
+
+class ExampleShop(ConsoleTest):
+    def start(self, dev):
+        flags = ["--dev", "--example=shop", "--data=kept", f"--http-listen=127.0.0.1:{dev.http_port}"]
+        dev.process = self.sandbox.spawn(self.sandbox.path / "meshd", *flags, log=dev.log)
+        dev.wait_for_log("meshd: ready")
+        banner = dev.log.read_text()
+        self.ports = {name: int(port) for name, port in re.findall(r"(\S+) +http://[\d.]+:(\d+) \(mesh", banner)}
+        link = re.search(r"http\S+#token=(\S+)&demo=(\d+)", banner)
+        self.token, self.ports["switches"] = link[1], int(link[2])
+        self.browser.get(link[0])
+        self.see("Market shop", "Harbour stock as of")
+
+    def records(self, server, path):
+        return request(self.ports[server], "GET", f"/v1/records/{path}").json()["records"]
+
+    def switch(self, path, state):
+        self.find(f"//button[@value='{path}']").click()
+        self.find(f"//button[@value='{path}'][@aria-checked='{str(state).lower()}']")
+
+    def add(self, product, size):
+        count = self.text("#basket").count("€")
+        self.find(f"//button[@value='{product}/{size}'][not(@disabled)]").click()
+        eventually(lambda: self.text("#basket").count("€") > count, "the item in the basket")
+
+    def pay(self, outcome):
+        self.find("//*[@id='pay']").click()
+        self.see(outcome, within="#till")
+
+    def see_pictures(self, count):
+        loaded = "return [...document.images].filter(image => image.naturalWidth).length"
+        eventually(lambda: self.browser.execute_script(loaded) == count, f"{count} pictures")
+
+    def test_a_day_with_faults_and_a_second_start(self):
+        shutil.copy(self.sandbox.programs / "meshd", self.sandbox.path)  # It needs no file beside it.
+        dev = Server(self.sandbox, "dev")
+        self.start(dev)
+        self.addCleanup(dev.stop)
+        self.check_access()
+        self.browse_and_sell()
+        self.work_offline()
+        self.lose_the_server_of_the_page()
+
+        self.see("may have changed", within="#ages")
+        self.see("Harbour\t14\t20\t16\t8", within="#coat-ochre")
+        self.see("€90.00", within="#coat-ochre h2")
+        self.assertEqual(self.records("centre", "returns?site=market"), [])
+        self.switch("wan/market", True)
+        eventually(lambda: len(self.records("centre", "sales?site=market")) == 3, "the sales at the centre")
+        photo = eventually(lambda: self.records("centre", "photos?site=market"), "the photo at the centre")[0]
+        path = f"/v1/files/photos/{photo['key']}?site=market"
+        eventually(lambda: request(self.ports["centre"], "GET", path).body == self.photo, "the whole photo")
+        self.see("Harbour\t14\t25\t16\t8", within="#coat-ochre")
+
+        self.browser.get("about:blank")
+        self.assertEqual(dev.stop(signal.SIGINT), 0)
+        self.start(dev)
+        self.see("Here\t0\t5\t4", within="#coat-navy")
+        self.see_pictures(13)
+        self.assertIn("shop 1.4", self.sandbox.run("meshctl", "content", "publish", "shop", "kept/page").stdout)
+
+    def check_access(self):
+        bearer = {"Authorization": f"Bearer {self.token}"}
+        self.assertNotIn(self.token, self.browser.current_url)
+        self.assertEqual(request(self.ports["market-1"], "PUT", "/v1/records/availability/x", 1, bearer).status, 403)
+        self.assertEqual(request(self.ports["switches"], "POST", "/wan/market/off").status, 403)
+        self.assertIn("--example needs --dev", self.sandbox.run("meshd", "--example=shop", check=False).stderr)
+
+    def browse_and_sell(self):
+        self.see_pictures(12)
+        for name, value, count in ("colour", "Green", 3), ("size", "XS", 1), ("colour", "All", 5), ("size", "All", 12):
+            self.find(f"//select[@name='{name}']/option[.='{value}']").click()
+            self.see_pictures(count)
+        self.add("jumper-green", "L")
+        self.add("jumper-green", "L")
+        self.assertIn("expires", self.records("market-1", "baskets")[0])
+        self.pay("Sold out: Wool jumper, Green, L")
+        self.find("//*[@id='basket']//button").click()
+        self.see("€79.00", within="#pay")
+        self.pay("Sold for €79.00. Receipt 1.")
+        self.see("Here\t6\t14\t0\t0", within="#jumper-green")
+
+    def work_offline(self):
+        self.click("Cut a price in 20 s")
+        eventually(lambda: re.search(r"€90.00 in 1?\d s", self.text("#coat-ochre")), "the announcement")
+        self.see("€120.00", within="#coat-ochre h2")
+        self.switch("wan/market", False)
+        delivery = {"Idempotency-Key": "delivery"}
+        request(self.ports["harbour-1"], "POST", "/v1/records/stock/coat-ochre/M/increment", {"by": 5}, delivery)
+        # The padding makes the photo larger than one record.
+        self.photo = (self.sandbox.path / "kept/page/pictures/jumper-green.svg").read_bytes() + b" " * 200_000
+        (self.sandbox.path / "photo.svg").write_bytes(self.photo)
+        self.click("Return")
+        self.control("photo").send_keys(str(self.sandbox.path / "photo.svg"))
+        self.confirm("Take it back")
+        self.see("Here\t6\t14\t1\t0", within="#jumper-green")
+
+    def lose_the_server_of_the_page(self):
+        self.add("coat-navy", "L")
+        eventually(lambda: self.records("market-2", "baskets"), "the basket at the other server")
+        # Without caches, the files can come only from the other server.
+        self.browser.execute_script("return navigator.serviceWorker.ready.then(() => caches.delete('shop'))")
+        self.browser.execute_cdp_cmd("Network.clearBrowserCache", {})
+        self.browser.execute_cdp_cmd("ServiceWorker.enable", {})
+        self.browser.execute_cdp_cmd("ServiceWorker.stopAllWorkers", {})
+        self.switch("servers/market-1", False)
+        self.assertRaises(ConnectionRefusedError, request, self.ports["market-1"], "GET", "/livez")
+        self.browser.refresh()
+        self.see("Served by market-2", "Pay €120.00")
+        self.see_pictures(13)
+        self.pay("Sold for €120.00")
+        self.save_screenshot()
+        # The stopped server holds the rights to some of the last four.
+        for _ in range(4):
+            self.add("dress-rust", "XS")
+        self.look("shop")
+        self.pay("Not confirmed yet")
+        self.browser.refresh()
+        self.see("Not confirmed yet")
+        self.switch("servers/market-1", True)
+        self.see("Sold for €356.00")
+        self.see("Here\t0\t8\t6\t0", within="#dress-rust")
+
+    def save_screenshot(self):
+        if path := os.environ.get("SHOP_SCREENSHOT"):
+            self.see("may have changed")
+            self.browser.execute_script("scrollTo(0, 0)")
+            image = self.browser.execute_cdp_cmd("Page.captureScreenshot", {"format": "webp", "quality": 80})
+            Path(path).write_bytes(base64.b64decode(image["data"]))
