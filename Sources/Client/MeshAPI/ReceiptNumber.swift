@@ -2,7 +2,7 @@
 
 /// A number that a server has given to a log entry.
 public struct ReceiptNumber: Codable, Hashable, Sendable {
-    /// `NAME/SITE/SERVER/RUN`. RUN changes when the server restarts its numbering, as after a restore.
+    /// `NAME/SITE/SERVER/RUN`. RUN changes when the numbering restarts, as after a restore.
     public var series: String
     /// Counts from 1 within the series, without gaps.
     public var number: UInt64

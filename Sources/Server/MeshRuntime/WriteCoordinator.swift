@@ -79,7 +79,7 @@ package final class WriteCoordinator: Sendable {
         Acknowledgements.Reached(holders: [store.identity.certificate.node], isMet: false)
     }
 
-    /// A neighbour may transfer fewer rights than a write needs, so this repeats until the deadline.
+    /// A neighbour may transfer fewer rights than a write needs, so it asks until the deadline.
     /// A failed search is followed by one more try, because the counter may be sold out by then.
     private func conclude(
         _ request: WriteRequest, _ result: Result<[Receipt], StoreError>, deadline: Instant,

@@ -85,8 +85,8 @@ extension Store {
         return input
     }
 
-    /// Takes a description of the database that a copy would not share. Receipt numbers continue only
-    /// while it stays the same. Call this before the first write.
+    /// Takes a description of the database that a copy would not share. Receipt numbers continue
+    /// only while it stays the same. Call this before the first write.
     package func identifyCopy(as description: String) {
         present.withLock { $0.copyID = SeriesAllocator.hash(description) }
     }

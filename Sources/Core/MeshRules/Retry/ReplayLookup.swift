@@ -67,7 +67,7 @@ struct ReplayLookup {
         }
     }
 
-    /// Whether any write of a request is known to be applied. Its server applied all the others too.
+    /// Whether any write of a request is known to be applied. Its server applied them all.
     private func wasApplied(_ parts: [RequestPart], in work: Workspace) -> Bool {
         for part in parts {
             guard let naming = part.naming else { return false }

@@ -15,7 +15,7 @@ package struct SeriesAllocator {
     package static let headerMark: String = "series"
     private static let seriesMax: UInt64 = 10_000
 
-    /// A stored count. The header counts series, and its owner is the copy of the database. A series
+    /// The header counts series, and its owner is the copy of the database. A series
     /// counts numbers, and its owner is the header's id.
     private struct Tally {
         let owner: UInt64

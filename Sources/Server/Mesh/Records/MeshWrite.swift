@@ -105,8 +105,8 @@ public struct MeshWriteOptions: Sendable {
     public var idempotencyKey: String?
     /// Marks the write in the change feed, so that a connector can skip its own writes.
     public var origin: String?
-    /// Set this if an earlier attempt with the same idempotency key got no definite result. The write
-    /// then fails with `outcomeUnknown` instead of a refusal which that attempt could contradict.
+    /// Set this if an earlier attempt with the same idempotency key got no definite result. A
+    /// refusal which that attempt could contradict then becomes `outcomeUnknown`.
     public var isRetry: Bool = false
 
     /// Creates options.
