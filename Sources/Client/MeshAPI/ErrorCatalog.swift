@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-extension ErrorCode {
-    /// The status, title and meaning of every code.
+/// The status, title and meaning of every error code.
+enum ErrorCatalog {
+    typealias Entry = ErrorCode.Entry
+
     static let entries: [ErrorCode: Entry] = [
         .badRequest: Entry(400, "Bad request", meaning: "The request is not valid HTTP/1.1."),
         .badHost: Entry(

@@ -150,7 +150,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
 
     /// What the code says.
     public var entry: Entry {
-        guard let entry = Self.entries[self] else {
+        guard let entry = ErrorCatalog.entries[self] else {
             preconditionFailure("\(rawValue) has no line in the table")
         }
         return entry

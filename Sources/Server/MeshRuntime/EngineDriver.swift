@@ -61,7 +61,9 @@ package struct EngineDriver {
             }
         case .storeFence(let link, let number, let fence):
             scheduler.runStoreWork(mayBlock: false) { [store, scheduler] in
-                store.fence(fence) { scheduler.post(.fenceDecided(link, number, isStored: $0)) }
+                store.retries.fence(fence) {
+                    scheduler.post(.fenceDecided(link, number, isStored: $0))
+                }
             }
         case .fenceRoundEnded(let number, let isComplete):
             writes.fenceRoundEnded(number, isComplete: isComplete)

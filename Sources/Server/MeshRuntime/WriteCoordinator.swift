@@ -130,7 +130,7 @@ package final class WriteCoordinator: Sendable {
     ) {
         let finish: @Sendable (Bool) -> Void = { [store, scheduler] isComplete in
             guard isComplete else { return reply(false) }
-            scheduler.runStoreWork(mayBlock: false) { store.fence(fence, done: reply) }
+            scheduler.runStoreWork(mayBlock: false) { store.retries.fence(fence, done: reply) }
         }
         let deadline: Instant = scheduler.now.advanced(by: wait)
         let timer = scheduler.post(.writeTimerFired, after: wait, repeating: nil)

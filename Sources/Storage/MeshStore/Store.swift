@@ -109,7 +109,7 @@ package final class Store: Sendable {
         do {
             try fleet.load()
             try permanent.loadStored()
-            try loadHistoryGaps()
+            try retries.loadHistoryGaps()
         } catch { throw StoreError(error) }
         leaveMark()
         records.notifier.listen { [weak self, own = lease.number] notice in
@@ -185,6 +185,8 @@ package final class Store: Sendable {
     package var purges: PurgeJobs { PurgeJobs(store: self) }
     /// Refuses what needs a complete scope while that scope is repaired.
     package var repairs: RepairGate { RepairGate(store: self) }
+    /// Fences, and the corrections of retries that have to wait.
+    package var retries: RetryState { RetryState(store: self) }
     /// Verifies the stored records in the background.
     package var scrubber: Scrubber { Scrubber(store: self) }
 
@@ -252,11 +254,6 @@ package final class Store: Sendable {
     /// Gives a neighbour some of what this server may take from a counter, if anything is left.
     package func transfer(_ wish: RightsWish, done: @escaping @Sendable () -> Void) {
         submit(.transfer(wish, done))
-    }
-
-    /// Promises never to apply a request. `done` takes whether that promise is on disk.
-    package func fence(_ fence: RequestFence, done: @escaping @Sendable (Bool) -> Void) {
-        submit(.fence(fence, done))
     }
 
     /// Has live records written anew in this server's name that nobody can prove any more.

@@ -91,31 +91,6 @@ extension Store {
         present.withLock { $0.copyID = SeriesAllocator.hash(description) }
     }
 
-    /// For each log with a gap, the sequence numbers that its author has to send again.
-    package var historyGaps: [LogName: ClosedRange<UInt64>] {
-        present.withLock { $0.historyGaps.ranges }
-    }
-
-    /// Reads the stored gaps. Corrupt ones are reported as retries that cannot be verified.
-    func loadHistoryGaps() throws {
-        guard let bytes = try records.read({ try $0.mark(HistoryGaps.mark) }) else { return }
-        do {
-            let gaps = try HistoryGaps(decoding: bytes)
-            present.withLock { $0.historyGaps = gaps }
-        } catch {
-            var counts = RuleCounts()
-            counts.retriesUnverified = 1
-            statistics.note(counts)
-        }
-    }
-
-    /// Cancels the duplicate increments that were waiting for the database to be complete. Any
-    /// transaction does that, so this only matters on an idle server.
-    package func reconcileDeferredRetries() {
-        let deferred: DeferredClaims = present.withLock { $0.deferredClaims }
-        if deferred.areDue(despite: accessScopes.missing) { submit(.reconcileRetries) }
-    }
-
     /// This node as it writes now.
     package var author: Author {
         Author(node: identity.certificate.node, life: present.withLock { $0.life })

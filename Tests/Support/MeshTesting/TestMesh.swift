@@ -259,7 +259,7 @@ extension Store {
     }
 
     private func backfills(from peer: Store) -> [StreamRequest] {
-        historyGaps.filter { $0.key.author.node == peer.author.node }
+        retries.historyGaps.filter { $0.key.author.node == peer.author.node }
             .map {
                 .backfill(
                     $0.key.scope, $0.key.author, after: $0.value.lowerBound - 1,

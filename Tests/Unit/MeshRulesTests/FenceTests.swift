@@ -23,7 +23,7 @@ import Testing
     private func fenceSale(at store: Store) async throws -> Bool {
         let fence: RequestFence = try #require(try sale().fence(for: .floor))
         return await withCheckedContinuation { continuation in
-            store.fence(fence) { continuation.resume(returning: $0) }
+            store.retries.fence(fence) { continuation.resume(returning: $0) }
         }
     }
 

@@ -209,7 +209,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         for _ in 0..<2 { try await shop.sync(0, 1) }
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-194}"#)
         shop.servers[1].accessScopes.finish()
-        shop.servers[1].reconcileDeferredRetries()
+        shop.servers[1].retries.reconcileDeferred()
         shop.servers[1].settle()
         #expect(try shop.servers[1].text(stock, "t") == #"{"value":-193}"#)
         try await shop.expect([#"{"value":-193}"#], in: stock)
@@ -252,7 +252,7 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
             shop.servers[server] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
         }
         try await shop.expect([#"{"value":-141}"#], in: stock)
-        #expect(shop.servers.allSatisfy { $0.historyGaps.isEmpty })
+        #expect(shop.servers.allSatisfy { $0.retries.historyGaps.isEmpty })
         #expect(shop.servers.allSatisfy { $0.statistics.counts.retriesUnverified == 0 })
     }
 
@@ -264,12 +264,12 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         for server in [0, 1, 0] {
             #expect(try await shop.centre.reconcile(with: shop.servers[server]) != nil)
         }
-        #expect(shop.servers[1].historyGaps.count == 1)
+        #expect(shop.servers[1].retries.historyGaps.count == 1)
         let identity = shop.servers[1].identity
         shop.servers[1].close()
         try SQLiteRestore.endWriterGeneration(shop.mesh.path(identity))
         shop.servers[1] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
-        #expect(shop.servers[1].historyGaps.isEmpty)
+        #expect(shop.servers[1].retries.historyGaps.isEmpty)
     }
 
     @Test(arguments: [carts, stock])

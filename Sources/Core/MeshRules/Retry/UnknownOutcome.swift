@@ -30,5 +30,8 @@ extension UnknownOutcome: CustomStringConvertible {
 
 extension FloorShortage {
     /// Whether the counter itself is too low, and not just this server's rights.
-    package var isSoldOut: Bool { value < own + lacking.amount }
+    package var isSoldOut: Bool {
+        // Bounded: both are below 2^53.
+        value < own + lacking.amount
+    }
 }

@@ -57,7 +57,7 @@ struct StorageMonitor {
             transactions = store.writtenCount
             if restartIfCorrupt() { return }
             index.maintain()
-            store.reconcileDeferredRetries()
+            store.retries.reconcileDeferred()
             logUnverifiedRetries(since: &unverified)
             storage.journal.dismissIfRemoved()
             let isDue = storage.journal.awaitsRefill ? await hasCaughtUp() : nextRecount <= .now

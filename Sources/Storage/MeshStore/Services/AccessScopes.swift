@@ -127,7 +127,7 @@ extension Store {
     {
         try consult { index in
             var outcome = try session.answer(turn, index)
-            if session.turns == 1 { outcome.backfills = historyGaps }
+            if session.turns == 1 { outcome.backfills = retries.historyGaps }
             guard let comparison = outcome.scopes else { return outcome }
             try accessScopes.note(comparison, in: index)
             try recovery.withLock { $0 }?.noteAgreement {
