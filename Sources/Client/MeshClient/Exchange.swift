@@ -87,7 +87,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
         if let probe = exchange.probe { schedule(probe, context: context) }
     }
 
-    /// Reads each piece once the kernel has taken the one before. A failed write closes the channel.
+    /// Reads each piece once the kernel has the one before. A failed write closes the channel.
     private func send(_ upload: FileUpload, from offset: Int, context: ChannelHandlerContext) {
         guard offset < upload.size else {
             return context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)

@@ -74,9 +74,9 @@ extension NodeClient {
     ) async throws -> WriteView {
         var options = options
         options.idempotencyKey = options.idempotencyKey ?? requestName ?? UUID().uuidString
-        let (path, query) = Self.parts(Self.path(namespace, key, site: options.site))
+        let path: String = Self.path(namespace, key + "/increment", site: options.site)
         return try await write(
-            "POST", path + "/increment" + query,
+            "POST", path,
             body: Array("{\"by\":\(amount)\(hasFloor ? ",\"floor\":0" : "")}".utf8),
             type: "application/json",
             options: options)
@@ -92,11 +92,6 @@ extension NodeClient {
             type: "application/merge-patch+json", options: options)
     }
 
-    private static func parts(_ path: String) -> (path: String, query: String) {
-        let parts = path.split(separator: "?", maxSplits: 1)
-        return (String(parts.first ?? ""), parts.count > 1 ? "?" + String(parts[1]) : "")
-    }
-
     func write(
         _ method: String, _ path: String, body: [UInt8], type: String?,
         options: WriteOptions
@@ -108,21 +103,7 @@ extension NodeClient {
 
     func write(_ call: Call, options: WriteOptions) async throws -> WriteView {
         var call: Call = call
-        let parameters: [(String, String?)] = [
-            ("ack", options.ack), ("wait", options.wait), ("ttl", options.ttl),
-            ("series", options.series),
-        ]
-        for case (let name, let value?) in parameters {
-            call.path += (call.path.contains("?") ? "&" : "?") + "\(name)=\(Self.escape(value))"
-        }
-        call.wait = options.wait.flatMap { Duration(wait: $0) } ?? .zero
-        call.isRetry = options.isRetry
-        if let tag = options.ifMatch { call.headers.append(("If-Match", "\"\(tag)\"")) }
-        if let origin = options.origin { call.headers.append(("Mesh-Origin", origin)) }
-        if options.ifAbsent { call.headers.append(("If-None-Match", "*")) }
-        if let name = options.idempotencyKey ?? requestName {
-            call.headers.append(("Idempotency-Key", name))
-        }
+        call.apply(options, defaultKey: requestName)
         return try Self.decode(try await connection.answer(call))
     }
 
@@ -132,12 +113,9 @@ extension NodeClient {
     public func batch(_ batch: BatchRequest, idempotencyKey: String? = nil) async throws
         -> WriteView
     {
-        var call = Call(method: "POST", path: "/v1/batch", body: Array(try MeshJSON.encode(batch)))
-        call.headers = [("Content-Type", "application/json")]
-        if let name = idempotencyKey ?? requestName {
-            call.headers.append(("Idempotency-Key", name))
-        }
-        return try Self.decode(try await connection.answer(call))
+        var options: WriteOptions = WriteOptions()
+        options.idempotencyKey = idempotencyKey
+        return try await self.batch(batch, options: options)
     }
 
     /// Writes a batch atomically. Conditions belong to its writes, not to `options`.
@@ -159,5 +137,26 @@ extension NodeClient {
         call.headers = [("Content-Type", "application/json"), ("Prefer", "return=minimal")]
         if let optionalKey { call.headers.append(("Idempotency-Key", optionalKey)) }
         _ = try await connection.answer(call)
+    }
+}
+
+extension Call {
+    /// Adds the parameters and headers of a write.
+    fileprivate mutating func apply(_ options: NodeClient.WriteOptions, defaultKey: String?) {
+        let parameters: [(String, String?)] = [
+            ("ack", options.ack), ("wait", options.wait), ("ttl", options.ttl),
+            ("series", options.series),
+        ]
+        for case (let name, let value?) in parameters {
+            path += (path.contains("?") ? "&" : "?") + "\(name)=\(NodeClient.escape(value))"
+        }
+        wait = options.wait.flatMap { Duration(wait: $0) } ?? .zero
+        isRetry = options.isRetry
+        if let tag = options.ifMatch { headers.append(("If-Match", "\"\(tag)\"")) }
+        if let origin = options.origin { headers.append(("Mesh-Origin", origin)) }
+        if options.ifAbsent { headers.append(("If-None-Match", "*")) }
+        if let name = options.idempotencyKey ?? defaultKey {
+            headers.append(("Idempotency-Key", name))
+        }
     }
 }

@@ -53,7 +53,7 @@ final class WriteAttempts: Sendable {
 }
 
 extension Problem {
-    /// Whether the refusal of a marked retry also rules out the earlier attempts. One for a token or
+    /// Whether the refusal of a marked retry also rules out earlier attempts. One for a token or
     /// by a schema does not, because it depends on what one server has received.
     var coversEarlierAttempts: Bool {
         let codes: [ErrorCode] = [

@@ -9,6 +9,8 @@ extension Request {
     /// - Returns: whether the response is 304.
     /// - Throws: a 412 problem if `If-Match` names other versions.
     func isNotModified(_ tag: String) throws -> Bool {
+        let known: TagList? = headers[.ifNoneMatch].flatMap { TagList($0) }
+        if known == nil, headers.has(.ifNoneMatch) { throw Problem.badIfNoneMatch }
         if let field = headers[.ifMatch] {
             guard let wanted = TagList(field) else { throw Problem.badIfMatch }
             if case .tags(let tags) = wanted,
@@ -19,8 +21,6 @@ extension Request {
                     "the current version is \(tag), which If-Match does not name")
             }
         }
-        guard let field = headers[.ifNoneMatch] else { return false }
-        guard let known = TagList(field) else { throw Problem.badIfNoneMatch }
-        return known.contains(tag)
+        return known?.contains(tag) ?? false
     }
 }

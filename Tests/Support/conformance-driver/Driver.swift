@@ -64,7 +64,7 @@ struct Driver: Sendable {
         case "get_file":
             let path: String = try request.required("path")
             _ = try await site.ask(within: timeout) {
-                try await $0.getFile(namespace, key, to: path)
+                try await $0.files.get(namespace, key, to: path)
             }
             return NSNull()
         case "put":
@@ -88,7 +88,7 @@ struct Driver: Sendable {
             let path: String = try request.required("path")
             let type: String = try request.required("type")
             write = {
-                try await $0.putFile(
+                try await $0.files.put(
                     namespace, key, from: path, contentType: type, options: options)
             }
         default: throw Request.Malformed(member: "op")

@@ -77,9 +77,7 @@ class RegularAPI(unittest.TestCase):
         mesh = Mesh(cls.sandbox)
         cls.centre, cls.shop = centre, shop = mesh.join("centre"), mesh.join("a", "shop1")
         cls.content_port = free_port()
-        centre.start(
-            f"--content-listen=127.0.0.1:{cls.content_port}", "--content-open=true", "--http-hosts=hq.example"
-        )
+        centre.start(f"--content-listen=127.0.0.1:{cls.content_port}", "--content-open=true", "--http-hosts=hq.example")
         for name, merge in (("stock", "register"), ("orders", "log"), ("seats", "counter"), ("items", "fields")):
             mesh.namespace(centre, name, merge, audience="site")
         mesh.namespace(centre, "north", "register", audience="group:north")

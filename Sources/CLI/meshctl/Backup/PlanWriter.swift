@@ -46,7 +46,7 @@ struct PlanWriter {
         (options.ifMatch, options.ifAbsent) = (write.ifMatch, write.ifAbsent == true)
         let content: [UInt8] = try files.next(head)
         _ = try await retryingWhileBusy {
-            try await client.putFile(
+            try await client.files.put(
                 namespace, write.key, body: content, contentType: head.type, options: options)
         }
     }

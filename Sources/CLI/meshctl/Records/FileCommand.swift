@@ -55,14 +55,14 @@ struct FileCommand: ParsableCommand {
                 ? try OpenFile(dup(STDIN_FILENO), name: "standard input")
                 : try OpenFile(open(path, O_RDONLY), name: path)
             if path != "-", DraftFile.canReplace(path) {
-                return try await connection.client().putFile(
+                return try await connection.client().files.put(
                     namespace, key, from: path, contentType: mediaType, options: options)
             }
             let bytes: [UInt8] = try input.read(FileHead.sizeMax + 1)
             guard bytes.count <= FileHead.sizeMax else {
                 throw Failure("\(input.name) is larger than 64 MiB, the limit for a file")
             }
-            return try await connection.client().putFile(
+            return try await connection.client().files.put(
                 namespace, key, body: bytes, contentType: mediaType, options: options)
         }
     }
@@ -97,7 +97,7 @@ struct FileCommand: ParsableCommand {
         }
 
         private func download(_ receive: ([UInt8]) throws -> Void) async throws {
-            try await connection.client().getFile(
+            try await connection.client().files.get(
                 namespace, key, site: place.site, upload: upload, receive: receive)
         }
     }

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Foundation
+public import MeshAPI
+
+extension NodeClient {
+    /// The files at this server.
+    public var files: FileClient { FileClient(node: self) }
+}
+
+/// Uploads and downloads files.
+public struct FileClient: Sendable {
+    let node: NodeClient
+
+    /// Stores a file of up to 64 MiB. Delete it like any record.
+    public func put(
+        _ namespace: String, _ key: String, body: [UInt8], contentType: String,
+        options: NodeClient.WriteOptions = NodeClient.WriteOptions()
+    ) async throws -> WriteView {
+        try await node.write(
+            "PUT", NodeClient.path(namespace, key, site: options.site, under: "files"), body: body,
+            type: contentType, options: options)
+    }
+
+    /// Passes a file to `receive` piece by piece, and returns its media type.
+    ///
+    /// - Parameter upload: Selects a concurrent version by the `upload` of its head.
+    /// - Throws: If the server refuses or the response is incomplete.
+    @discardableResult
+    public func get(
+        _ namespace: String, _ key: String, site: String? = nil, upload: String? = nil,
+        receive: ([UInt8]) throws -> Void
+    ) async throws -> String {
+        var path: String = NodeClient.path(namespace, key, site: site, under: "files")
+        if let upload { path += "\(site == nil ? "?" : "&")upload=\(NodeClient.escape(upload))" }
+        return try await node.connection.download(Call(path: path), receive: receive)
+            .header("Content-Type") ?? ""
+    }
+
+    /// Uploads the regular file at `path` with constant memory. It is visible once it is complete.
+    public func put(
+        _ namespace: String, _ key: String, from path: String, contentType: String,
+        options: NodeClient.WriteOptions = NodeClient.WriteOptions()
+    ) async throws -> WriteView {
+        var call: Call = Call(
+            method: "PUT",
+            path: NodeClient.path(namespace, key, site: options.site, under: "files"),
+            headers: [("Content-Type", contentType)])
+        call.upload = try FileUpload(path: path)
+        return try await node.write(call, options: options)
+    }
+
+    /// Passes a range of a file's bytes to `receive` piece by piece.
+    ///
+    /// - Throws: if the server refuses or the response is incomplete.
+    public func get(
+        _ namespace: String, _ key: String, site: String? = nil, range: ClosedRange<UInt64>,
+        receive: ([UInt8]) throws -> Void
+    ) async throws {
+        var call: Call = Call(path: NodeClient.path(namespace, key, site: site, under: "files"))
+        call.headers = [("Range", "bytes=\(range.lowerBound)-\(range.upperBound)")]
+        _ = try await node.connection.download(call, expecting: 206, receive: receive)
+    }
+
+    /// Downloads a file and returns its media type. Only a complete file replaces `path`.
+    @discardableResult
+    public func get(
+        _ namespace: String, _ key: String, site: String? = nil, to path: String
+    ) async throws -> String {
+        let partial: URL = URL(fileURLWithPath: "\(path).\(UUID().uuidString).part")
+        try Data().write(to: partial, options: .withoutOverwriting)
+        defer { unlink(partial.path) }
+        let handle: FileHandle = try FileHandle(forWritingTo: partial)
+        let type: String = try await get(namespace, key, site: site) {
+            try handle.write(contentsOf: $0)
+        }
+        try handle.close()
+        guard rename(partial.path, path) == 0 else {
+            throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO)
+        }
+        return type
+    }
+}
