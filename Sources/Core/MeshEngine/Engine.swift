@@ -376,7 +376,7 @@ package struct Engine {
     private mutating func expireWrites(_ now: Instant) {
         fences.tick(now: now, &out)
         acknowledger.tick(links: links, now: now, &out)
-        rights.holders.tick(links: links, replicator: replicator, now: now, &out)
+        rights.holders.tick(links: links, replicator: &replicator, now: now, &out)
         rights.tick(routes: routes, now: now, &out)
     }
 

@@ -18,6 +18,7 @@ struct RightsHolders {
     private var sites: [String: Set<NodeID>]
     private var nodes: [UInt64: NodeID] = [:]
     private var startedAt: Instant?
+    private var reachable: Set<NodeID> = []
 
     init(own: Certificate) {
         self.own = own
@@ -80,8 +81,9 @@ struct RightsHolders {
     /// Lets a server that has started or returned use its rights, once it has its neighbours'
     /// records and thus their claims.
     mutating func tick(
-        links: LinkTable, replicator: Replicator, now: Instant, _ out: inout Output
+        links: LinkTable, replicator: inout Replicator, now: Instant, _ out: inout Output
     ) {
+        collectLastSales(links: links, replicator: &replicator)
         func isInSync(_ link: Link) -> Bool {
             if let proof = replicator.progress.lastInSync(link.node), proof >= link.since {
                 return true
@@ -102,6 +104,16 @@ struct RightsHolders {
             return links.link(to: server.node).map(isInSync) ?? (uptime >= Self.linkTimeout)
         }
         if isInformed || uptime >= Self.syncTimeout { publish(.starting(false), &out) }
+    }
+
+    /// A server that dies may have sent its last sales to only one neighbour. Its likely heir
+    /// fetches them at once, because the next regular round could come after a release.
+    private mutating func collectLastSales(links: LinkTable, replicator: inout Replicator) {
+        let running: [NodeID] = directory.servers(of: own.ticket.site)
+            .filter { $0.state != .former && !$0.isUnreachable }.map(\.node)
+        defer { reachable = Set(running) }
+        guard running.first == own.node, !reachable.isSubset(of: running) else { return }
+        for link in links.sorted(where: \.isSameSite) { replicator.requestRound(link.id) }
     }
 
     private mutating func publish(_ update: RightsDirectory.Update, _ out: inout Output) {
