@@ -17,8 +17,10 @@ package struct LinkCallbacks: Sendable {
     package var newRoot: @Sendable (RootDocument) -> Void
     /// A transfer advanced, whether or not a message was completed. At most twice a second.
     package var progress: @Sendable (LinkConnection) -> Void = { _ in }
+    /// Whether an outgoing message has a file chunk, which yields on a multiplexed link.
+    package var hasFileChunk: @Sendable ([UInt8]) -> Bool = { _ in false }
 
-    /// Sets all but `progress`.
+    /// Sets those without a default.
     package init(
         established: @escaping @Sendable (LinkConnection, LinkMachine.Peer) -> Void,
         message: @escaping @Sendable (LinkConnection, [UInt8]) -> Void,

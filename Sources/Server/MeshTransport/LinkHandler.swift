@@ -241,7 +241,10 @@ final class LinkHandler: ChannelDuplexHandler {
         switch outgoing {
         case .messages where isClosing: break
         case .messages(let messages) where multiplexer != nil:
-            for message in messages { multiplexer?.send(message) }
+            for message in messages {
+                let isChunk: Bool = callbacks.hasFileChunk(message)
+                multiplexer?.send(message, isChunk: isChunk)
+            }
             pump(context)
         case .messages(let messages):
             do throws(LinkError) {

@@ -221,7 +221,13 @@ final class DictionarySnapshot: RecordSnapshot {
         let went = state.notices.filter { $0.value > position.column }.map {
             FeedEntry.went($0.key, at: FeedPosition(column: $0.value))
         }
-        return Array((came + went).sorted { $0.position < $1.position }.prefix(limit))
+        var (page, bytes): ([FeedEntry], Int) = ([], 0)
+        for entry in (came + went).sorted(by: { $0.position < $1.position }).prefix(limit)
+        where bytes < StoreLimits.pageBytes {
+            page.append(entry)
+            if case .came(_, let held, _) = entry { bytes += held.record.body.count }
+        }
+        return page
     }
 
     func resume(_ position: FeedPosition, of epoch: [UInt8]) -> FeedPosition? {

@@ -2,13 +2,14 @@
 
 import MeshCore
 import MeshCrypto
-import MeshLink
+import MeshIdentity
 import MeshReplication
 import MeshTesting
 import MeshTrust
 import Testing
 
 @testable import MeshEngine
+@testable import MeshLink
 
 extension [Effect] {
     fileprivate var reads: [StreamRequest] {
@@ -70,6 +71,23 @@ extension [Effect] {
         #expect(pushed.reads.isEmpty)
         let resumed = credit()
         #expect(resumed.reads == [tail(after: 1)])
+    }
+
+    @Test func `yields its turns to orders, but not for ever`() throws {
+        var queue = SendQueue()
+        queue.add(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
+        queue.add(LinkMessage.commits(order.encoded).encoded)
+        let turns: [TrafficClass?] = (0..<40).map { _ in queue.nextTurn { _, _ in true }?.kind }
+        let ofFile: [Int] = turns.indices.filter { turns[$0] == .records(scope) }
+        #expect(ofFile == [32])
+    }
+
+    @Test func `starts with two fragments on a new link`() throws {
+        var multiplexer = Multiplexer(salt: Salt([1]), codec: nil)
+        multiplexer.send(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
+        var fragments: Int = 0
+        while multiplexer.next(now: bench.now) != nil { fragments += 1 }
+        #expect(fragments == 2)
     }
 
     @Test mutating func `misses no commit that is written during its last read`() throws {

@@ -55,6 +55,18 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
     }
 
     @Test(arguments: StoreKind.allCases)
+    func `pages large values of the feed by bytes and skips none`(kind: StoreKind) async throws {
+        let (_, _, store) = try await scene(kind)
+        let begin = store.lastPosition
+        let keys: [String] = (0..<20).map { "k\($0)" }
+        for key in keys { try await store.put(prices, key, String(repeating: "v", count: 1 << 16)) }
+        let first = try store.changes(after: begin, limit: 500)
+        let second = try store.changes(after: first.position, limit: 500)
+        #expect(first.changes.count < keys.count)
+        #expect((first.changes + second.changes).map(\.key.description) == keys)
+    }
+
+    @Test(arguments: StoreKind.allCases)
     func `tells a follower of every change, in order, and of what went`(kind: StoreKind)
         async throws
     {

@@ -357,7 +357,7 @@ struct Replicator {
         if losers.isReading(link.id) {
             losers.didRead(rest: rest, for: link.id)
         } else {
-            messages = sender.didRead(chunk, rest: rest, for: link.id)
+            messages = sender.didRead(chunk, rest: rest, seen: broadcast.seen, for: link.id)
         }
         for message in messages {
             if isDeferred, message.isRun { antiEntropy.pushed(message, on: link.id) }

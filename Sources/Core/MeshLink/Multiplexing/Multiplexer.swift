@@ -43,7 +43,11 @@ package struct Multiplexer {
     }
 
     /// Queues an application message.
-    package mutating func send(_ message: [UInt8]) { queue.add(message) }
+    ///
+    /// - Parameter isChunk: whether it has a file chunk, which yields to other records.
+    package mutating func send(_ message: [UInt8], isChunk: Bool = false) {
+        queue.add(message, isChunk: isChunk)
+    }
 
     /// The next message to seal, or nil if nothing may be sent now.
     ///
@@ -66,7 +70,8 @@ package struct Multiplexer {
         let quantum = window.quantum
         let sparse = isFull ? queue.sparseScopes : []
         if isFull, sparse.isEmpty { return nil }
-        let turn = queue.nextTurn { [fragmenter] kind, message in
+        let turn = queue.nextTurn(hasRoomForChunk: window.hasRoomForChunk) {
+            [fragmenter] kind, message in
             if isFull { return message.count <= quantum && sparse.contains(kind) }
             return message.count <= quantum || fragmenter.hasStarted(kind) || fragmenter.hasFreeSlot
         }

@@ -1,24 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Orders outgoing messages: control first, then records round-robin by scope, then content.
+/// Orders outgoing messages: control first, then records round-robin by scope, then content. A
+/// scope whose next message has a file chunk takes turns with content.
 struct SendQueue {
     private struct Entry {
         let serial: Int
         let bytes: [UInt8]
+        var rank: Int = 0
     }
+
+    /// A chunk yields this many turns in a row at most, because anti-entropy waits behind it.
+    private static let yieldsMax: Int = 32
 
     private var queues: [TrafficClass: ArraySlice<Entry>] = [:]
     /// The bulk classes that have messages, by rank, least recently served first.
     private var turns: [[TrafficClass]] = [[], [], []]
     private var serial = 0
+    private var yields: Int = 0
     private(set) var byteCount = 0
 
-    mutating func add(_ message: [UInt8]) {
+    mutating func add(_ message: [UInt8], isChunk: Bool = false) {
         let kind = TrafficClass(of: message)
-        if kind.isBulk, queues[kind] == nil { turns[kind.rank].append(kind) }
+        let rank: Int = isChunk ? TrafficClass.content.rank : kind.rank
+        if kind.isBulk, queues[kind] == nil { turns[rank].append(kind) }
         serial += 1
         byteCount += message.count
-        queues[kind, default: []].append(Entry(serial: serial, bytes: message))
+        queues[kind, default: []].append(Entry(serial: serial, bytes: message, rank: rank))
     }
 
     /// Removes the next message that does not have to wait for the send window.
@@ -35,15 +42,20 @@ struct SendQueue {
 
     /// Picks the first eligible class and moves it to the back. Its message stays queued.
     mutating func nextTurn(
-        where isEligible: (TrafficClass, [UInt8]) -> Bool
+        hasRoomForChunk: Bool = true, where isEligible: (TrafficClass, [UInt8]) -> Bool
     ) -> (kind: TrafficClass, message: [UInt8])? {
-        for rank in turns.indices {
+        let hasChunks: Bool = turns[2].contains { $0 != .content }
+        let isChunkDue: Bool = hasChunks && yields >= Self.yieldsMax
+        let ranks: [Int] = isChunkDue ? [0, 2, 1] : [0, 1, 2]
+        for rank in ranks {
             for (index, kind) in turns[rank].enumerated() {
+                if rank == 2, kind != .content, !hasRoomForChunk, !isChunkDue { continue }
                 guard let message = queues[kind]?.first?.bytes, isEligible(kind, message) else {
                     continue
                 }
                 turns[rank].remove(at: index)
                 turns[rank].append(kind)
+                yields = hasChunks && rank < 2 ? yields + 1 : 0
                 return (kind, message)
             }
         }
@@ -64,10 +76,10 @@ struct SendQueue {
         queue[queue.startIndex] = Entry(serial: 0, bytes: [])
         queue.removeFirst()
         byteCount -= entry.bytes.count
-        if !queue.isEmpty {
-            queues[kind] = queue
-        } else if let index = turns[kind.rank].lastIndex(of: kind) {
-            turns[kind.rank].remove(at: index)
+        if !queue.isEmpty { queues[kind] = queue }
+        if queue.first?.rank != entry.rank, let index = turns[entry.rank].lastIndex(of: kind) {
+            turns[entry.rank].remove(at: index)
+            if let next = queue.first { turns[next.rank].append(kind) }
         }
         return entry.bytes
     }

@@ -19,6 +19,7 @@ struct SendWindow {
     }
 
     private var size = Self.initial
+    private var chunks: ChunkWindow = ChunkWindow()
     private var sent = 0
     private(set) var acknowledged = 0
     private var baseRoundTrip: Duration?
@@ -29,6 +30,7 @@ struct SendWindow {
     private var horizon: Duration { (baseRoundTrip ?? .zero) * 3 + .seconds(1) }
 
     var isOpen: Bool { inFlight < size }
+    var hasRoomForChunk: Bool { inFlight < chunks.size }
     /// Whether a small record may still go out although the window is full.
     var hasReserve: Bool { inFlight < size + Self.least }
     /// The bytes that one class may send in its turn.
@@ -39,6 +41,7 @@ struct SendWindow {
         guard inFlight < MultiplexMessage.acknowledgeAfter, now.since(period.start) > horizon * 2
         else { return }
         size = min(size, Self.initial)
+        chunks = ChunkWindow()
         period = (now, 0)
     }
 
@@ -54,6 +57,7 @@ struct SendWindow {
     mutating func acknowledge(_ total: Int, now: Instant) -> Bool {
         guard total > acknowledged, total <= sent else { return false }
         period.bytes += total - acknowledged
+        chunks.acknowledge(total - acknowledged, baseRoundTrip: baseRoundTrip ?? .zero, now: now)
         acknowledged = total
         if let timed = probe, timed.offset <= total {
             let sample = now.since(timed.at)

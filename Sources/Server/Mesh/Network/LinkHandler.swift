@@ -7,6 +7,7 @@ internal import MeshCrypto
 internal import MeshDiscovery
 internal import MeshEngine
 internal import MeshLink
+internal import MeshReplication
 internal import MeshStore
 internal import MeshTransport
 internal import MeshTrust
@@ -42,6 +43,12 @@ final class LinkHandler: Sendable {
             established: { self.established($0, with: $1) },
             message: { self.received($1, on: $0) },
             closed: { self.closed($0, error: $1, reason: $2) }, newRoot: newRoot)
+        callbacks.hasFileChunk = { message in
+            guard message.count > CommitsMessage.chunkBytesMin,
+                case .commits(let bytes)? = try? LinkMessage(decoding: message)
+            else { return false }
+            return (try? CommitsMessage(decoding: bytes))?.hasFileChunk ?? false
+        }
         callbacks.progress = { [engine, content] connection in
             engine.post(.progress(LinkID(connection.number)))
             content.linkProgressed(connection.number)

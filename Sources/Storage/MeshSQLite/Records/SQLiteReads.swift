@@ -66,25 +66,9 @@ extension SQLiteSnapshot {
     }
 
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry] {
-        // Of either kind there may be more than were read, also where some of those had rotted: no
-        // entry of the other may come before them.
-        var ends: [UInt64] = []
-        func read(_ sql: String, _ entry: (SQLRow) throws -> FeedEntry?) throws -> [FeedEntry] {
-            var entries: [FeedEntry] = []
-            var (count, bytes) = (0, 0)
-            try db.each(sql, list: [.sequence(position.column), .int(Int64(limit))]) { row in
-                count += 1
-                if let found = try entry(row) {
-                    entries.append(found)
-                    if case .came(_, let held, _) = found { bytes += held.record.body.count }
-                }
-                let isFull: Bool = count == limit || bytes >= StoreLimits.pageBytes
-                if isFull { ends.append(row.sequence(0)) }
-                return !isFull
-            }
-            return entries
-        }
-        let came = try read(
+        var page = FeedPage(after: position, limit: limit)
+        try page.read(
+            db,
             """
             SELECT \(Self.recordColumns) FROM record WHERE arrival > ? AND gone IS NULL
             ORDER BY arrival LIMIT ?
@@ -94,7 +78,8 @@ extension SQLiteSnapshot {
                 .came($0.log.scope, $0.held, at: FeedPosition(column: $0.arrival))
             }
         }
-        let went = try read(
+        try page.read(
+            db,
             """
             SELECT arrival, scope.name, key FROM notice JOIN scope ON scope.id = notice.scope
             WHERE arrival > ? ORDER BY arrival LIMIT ?
@@ -104,10 +89,7 @@ extension SQLiteSnapshot {
             else { return nil }
             return .went(KeyName(scope: scope, key: key), at: FeedPosition(column: row.sequence(0)))
         }
-        let end = FeedPosition(column: ends.min() ?? .max)
-        return Array(
-            (came + went).filter { $0.position <= end }.sorted { $0.position < $1.position }
-                .prefix(limit))
+        return page.entries
     }
 
     func heads(in scope: Scope, limit: Int) throws -> [(log: LogName, head: LogHead)] {

@@ -36,17 +36,3 @@ struct ChunkPacer {
         credits.append((now, byteCount))
     }
 }
-
-extension CommitsMessage {
-    /// Whether it has part of a file. A part too small to delay anything does not count.
-    var hasFileChunk: Bool {
-        commits.contains { commit in
-            commit.records.contains { bytes in
-                guard bytes.count >= SyncSpecification.creditKeptMax,
-                    let record = try? Record(decoding: bytes)
-                else { return false }
-                return FilePart.isPart(record.key)
-            }
-        }
-    }
-}

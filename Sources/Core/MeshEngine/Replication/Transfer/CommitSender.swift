@@ -23,6 +23,9 @@ struct CommitSender {
         var outbox: Outbox
         var pacer: ChunkPacer
         var deferred: DeferredLogs = DeferredLogs()
+        /// Logs that grew during the last read of their stream, so that the peer dropped a push.
+        /// They are deferred too if a file turns up, which would make the next round slow.
+        var overtaken: DeferredLogs = DeferredLogs()
         /// The outbox and the deferred logs take turns.
         var isDeferredNext: Bool = false
         /// Whether a round has ended without waiting for a deferred log.
@@ -79,18 +82,24 @@ struct CommitSender {
             return nextDeferred(for: peer)
         }
 
-        mutating func didRead(_ messages: [CommitsMessage], rest: StreamRequest?)
+        mutating func didRead(_ messages: [CommitsMessage], rest: StreamRequest?, seen: HeardLogs)
             -> [CommitsMessage]
         {
             if deferred.isReading { return deferred.didRead(messages, hasMore: rest != nil) }
             var rest: StreamRequest? = rest
-            if case .tail? = rest, let run = messages.last(where: \.isRun), run.hasFileChunk,
-                deferred.add(DeferredLogs.Entry(log: run.log, after: run.through, isPaced: true))
-            {
-                rest = nil
-                owesRound = true
+            if let run = messages.last(where: \.isRun) {
+                let entry = DeferredLogs.Entry(
+                    log: run.log, after: run.through, isPaced: run.hasFileChunk)
+                if case .tail? = rest, entry.isPaced, deferred.add(entry) {
+                    rest = nil
+                    owesRound = true
+                } else if rest == nil, isMultiplexed, seen.frontier(of: run.log) > run.through {
+                    _ = overtaken.add(entry)
+                }
             }
             outbox.read(rest: rest)
+            if !deferred.isEmpty { deferred.add(contentsOf: overtaken) }
+            if !deferred.isEmpty || outbox.isEmpty { overtaken = DeferredLogs() }
             return messages
         }
     }
@@ -255,8 +264,8 @@ struct CommitSender {
 
     /// - Returns: the messages that are still worth sending.
     mutating func didRead(
-        _ messages: [CommitsMessage], rest: StreamRequest?, for id: LinkID
+        _ messages: [CommitsMessage], rest: StreamRequest?, seen: HeardLogs, for id: LinkID
     ) -> [CommitsMessage] {
-        states[id]?.didRead(messages, rest: rest) ?? []
+        states[id]?.didRead(messages, rest: rest, seen: seen) ?? []
     }
 }

@@ -41,6 +41,10 @@ struct DeferredLogs {
         return true
     }
 
+    mutating func add(contentsOf others: DeferredLogs) {
+        for entry in others.entries { _ = add(entry) }
+    }
+
     /// Continues from where a round has found the peer, and returns whether the log is here.
     mutating func reposition(_ log: LogName, after: UInt64) -> Bool {
         guard let index = index(of: log) else { return false }

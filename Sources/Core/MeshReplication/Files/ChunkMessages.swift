@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+extension CommitsMessage {
+    /// A smaller part of a file travels like any other record.
+    package static let chunkBytesMin: Int = 16 << 10
+
+    /// Whether it has a part of a file, and so yields to other commits.
+    package var hasFileChunk: Bool {
+        commits.contains { commit in
+            commit.records.contains { bytes in
+                guard bytes.count >= Self.chunkBytesMin,
+                    let record = try? Record(decoding: bytes)
+                else { return false }
+                return FilePart.isPart(record.key)
+            }
+        }
+    }
+}
