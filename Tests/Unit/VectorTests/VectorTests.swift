@@ -128,7 +128,7 @@ extension Vector {
 
     @Test func `are accepted and written again as the same bytes, or refused as they say`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
-        #expect(Set(vectors.map(\.format)).count == 40)
+        #expect(Set(vectors.map(\.format)).count == 42)
         for vector in vectors {
             do {
                 let bytes = try again(vector)
