@@ -82,7 +82,9 @@ struct ScopeComparison {
                 values: state.listed.map {
                     KeyValues.Value(contentType: $0.record.contentType, body: $0.record.body)
                 }, isErased: state.stored.contains { erasures.covers($0.record, at: $0.dot) },
-                secondsLeft: state.lifetime.map { Int64($0.last.end / 1000) - now })
+                secondsLeft: state.lifetime.map {
+                    Int64(clamping: $0.last.endMilliseconds / 1000) - now
+                })
         }
         return (page, states.count == Self.pageSize ? states.last?.key.description : nil)
     }

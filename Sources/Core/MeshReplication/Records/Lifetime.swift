@@ -37,10 +37,10 @@ package struct Lifetime: Hashable, Comparable, Sendable {
     }
 
     /// Milliseconds since 1970 on the writer's clock.
-    package var end: UInt64 { start.milliseconds + UInt64(seconds) * 1000 }
+    package var endMilliseconds: UInt64 { start.milliseconds + UInt64(seconds) * 1000 }
 
     package static func < (lhs: Lifetime, rhs: Lifetime) -> Bool {
-        (lhs.end, lhs.start) < (rhs.end, rhs.start)
+        (lhs.endMilliseconds, lhs.start) < (rhs.endMilliseconds, rhs.start)
     }
 }
 

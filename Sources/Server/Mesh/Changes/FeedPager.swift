@@ -85,7 +85,7 @@ extension FeedEvent {
             (self.key, self.origin) = (key.description, origin?.name)
             (etag, siblings) = (state.etag, max(state.versions.count - 1, 0))
             deleted = version?.record.kind != .put
-            expires = state.lifetime.map { ExpiryDate.text(milliseconds: $0.last.end) }
+            expires = state.lifetime.map { ExpiryDate.text(milliseconds: $0.last.endMilliseconds) }
             if state.hasExpired { removal = Removal.expired.rawValue }
             // Without a version the kind is unknown, but a log entry is never sent as deleted.
             merge = (version?.merge ?? .register).name

@@ -40,7 +40,7 @@ public struct MeshRecord: Sendable {
         stateOrigin = state.origin
         numbers = state.numbers(of: stored).map { ReceiptNumber($0) }
         hasOtherEntries = state.versions.count > 1 && state.listed.count > 1
-        expires = state.lifetime.map { ExpiryDate.text(milliseconds: $0.last.end) }
+        expires = state.lifetime.map { ExpiryDate.text(milliseconds: $0.last.endMilliseconds) }
         if state.hasExpired { removal = Removal.expired.rawValue }
     }
 
