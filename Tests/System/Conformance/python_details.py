@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """test_python.py runs these tests with the installed package, against the site in $SERVERS."""
 
+import json
 import os
 import unittest
 from importlib.resources import files
 from pathlib import Path
 
-from holdfast import HoldfastError, Queue, QueueFull, Refused, Site, increment, put
+import httpx
+from holdfast import HoldfastError, OutcomeUnknown, Queue, QueueFull, Refused, Site, increment, put
 
 
 class Details(unittest.TestCase):
@@ -22,6 +24,11 @@ class Details(unittest.TestCase):
             self.site.put("carts", key, value)
             self.assertEqual(self.site.get("carts", key).value, value)
         self.assertEqual({one.key: one.value for one in self.site.records("carts", prefix="v/")}, values)
+
+    def test_text_is_stored_without_quotes(self):
+        self.site.put("carts", "text/a", "süß", content_type="text/plain")
+        self.site.batch([put("carts", "text/b", "süß", content_type="text/plain")])
+        self.assertEqual([one.value for one in self.site.records("carts", prefix="text/")], ["süß", "süß"])
 
     def test_bad_arguments_fail_before_anything_is_sent(self):
         for key, value, options, message in (
@@ -60,6 +67,52 @@ class Details(unittest.TestCase):
             queue.requeue(*queue.refused())
             self.assertTrue(queue.flush(60))
             self.assertEqual((queue.refused(), self.site.get("carts", "taken").value), ([], 2))
+
+
+class ScriptedServers(unittest.TestCase):
+    """Responses that the real site cannot give on demand."""
+
+    def site(self, respond, urls=("http://b",)):
+        def route(request):
+            listing = httpx.Response(200, json={"servers": [{"urls": urls}]})
+            return listing if request.url.path == "/v1/servers" else respond(request)
+
+        site = self.enterContext(Site("http://a", timeout=0))
+        site._http = httpx.Client(transport=httpx.MockTransport(route))
+        return site
+
+    def test_an_older_server_cannot_refuse_what_a_newer_one_may_have_stored(self):
+        def respond(request):
+            if request.url.host == "b":
+                return httpx.Response(400, json={"code": "bad_json"})
+            if is_paused:
+                raise httpx.ReadTimeout("paused")
+            return httpx.Response(200, json={"reached": True, "durable_on": ["a"], "etags": []})
+
+        site, is_paused = self.site(respond), True
+        with self.assertRaises(OutcomeUnknown) as caught:
+            site.batch([put("orders", "1", {}, series="receipt")])
+        is_paused = False
+        self.assertEqual(site.retry(caught.exception).durable_on, ["a"])
+
+    def test_a_malformed_url_is_left_out(self):
+        site = self.site(lambda _: httpx.Response(404, json={"code": "not_found"}), ["http://b:x", 7, "http://c"])
+        site.get("carts", "x")
+        self.assertEqual(site.servers, ("http://a", "http://c"))
+
+    def test_a_feed_outlasts_a_long_run_of_filtered_changes(self):
+        def scan(seconds):
+            if seconds < 15:
+                raise httpx.ReadTimeout("the heartbeat is not due yet")
+            yield json.dumps({"checkpoint": "end"}).encode() + b"\n"
+
+        def respond(request):
+            waits.append(request.extensions["timeout"]["read"])
+            self.assertLess(len(waits), 3)
+            return httpx.Response(200, content=scan(waits[-1]))
+
+        waits = []
+        self.assertEqual(next(self.site(respond).changes("orders", prefix="rare/")).cursor, "end")
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ import os
 import re
 import signal
 import subprocess
+import sys
 import unittest
 from pathlib import Path
 
@@ -24,6 +25,9 @@ class Python(unittest.TestCase):
 
     def setUp(self):
         self.shop.revive()
+
+    def install(self, source):
+        self.pip("install", source)
         self.addCleanup(self.pip, "uninstall", "--yes", "holdfast-client")
 
     def pip(self, *arguments):
@@ -36,7 +40,7 @@ class Python(unittest.TestCase):
         return self.enterContext(subprocess.Popen(command, cwd=self.sandbox.path, env=env, **pipes))
 
     def test_the_till_of_the_manual_fails_over_with_the_package_from_git(self):
-        self.pip("install", f"git+file://{TOP}#subdirectory={PACKAGE}")
+        self.install(f"git+file://{TOP}#subdirectory={PACKAGE}")
         page = (TOP / "Sources/Documentation/Applications/Python.md").read_text()
         [code] = re.findall(r"<!-- file: till.py -->\n```python\n(.*?)```", page, re.DOTALL)
         self.assertLessEqual(len(code.splitlines()), 15)
@@ -48,7 +52,13 @@ class Python(unittest.TestCase):
         self.assertRegex(till.communicate("soup\ntea\n")[0], "^receipt 1 of receipt/s1/b/.*\ntea is sold out\n$")
         self.assertEqual(self.shop.value(self.shop.b, "stock/soup"), {"value": 8})
 
+    def test_a_tls_failure_causes_a_failover_with_the_httpx_of_debian(self):
+        servers = [url(self.shop.a).replace("http:", "https:"), url(self.shop.b)]
+        read = f"holdfast.AsyncSite({servers}, {self.shop.token!r}).get('carts', 'marker')"
+        code = f"import asyncio, holdfast; print(asyncio.run({read}).value)"
+        self.assertEqual(subprocess.check_output([sys.executable, "-c", code], cwd=TOP / PACKAGE), b"1\n")
+
     def test_details_with_the_package_from_a_wheel(self):
         self.pip("wheel", "--no-deps", f"--wheel-dir={self.sandbox.path}", TOP / PACKAGE)
-        self.pip("install", *self.sandbox.path.glob("*.whl"))
+        self.install(*self.sandbox.path.glob("*.whl"))
         self.assertEqual(self.start(Path(__file__).with_name("python_details.py").read_text()).wait(120), 0)

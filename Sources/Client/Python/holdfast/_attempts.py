@@ -12,8 +12,8 @@ _TEMPORARY = {"too_slow", "rate_limited", "cursor_gone"}
 _WITHOUT_EFFECT = {"busy", "leaving", "locked", "damaged", "disk_full", "outcome_unknown"}
 # Under Mesh-Retry, a server sends these only when no earlier attempt can take effect.
 _FENCED = {"floor", "exists", "precondition_failed"}
-# No server accepts such a request, whatever it has stored.
-_INVALID = {"bad_json", "bad_key", "bad_body", "bad_op", "bad_amount", "too_large", "idempotency_mismatch"}
+# No server accepts such a request, whatever it has stored. An older release answers `bad_json` to new members.
+_INVALID = {"bad_key", "bad_body", "bad_op", "bad_amount", "too_large", "idempotency_mismatch"}
 
 
 class Attempts:
@@ -42,15 +42,15 @@ class Attempts:
         self._is_undecided |= refusal.code == "outcome_unknown"
         if refusal.status >= 500 or refusal.code in _OF_ONE_SERVER | _TEMPORARY:
             return
-        if self.request.may_have_landed and refusal.code not in _FENCED | _INVALID:
-            raise self.error() from refusal
-        raise refusal
+        # The server that applied an earlier attempt would repeat its response.
+        if not self.request.may_have_landed or refusal.code in _FENCED | _INVALID:
+            raise refusal
 
     @property
     def is_hopeless(self) -> bool:
         """Whether some server has responded, and no response suggests that waiting helps."""
         responses = [one for one in self._failures.values() if isinstance(one, Refused)]
-        return bool(responses) and all(one.status < 500 and one.code in _OF_ONE_SERVER for one in responses)
+        return bool(responses) and all(one.status < 500 and one.code not in _TEMPORARY for one in responses)
 
     def error(self) -> HoldfastError:
         reasons = "; ".join(f"{server}: {str(one) or type(one).__name__}" for server, one in self._failures.items())

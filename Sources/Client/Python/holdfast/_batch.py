@@ -5,6 +5,8 @@ import base64
 from collections.abc import Mapping
 from typing import Literal
 
+from ._request import raw_body
+
 Write = Mapping[str, object]
 
 
@@ -19,8 +21,9 @@ def put(
     ttl: str | None = None,
     series: str | None = None,
 ) -> Write:
-    """Store bytes unchanged, and any other value as JSON."""
-    body = {"base64": base64.b64encode(value).decode()} if isinstance(value, bytes) else {"value": value}
+    """Store a value as JSON, except for bytes and for a str with another `content_type`."""
+    raw = raw_body(value, content_type)
+    body = {"value": value} if raw is None else {"base64": base64.b64encode(raw).decode()}
     options = _given(content_type=content_type, if_match=if_match, if_absent=if_absent, ttl=ttl, series=series)
     return {"op": "put", "namespace": namespace, "key": key, **body, **options}
 

@@ -50,6 +50,18 @@ def encode(value: object) -> bytes:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
 
 
+def raw_body(value: object, content_type: str | None) -> bytes | None:
+    """Return None for a value that is stored as JSON."""
+    if isinstance(value, str) and content_type is not None and not is_json(content_type):
+        return value.encode()
+    return value if isinstance(value, bytes) else None
+
+
+def is_json(content_type: str) -> bool:
+    kind = content_type.partition(";")[0].strip().lower()
+    return kind == "application/json" or kind.endswith("+json")
+
+
 def check_options(options: Mapping[str, object], kind: type) -> None:
     """Reject a keyword that the TypedDict `kind` lacks, which Python itself would accept."""
     if unknown := options.keys() - kind.__annotations__.keys():

@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
+from ._request import is_json
+
 
 @dataclass(frozen=True)
 class Number:
@@ -74,11 +76,10 @@ class Written:
 
 
 def read_value(body: bytes, content_type: str) -> Any:
-    kind = content_type.partition(";")[0].strip().lower()
     try:
-        if kind == "application/json" or kind.endswith("+json"):
+        if is_json(content_type):
             return json.loads(body)
-        return body.decode() if kind.startswith("text/") else body
+        return body.decode() if content_type.lower().startswith("text/") else body
     except ValueError:
         return body
 

@@ -2,6 +2,7 @@
 """Performs the effects of an operation with httpx, by blocking or on asyncio."""
 
 import asyncio
+import ssl
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 from contextlib import AsyncExitStack, ExitStack, aclosing, closing
@@ -39,7 +40,7 @@ def run(http: httpx.Client, operation: Stream[T]) -> Generator[T, None, None]:
                         result = function()
                     case Emit(item):
                         yield item
-            except httpx.RequestError as error:
+            except (httpx.RequestError, ssl.SSLError) as error:
                 result = error
 
 
@@ -63,11 +64,15 @@ async def run_async(http: httpx.AsyncClient, operation: Stream[T]) -> AsyncGener
                             result = await asyncio.to_thread(function)
                         case Emit(item):
                             yield item
-                except httpx.RequestError as error:
+                except (httpx.RequestError, ssl.SSLError) as error:
                     result = error
 
 
 def _resume(operation: Stream[T], result: object) -> Send | Read | Sleep | Blocking | Emit[T] | None:
+    # httpx does not wrap every TLS error.
+    if isinstance(result, ssl.SSLError):
+        kind = httpx.ConnectError if isinstance(result, ssl.SSLCertVerificationError) else httpx.NetworkError
+        result = kind(str(result))
     try:
         return operation.throw(result) if isinstance(result, httpx.RequestError) else operation.send(result)
     except StopIteration:

@@ -20,6 +20,7 @@ log = logging.getLogger("holdfast")
 
 BODY_BYTES_MAX = 128 << 20
 _DISCOVERY_SECONDS = 30.0
+_DISCOVERED_MAX = 64
 _NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
 
 
@@ -37,7 +38,7 @@ class Session:
     """Threads may share a session, because it only ever replaces its lists whole."""
 
     def __init__(self, servers: Sequence[str], token: str | None, patience: float, timeout: float) -> None:
-        if not servers or not all(server.startswith(("http://", "https://")) for server in servers):
+        if not servers or not all(map(_is_url, servers)):
             raise ValueError(f"servers must be URLs such as https://10.1.2.3:7373, not {servers!r}")
         if not (patience > 0 and timeout >= 0):
             raise ValueError("patience must be positive, and timeout must not be negative")
@@ -59,7 +60,7 @@ class Session:
                 continue
             # A token that was meant for TLS is never sent without it.
             schemes = ("https://",) if server.startswith("https://") else ("https://", "http://")
-            urls = [url.rstrip("/") for url in urls if url.startswith(schemes)]
+            urls = [url.rstrip("/") for url in urls if _is_url(url) and url.startswith(schemes)][:_DISCOVERED_MAX]
             self.servers = list(dict.fromkeys([server, *urls, *self._seeds]))
             self._discovered_at = time.monotonic()
             return
@@ -100,6 +101,13 @@ class Session:
                 log.warning("%s %s: %s: %s", request.method, request.target, name, head.headers[name])
         body = b"" if streams and head.is_success else (yield from _read_body())
         return Response(head.status_code, head.headers, body)
+
+
+def _is_url(text: object) -> bool:
+    try:
+        return isinstance(text, str) and text.startswith(("http://", "https://")) and bool(httpx.URL(text).host)
+    except (httpx.InvalidURL, ValueError):
+        return False
 
 
 def _read_body() -> Call[bytes]:

@@ -16,26 +16,32 @@ from ._request import Request, query_string
 from ._results import Checkpoint, Page, Record, read_record
 from ._session import BODY_BYTES_MAX, Session, log
 
-# A server's keep-alive takes 15 s. Reconnecting sooner tells an idle server from a paused one.
+_KEEP_ALIVE_SECONDS = 15.0
+# Reconnecting before the keep-alive is due tells an idle server from a paused one.
 _IDLE_SECONDS = 4.0
 
 
 def changes(
     session: Session, *namespaces: str, since: str | None = None, prefix: str | None = None, site: str | None = None
 ) -> Stream[Record | Checkpoint]:
-    """Iterate over the current records and then each change. A failover repeats those after the last checkpoint."""
+    """Iterate over the current records and then each change. A failover can repeat changes."""
     parameters = {"namespace": ",".join(namespaces) or None, "since": since, "prefix": prefix, "site": site}
+    has_caught_up = True
 
     def request() -> Request:
-        return Request("GET", "/v1/changes" + query_string(parameters), {"Accept": "application/x-ndjson"})
+        nonlocal has_caught_up
+        # A server is silent while it skips filtered changes, and each new connection would restart that scan.
+        delay, has_caught_up = _IDLE_SECONDS if has_caught_up else _KEEP_ALIVE_SECONDS, False
+        return Request("GET", "/v1/changes" + query_string(parameters), {"Accept": "application/x-ndjson"}, delay=delay)
 
     def receive(line: bytes) -> Record | Checkpoint | None:
+        nonlocal has_caught_up
         if not line:
             return None
         event = json.loads(line)
         if "checkpoint" not in event:
             return read_record(event)
-        parameters["since"] = event["checkpoint"]
+        parameters["since"], has_caught_up = event["checkpoint"], True
         return Checkpoint(event["checkpoint"])
 
     return _follow(session, request, receive)
@@ -50,7 +56,7 @@ def live(
     def request() -> Request:
         result.disconnect()
         known = {"Last-Event-ID": result.tag} if result.tag else {}
-        return replace(query, headers={**query.headers, "Accept": "text/event-stream", **known})
+        return replace(query, headers={**query.headers, "Accept": "text/event-stream", **known}, delay=_IDLE_SECONDS)
 
     return _follow(session, request, result.receive)
 
@@ -59,7 +65,7 @@ def _follow(session: Session, request: Callable[[], Request], receive: Callable[
     while True:
         try:
             yield from session.discover()
-            yield from session.send(replace(request(), delay=_IDLE_SECONDS), streams=True)
+            yield from session.send(request(), streams=True)
             rest = b""
             while part := (yield Read()):
                 *lines, rest = (rest + part).split(b"\n")

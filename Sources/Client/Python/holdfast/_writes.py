@@ -10,7 +10,7 @@ from typing import Any, Literal, TypedDict, Unpack
 from ._batch import Write
 from ._effects import Call
 from ._errors import OutcomeUnknown
-from ._request import JSON, Request, check_options, encode, path, query_string
+from ._request import JSON, Request, check_options, encode, path, query_string, raw_body
 from ._results import Written, read_written
 from ._session import Session
 
@@ -37,10 +37,11 @@ class PutOptions(PatchOptions, total=False):
 
 
 def put(session: Session, namespace: str, key: str, value: object, **options: Unpack[PutOptions]) -> Call[Written]:
-    """Store bytes unchanged, and any other value as JSON."""
+    """Store a value as JSON, except for bytes and for a str with another `content_type`."""
     check_options(options, PutOptions)
     options.setdefault("content_type", "application/octet-stream" if isinstance(value, bytes) else "application/json")
-    body = value if isinstance(value, bytes) else encode(value)
+    raw = raw_body(value, options["content_type"])
+    body = encode(value) if raw is None else raw
     return submit(session, write_request("PUT", path("records", namespace, key), body, options))
 
 
