@@ -43,6 +43,7 @@ class CheckerTests(unittest.TestCase):
             ([("b", 1), ("a", 1)], [("a", 2)], ""),
             ([("a", 1)], [("a", 1)], "1 misnumbered"),
             ([("a", 1)], [("a", 3)], "1 misnumbered"),
+            ([("a", 1)], [("a", 0)], "1 misnumbered"),
             ([("a", 2)], [("a", 1)], "1 misnumbered"),
         ):
             result = replace(snapshot(), numbers={"orders/1": first, "orders/2": second})

@@ -20,6 +20,8 @@ def check_series(by_key: Mapping[str, Iterable[Number]]) -> Iterator[str]:
         for name, number in issued:
             series[name][number].append(key)
     for name, keys in series.items():
+        if min(keys) < 1:
+            yield f"{name} starts at {min(keys)}"
         for number in range(1, max(keys) + 1):
             if len(keys[number]) != 1:
                 yield f"number {number} of {name} is on {' and '.join(keys[number]) or 'no key'}"
