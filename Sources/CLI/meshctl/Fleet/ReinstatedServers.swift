@@ -19,7 +19,7 @@ struct ReinstatedServers {
         try Sodium.start()
         do { try await check(site) } catch let problem as Problem where problem.status == 403 {
             Console.complain(
-                "! cannot check for replaced hosts of \(site): \(problem.detail); if the split does not end, revoke the hosts that `meshctl peers` shows as left or away"
+                "! cannot check for replaced hosts of \(site): \(problem.detail); if the split does not end, revoke the hosts of \(site) that were replaced, which `meshctl peers` shows as left or away"
             )
         }
     }
