@@ -18,7 +18,7 @@ public struct FileClient: Sendable {
         options: NodeClient.WriteOptions = NodeClient.WriteOptions()
     ) async throws -> WriteView {
         try await node.write(
-            "PUT", NodeClient.path(namespace, key, site: options.site, under: "files"), body: body,
+            "PUT", Call.target(namespace, key, site: options.site, under: "files"), body: body,
             type: contentType, options: options)
     }
 
@@ -31,7 +31,7 @@ public struct FileClient: Sendable {
         _ namespace: String, _ key: String, site: String? = nil, upload: String? = nil,
         receive: ([UInt8]) throws -> Void
     ) async throws -> String {
-        var path: String = NodeClient.path(namespace, key, site: site, under: "files")
+        var path: String = Call.target(namespace, key, site: site, under: "files")
         if let upload { path += "\(site == nil ? "?" : "&")upload=\(NodeClient.escape(upload))" }
         return try await node.connection.download(Call(path: path), receive: receive)
             .header("Content-Type") ?? ""
@@ -44,7 +44,7 @@ public struct FileClient: Sendable {
     ) async throws -> WriteView {
         var call: Call = Call(
             method: "PUT",
-            path: NodeClient.path(namespace, key, site: options.site, under: "files"),
+            path: Call.target(namespace, key, site: options.site, under: "files"),
             headers: [("Content-Type", contentType)])
         call.upload = try FileUpload(path: path)
         return try await node.write(call, options: options)
@@ -57,7 +57,7 @@ public struct FileClient: Sendable {
         _ namespace: String, _ key: String, site: String? = nil, range: ClosedRange<UInt64>,
         receive: ([UInt8]) throws -> Void
     ) async throws {
-        var call: Call = Call(path: NodeClient.path(namespace, key, site: site, under: "files"))
+        var call: Call = Call(path: Call.target(namespace, key, site: site, under: "files"))
         call.headers = [("Range", "bytes=\(range.lowerBound)-\(range.upperBound)")]
         _ = try await node.connection.download(call, expecting: 206, receive: receive)
     }

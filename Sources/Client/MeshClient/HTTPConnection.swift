@@ -39,6 +39,16 @@ struct Call: Sendable {
 }
 
 extension Call {
+    /// The path and query that address a key.
+    static func target(
+        _ namespace: String, _ key: String, site: String?, under route: String = "records"
+    ) -> String {
+        let parts = key.split(separator: "/", omittingEmptySubsequences: false).map(
+            NodeClient.escape)
+        let path = "/v1/\(route)/\(NodeClient.escape(namespace))/" + parts.joined(separator: "/")
+        return site.map { "\(path)?site=\(NodeClient.escape($0))" } ?? path
+    }
+
     /// A request with a body of the type `application/json`.
     init(_ method: String, _ path: String, json body: [UInt8], accept: String? = nil) {
         self.init(

@@ -185,7 +185,8 @@ public struct NodeClient: Sendable {
     /// Reads a key.
     public func value(_ namespace: String, _ key: String, site: String? = nil) async throws -> Value
     {
-        let answer = try await connection.answer(Call(path: Self.path(namespace, key, site: site)))
+        let answer = try await connection.answer(
+            Call(path: Call.target(namespace, key, site: site)))
         return Value(
             body: answer.body, contentType: answer.header("Content-Type") ?? "",
             etag: (answer.header("ETag") ?? "").filter { $0 != "\"" },
@@ -197,7 +198,7 @@ public struct NodeClient: Sendable {
     public func siblings(
         _ namespace: String, _ key: String, site: String? = nil
     ) async throws -> RecordsView {
-        var path = Self.path(namespace, key, site: site)
+        var path = Call.target(namespace, key, site: site)
         path += (path.contains("?") ? "&" : "?") + "siblings=all"
         var all: RecordsView = try await get(path)
         while let next = all.next {
@@ -340,14 +341,6 @@ public struct NodeClient: Sendable {
         do { return try MeshJSON.decode(T.self, from: Data(answer.body)) } catch {
             throw ClientError.unexpected("cannot decode the response: \(error)")
         }
-    }
-
-    static func path(
-        _ namespace: String, _ key: String, site: String?, under route: String = "records"
-    ) -> String {
-        let parts = key.split(separator: "/", omittingEmptySubsequences: false).map(Self.escape)
-        let path = "/v1/\(route)/\(Self.escape(namespace))/" + parts.joined(separator: "/")
-        return site.map { "\(path)?site=\(Self.escape($0))" } ?? path
     }
 
     static func escape(_ text: some StringProtocol) -> String {

@@ -38,7 +38,7 @@ extension NodeClient {
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         try await write(
-            "PUT", Self.path(namespace, key, site: options.site), body: body, type: contentType,
+            "PUT", Call.target(namespace, key, site: options.site), body: body, type: contentType,
             options: options)
     }
 
@@ -60,7 +60,7 @@ extension NodeClient {
         _ namespace: String, _ key: String, options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         try await write(
-            "DELETE", Self.path(namespace, key, site: options.site), body: [], type: nil,
+            "DELETE", Call.target(namespace, key, site: options.site), body: [], type: nil,
             options: options)
     }
 
@@ -74,7 +74,7 @@ extension NodeClient {
     ) async throws -> WriteView {
         var options = options
         options.idempotencyKey = options.idempotencyKey ?? requestName ?? UUID().uuidString
-        let path: String = Self.path(namespace, key + "/increment", site: options.site)
+        let path: String = Call.target(namespace, key + "/increment", site: options.site)
         return try await write(
             "POST", path,
             body: Array("{\"by\":\(amount)\(hasFloor ? ",\"floor\":0" : "")}".utf8),
@@ -88,7 +88,7 @@ extension NodeClient {
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         try await write(
-            "PATCH", Self.path(namespace, key, site: options.site), body: patch,
+            "PATCH", Call.target(namespace, key, site: options.site), body: patch,
             type: "application/merge-patch+json", options: options)
     }
 
