@@ -13,7 +13,7 @@ extension NodeClient {
     public func run(
         statement name: String, _ values: [(String, String)], asCSV: Bool = false
     ) async throws -> [UInt8] {
-        let path = Call.target(ofStatement: name, values)
+        let path = Self.path(ofStatement: name, values)
         let type = asCSV ? "text/csv" : "application/json"
         return try await connection.answer(Call(path: path, headers: [("Accept", type)])).body
     }
