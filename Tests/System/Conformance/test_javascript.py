@@ -2,6 +2,7 @@
 """What only the JavaScript package has: its installation, Node's queue, and pages with their service workers."""
 
 import json
+import os
 import shutil
 import signal
 import unittest
@@ -9,6 +10,8 @@ from pathlib import Path
 
 from harness import TOP, Sandbox, eventually
 from harness.webdriver import chromium
+from partitions.checker import slot
+from partitions.fleet import Fleet
 from shop import Shop, url
 
 SOURCES = Path(__file__).with_name("javascript")
@@ -47,6 +50,7 @@ class JavaScript(unittest.TestCase):
         self.shop.revive()
         self.shop.expect("stock/card", {"value": 0})
         self.shop.expect("stock/restocked", {"value": 9})
+        self.shop.expect("stock/stranded", {"value": 10})
         self.shop.expect("carts/overflow", None)
         self.assertEqual(self.shop.http(self.shop.b, "GET", "/v1/records/carts/binary").body, b"\x00\xff")
 
@@ -72,6 +76,9 @@ class JavaScript(unittest.TestCase):
         self.assertIn("IndexedDB failed", run("writeOnFullDisk"))
         shop.expect("carts/full-disk", 1)
         self.assertIn("live has no option 'selector'", run("passUnknownOption"))
+        value, warning = run("getFromUnknownNamespace")
+        self.assertIsNone(value)
+        self.assertIn("nosuch", warning)
         run("startWorker")
 
         run("subscribe")
@@ -93,3 +100,35 @@ class JavaScript(unittest.TestCase):
         browser.execute_cdp_cmd("ServiceWorker.stopAllWorkers", {})
         browser.refresh()
         self.assertEqual(run("sell"), [2])
+
+
+class OtherMeshes(unittest.TestCase):
+    def setUp(self):
+        self.sandbox = self.enterContext(Sandbox())
+
+    def node(self, script, *arguments, **env):
+        self.sandbox.run("/usr/bin/env", "node", SOURCES / script, *arguments, env=env)
+
+    def test_live_joins_at_a_partitioned_centre_over_tls(self):
+        fleet = Fleet(self.sandbox)
+        for name, merge in ("items", "register"), ("stock", "counter"):
+            fleet.mesh.namespace(fleet.centres["hq"], name, merge, "site", "any")
+        fleet.centres["hq"].ctl("index", "create", "items", "sku")
+        fleet.begin_split("hq", ["p1", "p2"])
+        fleet.finish_split("hq")
+        key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key"
+        self.sandbox.run("/usr/bin/openssl", *f"req -x509 {key} -subj /CN=localhost -out tls.crt".split())
+        server = fleet.centres["p1"]
+        server.stop()
+        server.start("--http-tls-certificate=tls.crt", "--http-tls-key=tls.key", f"--http-urls={url(server)}")
+        shops = {slot(f"shop{number}") >> 15: f"shop{number}" for number in range(50)}
+        self.node(
+            "centre.js", f"https://localhost:{server.http_port}", shops[0], shops[1], NODE_EXTRA_CA_CERTS="tls.crt"
+        )
+
+    @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "set HOLDFAST_OLD_BIN to the programs of an earlier release")
+    def test_new_features_go_to_the_upgraded_server(self):
+        shop = Shop(self.sandbox, Path(os.environ["HOLDFAST_OLD_BIN"]))
+        self.node("upgrade.js", url(shop.a), shop.token)
+        shop.b.stop()
+        self.node("upgrade.js", url(shop.a), shop.token, "alone")

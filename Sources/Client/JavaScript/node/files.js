@@ -4,6 +4,7 @@ import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 import { mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { QueueFull } from '../src/errors.js';
 
 const rowName = /^\d{15}-[\da-f-]+\.json$/;
 const temporaryName = /^[\da-f-]{36}\.tmp$/;
@@ -31,6 +32,13 @@ async function syncFolder(folder) {
   }
 }
 
+/** @param {Api.StoredWrite} row */
+async function encodeRow({ body, ...row }) {
+  const content = body instanceof Blob
+    ? { base64: Buffer.from(await body.arrayBuffer()).toString('base64') } : { body };
+  return Buffer.from(JSON.stringify({ ...row, ...content }));
+}
+
 /**
  * One file for each row. A row appears by an atomic rename, so a crash leaves no partial row, and
  * processes can share the folder without a lock.
@@ -38,10 +46,30 @@ async function syncFolder(folder) {
  */
 class FileTable {
   #folder;
+  #admit;
   #isPrepared = false;
+  /** @type {Map<string, number>} */
+  #sizes = new Map();
 
-  /** @param {string} folder */
-  constructor(folder) { this.#folder = folder; }
+  /**
+   * @param {string} folder
+   * @param {(row: Api.StoredWrite, bytes: number) => Promise<void>} [admit] throws to refuse a row
+   */
+  constructor(folder, admit) {
+    this.#folder = folder;
+    this.#admit = admit;
+  }
+
+  /** The total size of the rows. Each is measured only once. */
+  async bytes() {
+    const sizes = new Map();
+    for (const key of await this.keys()) {
+      const size = this.#sizes.get(key) ?? (await stat(this.#path(key)).catch(ignoreMissing))?.size;
+      sizes.set(key, size ?? 0);
+    }
+    this.#sizes = sizes;
+    return [...sizes.values()].reduce((sum, size) => sum + size, 0);
+  }
 
   async keys() {
     if (!this.#isPrepared) await this.#prepare();
@@ -64,15 +92,18 @@ class FileTable {
 
   /** @param {Api.StoredWrite} row */
   async add(row) {
+    const content = await encodeRow(row);
+    await this.#admit?.(row, content.length);
     const number = parseInt((await this.keys()).pop() ?? '0', 10) + 1;
     const key = `${String(number).padStart(15, '0')}-${randomUUID()}.json`;
-    await this.#store(key, row);
+    await this.#store(key, content);
     return key;
   }
 
   /** @param {Api.TableKey} key @param {Api.StoredWrite} row */
   async replace(key, row) {
-    if (await stat(this.#path(key)).catch(ignoreMissing)) await this.#store(key, row);
+    const content = await encodeRow(row);
+    if (await stat(this.#path(key)).catch(ignoreMissing)) await this.#store(key, content);
   }
 
   /** @param {Api.TableKey} key */
@@ -97,14 +128,12 @@ class FileTable {
     this.#isPrepared = true;
   }
 
-  /** @param {Api.TableKey} key @param {Api.StoredWrite} row */
-  async #store(key, { body, ...row }) {
-    const content = body instanceof Blob
-      ? { base64: Buffer.from(await body.arrayBuffer()).toString('base64') } : { body };
+  /** @param {Api.TableKey} key @param {Uint8Array} content */
+  async #store(key, content) {
     const temporary = this.#path(`${randomUUID()}.tmp`);
     const handle = await open(temporary, 'wx');
     try {
-      await handle.writeFile(JSON.stringify({ ...row, ...content }));
+      await handle.writeFile(content);
       await handle.sync();
       await rename(temporary, this.#path(key));
     } finally {
@@ -116,7 +145,16 @@ class FileTable {
 }
 
 /** @type {typeof Api.fileQueue} */
-export const fileQueue = folder => ({
-  waiting: new FileTable(resolve(folder, 'waiting')),
-  refused: new FileTable(resolve(folder, 'refused')),
-});
+export const fileQueue = (folder, { maxBytes = 64 * 1024 * 1024, ...unknown } = {}) => {
+  if (!(maxBytes >= 0) || Object.keys(unknown).length) {
+    throw new TypeError("the only option of fileQueue is 'maxBytes', a number from 0");
+  }
+  const refused = new FileTable(resolve(folder, 'refused'));
+  /** @type {FileTable} */
+  const waiting = new FileTable(resolve(folder, 'waiting'), async (row, bytes) => {
+    // A queue that is full of refused writes must still be able to send them again.
+    const used = await waiting.bytes() + (row.isAgain ? 0 : await refused.bytes());
+    if (used + bytes > maxBytes) throw new QueueFull(`${maxBytes} bytes`);
+  });
+  return { waiting, refused };
+};

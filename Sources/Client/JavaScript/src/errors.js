@@ -41,8 +41,8 @@ export class OutcomeUnknown extends Error {
 export class QueueFull extends Error {
   name = 'QueueFull';
 
-  /** @param {number} limit */
+  /** @param {string} limit a number with its unit */
   constructor(limit) {
-    super(`the queue holds its limit of ${limit} waiting and refused writes`);
+    super(`the queue would exceed its limit of ${limit}, which includes refused writes`);
   }
 }

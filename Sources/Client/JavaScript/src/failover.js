@@ -3,7 +3,7 @@
 import { Refused, Unreachable } from './errors.js';
 import { backoff, sleep } from './tasks.js';
 import { Transport } from './transport.js';
-import { concernsRequestOnly, hasCode, isFinal } from './verdicts.js';
+import { concernsRequestOnly, hasCode, isFinal, mayBeOutdated } from './verdicts.js';
 
 /** Sends a request to one server after another, until one decides it. */
 export class Failover {
@@ -53,7 +53,7 @@ export class Failover {
       } catch (error) {
         this.settings.closed.throwIfAborted();
         call.signal?.throwIfAborted();
-        if (isFinal(error) && error.code !== 'cursor_gone' && !attempts?.isInDoubt) {
+        if (isFinal(error) && !mayBeOutdated(error) && !attempts?.isInDoubt) {
           this.directory.succeeded(server);
           throw error;
         }
@@ -102,7 +102,9 @@ export class Failover {
 function mostInformative(errors) {
   const refusals =
     errors.flatMap(one => one instanceof Refused && one.code !== 'locked' ? [one] : []);
-  const refusal = refusals.find(isFinal) ?? refusals.find(concernsRequestOnly) ?? refusals[0];
+  const refusal = refusals.find(one => isFinal(one) && !mayBeOutdated(one)) ??
+    refusals.find(one => one.code === 'outcome_unknown') ??
+    refusals.find(isFinal) ?? refusals.find(concernsRequestOnly) ?? refusals[0];
   if (!refusal) return new Unreachable(errors[0]);
   refusal.isUnanimous = errors.every(error => hasCode(error, refusal.code ?? ''));
   return refusal;

@@ -10,7 +10,7 @@ const concurrentLoadsMax = 2;
 /** Serves any number of live results from one connection to the change feed. */
 export class SharedFeed {
   #failover;
-  #coversAllSites;
+  #site;
   #loads = new Semaphore(concurrentLoadsMax);
   /** @type {Set<Subscription>} */
   #subscriptions = new Set();
@@ -19,11 +19,14 @@ export class SharedFeed {
   /** @type {AbortController | null} */
   #following = null;
 
-  /** @param {Failover} failover @param {{coversAllSites: boolean}} scope */
-  constructor(failover, { coversAllSites }) {
+  /**
+   * @param {Failover} failover
+   * @param {string} [site] '*' for all that a server holds; by default, the servers' own
+   */
+  constructor(failover, site) {
     this.#failover = failover;
-    this.#coversAllSites = coversAllSites;
-    failover.settings.closed.addEventListener('abort', () => {
+    this.#site = site;
+    childController(failover.settings.closed).signal.addEventListener('abort', () => {
       this.#disconnect();
       this.#subscriptions.clear();
     });
@@ -104,8 +107,8 @@ export class SharedFeed {
   async #open(namespaces, signal) {
     const { directory } = this.#failover;
     // Without a site, a central server would report the records of all sites.
-    const ownSite = directory.site ?? (await directory.discover()).site;
-    const site = this.#coversAllSites ? null : ownSite;
+    const name = this.#site ?? directory.site ?? (await directory.discover()).site;
+    const site = name === '*' ? null : name;
     const call = feedCall(namespaces, { since: 'now', site, follow: Boolean(signal) });
     return this.#failover.round({ ...call, signal });
   }

@@ -10,10 +10,15 @@ export class Outbox {
   #limit;
   #additions = new Semaphore(1);
   /**
-   * Writes whose refusal could not be stored durably. They stay in `waiting` for the next page.
+   * The names of writes whose outcome could not be stored. They wait for the next page.
    * @type {Map<Api.TableKey, string>}
    */
   #skipped = new Map();
+  /**
+   * The names of the refused writes, so that each row is read only once.
+   * @type {Map<Api.TableKey, string | undefined>}
+   */
+  #refusedNames = new Map();
 
   /** @param {Api.QueueStorage} storage @param {number} limit */
   constructor({ waiting, refused }, limit) {
@@ -30,7 +35,7 @@ export class Outbox {
     return this.#additions.run(async () => {
       const [waiting, refused] = await Promise.all([this.keys(), this.#refused.keys()]);
       const count = waiting.length + (write.isAgain ? 0 : refused.length);
-      if (count >= this.#limit) throw new QueueFull(this.#limit);
+      if (count >= this.#limit) throw new QueueFull(`${this.#limit} writes`);
       return this.#waiting.add(write);
     });
   }
@@ -47,7 +52,15 @@ export class Outbox {
   markShared(key, write) { return this.#waiting.replace(key, { ...write, isShared: true }); }
 
   /** @param {Api.TableKey} key */
-  remove(key) { return this.#waiting.delete(key); }
+  async remove(key) {
+    try {
+      await this.#waiting.delete(key);
+    } catch (error) {
+      // A row that cannot be deleted must not hold up the later ones.
+      if (!this.#skipped.has(key)) this.#skipped.set(key, '');
+      throw error;
+    }
+  }
 
   /** @param {Api.TableKey} key @param {Api.RefusedWrite} write */
   async refuse(key, write) {
@@ -58,7 +71,11 @@ export class Outbox {
   }
 
   /** @returns {Promise<Api.RefusedWrite[]>} */
-  async refused() { return (await this.#refusals()).map(({ write }) => write); }
+  async refused() {
+    const writes = [];
+    for (const key of await this.#refused.keys()) writes.push(await this.#refused.get(key));
+    return writes.filter(Boolean);
+  }
 
   /**
    * The write also remains refused until a server accepts it.
@@ -79,18 +96,15 @@ export class Outbox {
       await this.remove(key);
       this.#skipped.delete(key);
     }
-    for (const { key, write } of await this.#refusals()) {
-      if ([name, replaces].includes(write.name)) await this.#refused.delete(key);
-    }
-  }
-
-  async #refusals() {
-    const refusals = [];
+    const names = new Map();
     for (const key of await this.#refused.keys()) {
-      const write = await this.#refused.get(key);
-      if (write) refusals.push({ key, write });
+      // `refused` reports an unreadable row, which must not stop the queue here.
+      const stored =
+        this.#refusedNames.get(key) ?? (await this.#refused.get(key).catch(() => null))?.name;
+      if (stored && [name, replaces].includes(stored)) await this.#refused.delete(key);
+      else names.set(key, stored);
     }
-    return refusals;
+    this.#refusedNames = names;
   }
 }
 

@@ -3,7 +3,7 @@
 import { OutcomeUnknown } from './errors.js';
 import { Ordering } from './ordering.js';
 import { childController, FailureReporter, notify, sleep } from './tasks.js';
-import { concernsRequestOnly, isFinal } from './verdicts.js';
+import { concernsRequestOnly, hasCode, isFinal } from './verdicts.js';
 import { Delivery, randomKey } from './writes.js';
 
 const drainInterval = 500;
@@ -19,6 +19,12 @@ export class WriteQueue {
    * @type {Map<string, Pending>}
    */
   #pending = new Map();
+  /**
+   * The writes that need an unreachable server. Their attempts are slow, so passes skip them.
+   * @type {Map<Api.TableKey, Pending>}
+   */
+  #undecided = new Map();
+  #isRetrying = false;
   #isDraining = false;
   #isDue = false;
   #timer = 0;
@@ -75,6 +81,7 @@ export class WriteQueue {
     while (this.#isDue && !closed.aborted) {
       this.#isDue = false;
       clearTimeout(this.#timer);
+      this.#retryUndecided();
       const isEmpty = await this.#pass().catch(error => this.#report(error));
       if (isEmpty) this.#reporter.recovered();
       else if (!closed.aborted) this.#timer = setTimeout(() => this.drain(), drainInterval);
@@ -86,16 +93,18 @@ export class WriteQueue {
   async #pass() {
     const ordering = new Ordering();
     const known = [...this.#pending];
-    const deferred = new Set();
+    const deferred = new Set(this.#undecided.keys());
     for (const key of await this.#outbox.keys()) {
       const write = await this.#outbox.get(key).catch(error => this.#report(error) ?? null);
       // An unreadable write must not hold up the others for ever.
       if (write === null) deferred.add(key);
       if (!write) continue;
       let reason;
-      if (!ordering.mustWait(write)) {
-        reason = await this.#send(key, await this.#adopt(key, write));
+      if (!deferred.has(key) && !ordering.mustWait(write)) {
+        const pending = await this.#adopt(key, write);
+        reason = await this.#send(key, pending);
         if (!reason) continue;
+        if (hasCode(reason, 'outcome_unknown')) this.#undecided.set(key, pending);
         if (!concernsRequestOnly(reason)) return false;
       }
       ordering.defer(write, reason);
@@ -111,6 +120,17 @@ export class WriteQueue {
       this.#pending.delete(id);
     }
     return deferred.size === 0;
+  }
+
+  async #retryUndecided() {
+    if (this.#isRetrying) return;
+    this.#isRetrying = true;
+    for (const [key, pending] of this.#undecided) {
+      const reason = await this.#outbox.get(key).then(write => write && this.#send(key, pending))
+        .catch(error => this.#report(error));
+      if (!hasCode(reason, 'outcome_unknown')) this.#undecided.delete(key);
+    }
+    this.#isRetrying = false;
   }
 
   /** @param {Api.TableKey} key @param {Api.StoredWrite} write */
@@ -137,10 +157,14 @@ export class WriteQueue {
     const { write, delivery } = pending;
     /** @type {Outcome} */
     const outcome = await delivery.send(0).then(result => ({ result }), error => ({ error }));
-    const { error } = outcome;
+    const reason = /** @type {any} */ (
+      outcome.error instanceof OutcomeUnknown ? outcome.error.cause : outcome.error);
+    // A till takes a kept sale as sold, so it would sell a dead server's stock without limit.
+    const givesUp = pending.settle && delivery.isUnapplied && hasCode(reason, 'outcome_unknown');
+    const error = givesUp ? reason : outcome.error;
     const isOutcomeUnknown = error instanceof OutcomeUnknown;
-    const reason = isOutcomeUnknown ? /** @type {any} */ (error.cause) : error;
-    if (error && !isFinal(reason) && !(reason.code === 'not_granted' && reason.isUnanimous)) {
+    const isForbidden = hasCode(reason, 'not_granted') && reason.isUnanimous;
+    if (error && !givesUp && !isForbidden && !isFinal(reason)) {
       this.#report(reason);
       return reason;
     }
@@ -157,7 +181,7 @@ export class WriteQueue {
     } else {
       const removed = this.#outbox.remove(key);
       // A refused write that stayed in the outbox would be sent again, so the caller waits.
-      pending.settle?.({ ...outcome, removed: error && removed });
+      pending.settle?.({ ...outcome, error, removed: error && removed });
       await removed;
       if (write.isAgain || (error && delivery.isShared)) await this.#outbox.forget(write);
     }

@@ -33,10 +33,11 @@ export class Site {
 
   #life = new AbortController();
   #lastWarning = '';
+  #isStrict;
   #check;
   #failover;
-  #siteFeed;
-  #fleetFeed;
+  /** @type {Map<string | undefined, SharedFeed>} */
+  #feeds = new Map();
   #outbox;
   #queue;
 
@@ -44,7 +45,8 @@ export class Site {
   constructor(options = {}) {
     const { location } = globalThis;
     const warn = this.#warn.bind(this);
-    this.#check = optionChecker(options.strict ?? !location, warn);
+    this.#isStrict = options.strict ?? !location;
+    this.#check = optionChecker(this.#isStrict, warn);
     const checked = this.#check('Site', options);
     const { token, patience = 2000, timeout = 10_000, queueLimit = 10_000 } = checked;
     const { servers = location ? [location.origin] : [] } = checked;
@@ -55,8 +57,6 @@ export class Site {
       token, patience: Number(patience), timeout: Number(timeout), closed: this.#life.signal, warn,
       trouble: error => this.ontrouble(error),
     });
-    this.#siteFeed = new SharedFeed(this.#failover, { coversAllSites: false });
-    this.#fleetFeed = new SharedFeed(this.#failover, { coversAllSites: true });
     const storage = queueStorage(checked, warn);
     this.#outbox = storage && new Outbox(storage, queueLimit);
     this.#queue = this.#outbox &&
@@ -73,7 +73,14 @@ export class Site {
 
   /** @type {Api.Site['get']} */
   async get(namespace, key, options) {
-    return readRecord(this.#failover, { namespace, key, ...this.#check('get', options) });
+    try {
+      return await readRecord(this.#failover, { namespace, key, ...this.#check('get', options) });
+    } catch (error) {
+      // Pages that were written for 0.2.0 expect null until a namespace has arrived.
+      if (this.#isStrict || error.code !== 'unknown_namespace') throw error;
+      this.#warn(error.message);
+      return null;
+    }
   }
 
   /** @type {Api.Site['list']} */
@@ -118,14 +125,14 @@ export class Site {
   live(namespace, callback, options) {
     const { prefix = '', onerror } = this.#check('live', options);
     const view = new ListView(this.#failover, { namespace, prefix }, callback);
-    return this.#siteFeed.subscribe(view, onerror);
+    return this.#feed().subscribe(view, onerror);
   }
 
   /** @type {Api.Site['liveQuery']} */
   liveQuery(namespace, query, callback, options) {
     const { onerror } = this.#check('liveQuery', options);
     const view = new QueryView(this.#failover, { namespace, query }, callback);
-    return (query.site ? this.#fleetFeed : this.#siteFeed).subscribe(view, onerror);
+    return this.#feed(query.site).subscribe(view, onerror);
   }
 
   /** @type {Api.Site['changes']} */
@@ -212,6 +219,16 @@ export class Site {
 
   /** @type {Api.Site['forget']} */
   async forget(write) { await this.#outbox?.forget(write); }
+
+  /**
+   * Only a feed that names its site reaches that site's partition of the centre.
+   * @param {string} [site]
+   */
+  #feed(site) {
+    const feed = this.#feeds.get(site) ?? new SharedFeed(this.#failover, site);
+    this.#feeds.set(site, feed);
+    return feed;
+  }
 
   /** @param {PagedQuery} query */
   async #firstPage(query) {

@@ -14,7 +14,8 @@ export function sleep(milliseconds, signal) {
       signal?.removeEventListener('abort', end);
       resolve();
     };
-    const timer = setTimeout(end, milliseconds);
+    // A longer timer would fire at once.
+    const timer = setTimeout(end, Math.min(milliseconds, 2 ** 31 - 1));
     signal?.addEventListener('abort', end);
     if (signal?.aborted) end();
   });

@@ -113,5 +113,11 @@ export class Transport {
 
 /** @param {Reply} reply */
 function refusalOf({ text, status }) {
-  try { return new Refused(JSON.parse(text), status); } catch { return new Refused({}, status); }
+  let problem;
+  try { problem = JSON.parse(text) ?? {}; } catch { problem = {}; }
+  // Servers up to 0.2.0 have no files, and only this text tells that from a missing file.
+  if (String(problem.detail).startsWith('there is nothing at /v1/files/')) {
+    problem = { code: 'not_implemented', detail: 'files need a server of release 0.3.0 or later' };
+  }
+  return new Refused(problem, status);
 }

@@ -37,6 +37,13 @@ export const isFinal = error =>
   error instanceof Refused && !!error.code && !isTransient(error) && !isServerSpecific(error);
 
 /**
+ * Whether a server with more records, or of a later release, may overrule this final refusal.
+ * @param {unknown} error
+ */
+export const mayBeOutdated = error =>
+  hasCode(error, 'cursor_gone', 'not_implemented', 'unknown_parameter', 'bad_json');
+
+/**
  * Whether other requests may succeed although this one failed.
  * @param {unknown} error
  */
@@ -87,7 +94,7 @@ export class Attempts {
       // If this server had applied an earlier attempt, it would have repeated that response.
       this.#unanswered.delete(server);
       if (isInformed && hasCode(error, ...universalCodes)) this.#unanswered.clear();
-      if (isFinal(error)) this.#isUndecided = false;
+      if (isFinal(error) && !mayBeOutdated(error)) this.#isUndecided = false;
     }
   }
 }

@@ -68,6 +68,9 @@ export class Delivery {
     this.isShared = Boolean(write.isShared);
   }
 
+  /** Whether every attempt is known to have had no effect. */
+  get isUnapplied() { return !this.isShared && !this.#attempts.hasUnanswered; }
+
   /**
    * Tries all servers, repeatedly for up to `timeout` milliseconds.
    * @param {number} timeout

@@ -21,7 +21,7 @@ export class Site {
   /** Ends all requests, feeds and live results. Queued writes remain stored. */
   close(): void;
 
-  /** Returns null for a missing key, and throws for an unknown namespace. */
+  /** Returns null for a missing key. An unknown namespace throws if `strict`, and else warns. */
   get<T = any>(namespace: string, key: string, options?: AtSite): Promise<Value<T> | null>;
   /** Returns the records of all pages, in the order of their keys. */
   list<T = any>(
@@ -79,8 +79,8 @@ export class Site {
   forget(write: RefusedWrite): Promise<void>;
 }
 
-/** A queue in a folder. Only Node has this function. */
-export function fileQueue(folder: string): QueueStorage;
+/** A queue in a folder, of 64 MiB by default. Only Node has this function. */
+export function fileQueue(folder: string, options?: { maxBytes?: number }): QueueStorage;
 
 /** A server refused the request, which has no effect. */
 export class Refused extends Error {
@@ -119,7 +119,7 @@ export interface SiteOptions {
   name?: string;
   /** The limit on waiting and refused writes. The default is 10,000. */
   queueLimit?: number;
-  /** Whether an unknown option always throws. The default is true only in Node. */
+  /** Whether mistakes that 0.2.0 tolerated throw. The default is true only in Node. */
   strict?: boolean;
 }
 

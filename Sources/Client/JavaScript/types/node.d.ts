@@ -21,7 +21,7 @@ declare module 'node:path' {
 
 declare module 'node:fs/promises' {
   interface FileHandle {
-    writeFile(text: string): Promise<void>;
+    writeFile(content: Uint8Array): Promise<void>;
     sync(): Promise<void>;
     close(): Promise<void>;
   }
@@ -31,5 +31,5 @@ declare module 'node:fs/promises' {
   function readFile(path: string, encoding: 'utf8'): Promise<string>;
   function rename(from: string, to: string): Promise<void>;
   function rm(path: string, how: { force: true }): Promise<void>;
-  function stat(path: string): Promise<{ mtimeMs: number }>;
+  function stat(path: string): Promise<{ mtimeMs: number; size: number }>;
 }

@@ -42,6 +42,30 @@ async function boundsAndRecoversTheQueue() {
   assert.deepEqual(await site.refused(), []);
 }
 
+async function limitsTheQueueInBytes() {
+  const reopen = () => open({ token: 'expired', queue: fileQueue('small', { maxBytes: 3000 }) });
+  const put = site =>
+    site.put('carts', 'large', 'é'.repeat(1000), { timeout: 0 }).finally(() => site.close());
+  assert.deepEqual(await put(reopen()), { kept: true });
+  await assert.rejects(put(reopen()), QueueFull);
+}
+
+async function sendsPastACorruptRefusal() {
+  const site = open({ queue: fileQueue('corrupt') });
+  await site.refused();
+  await writeFile('corrupt/refused/000000000000000-0.json', '{"name');
+  await site.put('stock', 'not-a-register', 1, { timeout: 0 });
+  assert.ok((await site.put('carts', 'past-corrupt', 1)).ack);
+  await assert.rejects(site.refused(), /is corrupt/);
+}
+
+async function sendsPastAnUndeletableWrite() {
+  const queue = fileQueue('undeletable');
+  queue.waiting.delete = () => Promise.reject(new Error('the disk has failed'));
+  const site = open({ queue });
+  for (const n of [1, 2]) assert.ok((await site.put('carts', 'past-undeletable', n)).ack);
+}
+
 async function sendsAFencedWriteAgain() {
   const sale = { floor: 0, wait: '20s', timeout: 0 };
   const stuck = open({ token: 'expired', queue: fileQueue('fenced') });
@@ -73,7 +97,7 @@ async function resumesADownload() {
   // The file exceeds the sockets' buffers, so the server dies before it has sent everything.
   const content = randomBytes(12 << 20);
   const site = open();
-  await site.putFile('photos', 'large', content, copied);
+  await site.putFile('photos', 'large', content, { type: 'text/plain', ...copied });
   assert.equal(await site.getFile('photos', 'missing'), null);
   const file = await site.getFile('photos', 'large', { start: 5, end: content.length - 5 });
   assert.equal(file.size, content.length);
@@ -85,8 +109,38 @@ async function resumesADownload() {
   assert.equal(await site.getFile('photos', 'large'), null);
 }
 
+async function refusesTheStockOfADeadServer(servers) {
+  const site = open({ servers, queue: fileQueue('stranded') });
+  const sale = site.increment('stock', 'stranded', -10, { floor: 0, timeout: Infinity });
+  await assert.rejects(sale, { name: 'Refused', code: 'outcome_unknown' });
+  assert.equal(await site.waiting(), 0);
+}
+
+async function sendsPastAnUndecidedWrite(servers) {
+  const site = open({ servers, queue: fileQueue('undecided') });
+  const deferred = new Promise(resolve => { site.ontrouble = resolve; });
+  await site.increment('stock', 'stranded', -10, { floor: 0, timeout: 0 });
+  assert.equal((await deferred).code, 'outcome_unknown');
+  // The sale's next attempt lasts until the later write has succeeded.
+  const { fetch } = globalThis;
+  const later = site.put('carts', 'past-undecided', 1, { timeout: 10_000 });
+  globalThis.fetch = async (url, options) => {
+    if (url.includes('stranded')) await later;
+    return fetch(url, options);
+  };
+  assert.ok((await later).ack);
+  site.close();
+}
+
+const { servers } = await open().discover();
+await open().increment('stock', 'stranded', 10, copied);
 await refusesMistakes();
 await boundsAndRecoversTheQueue();
+await limitsTheQueueInBytes();
+await sendsPastACorruptRefusal();
+await sendsPastAnUndeletableWrite();
 await sendsAFencedWriteAgain();
 await retriesAnUnknownOutcome();
 await resumesADownload();
+await refusesTheStockOfADeadServer(servers[1].urls);
+await sendsPastAnUndecidedWrite(servers[1].urls);

@@ -48,6 +48,12 @@ export const passUnknownOption = () => new Promise(resolve => {
   site.live('items', () => {}, { selector: {} }).stop();
 });
 
+export function getFromUnknownNamespace() {
+  const lenient = open('lenient');
+  const warning = new Promise(resolve => { lenient.onwarning = resolve; });
+  return Promise.all([lenient.get('nosuch', 'a'), warning]);
+}
+
 export async function startWorker() {
   await navigator.serviceWorker.register(`worker.js?${token}`, { type: 'module' });
   await navigator.serviceWorker.ready;
