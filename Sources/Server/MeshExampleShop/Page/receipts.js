@@ -43,7 +43,7 @@ function draw() {
     value.items.map(line))));
 }
 
-/** The request depends only on the item, so repeating it, at any till, restocks the item once. */
+/** The request depends only on the item, so repeating it with this token restocks it once. */
 async function takeBack({ key, sku, cents }, photo) {
   await site.putFile('photos', key, photo);
   await site.batch([

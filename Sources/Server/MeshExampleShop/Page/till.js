@@ -41,8 +41,8 @@ async function sell(sale) {
     say('success', `Sold for ${total(sale.items)}. Receipt ${numbers[0].number}.`);
   } catch (error) {
     if (error.code === 'floor') {
-      const { label } = sale.items.find(({ sku }) => sku === error.problem.key);
-      say('failure', `Sold out: ${label}. Nothing was charged.`);
+      const item = sale.items.find(({ sku }) => sku === error.problem.key);
+      say('failure', `Sold out: ${item?.label ?? 'an item'}. Nothing was charged.`);
     } else if (error instanceof Refused || (error instanceof Unreachable && !sale.isRetry)) {
       say('failure', `Not sold: ${error.message}`);
     } else {
