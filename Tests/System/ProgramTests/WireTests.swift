@@ -110,8 +110,8 @@ import Testing
         }
         #expect(try batch(#"{"op":"put","key":"a","value":{"n":[1,2]}}"#).status == 200)
         #expect(try node.curl("/v1/records/menu/a").body == #"{"n":[1,2]}"#)
-        let unknown = try batch(#"{"op":"put","key":"a","text":"x","ttl":3}"#)
-        #expect(unknown.status == 400 && unknown.body.contains("ttl"))
+        let unknown = try batch(#"{"op":"put","key":"a","text":"x","colour":3}"#)
+        #expect(unknown.status == 400 && unknown.body.contains("colour"))
         #expect(try batch(#"{"op":"put","key":"a","text":"x","value":1}"#).status == 400)
         #expect(try batch(#"{"op":"delete","key":"a","text":"x"}"#).status == 400)
         #expect(try batch(#"{"op":"put","key":"a"}"#).body.contains("write 0"))
