@@ -54,7 +54,7 @@ struct FileResource: Sendable {
 extension FileResource {
     static let routes: [Route] = [
         Route(
-            .PUT, "/v1/files/\(.namespace)/\(rest: .key)",
+            .PUT, "/v1/files/\(.namespace)/\(rest: fileKey)",
             summary: "Store a file of up to 64 MiB, with any media type.",
             permission: .authenticated, placement: .site,
             parameters: recordRoute(.PUT).parameters,
@@ -80,6 +80,9 @@ extension FileResource {
             handler: recordRoute(.DELETE).handler),
     ]
 
+    private static let fileKey: PathVariable = PathVariable(
+        name: PathVariable.key.name, description: PathVariable.key.description,
+        schema: RecordSchemas.boundedKey(bytes: FilePart.ownerBytesMax))
     private static let readParameters: [Parameter] = [
         .site,
         .query(

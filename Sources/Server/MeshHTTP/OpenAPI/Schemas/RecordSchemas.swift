@@ -6,10 +6,14 @@ internal import MeshReplication
 
 /// The schemas for reading and writing records.
 enum RecordSchemas {
-    static let key: Schema = [
-        "type": "string", "minLength": 1, "maxLength": .integer(RecordKey.byteCountMax),
-        "pattern": .string("^[^/\\x00]+(/[^/\\x00]+){0,\(RecordKey.componentsMax - 1)}$"),
-    ]
+    static let key: Schema = boundedKey(bytes: RecordKey.byteCountMax)
+
+    static func boundedKey(bytes: Int) -> Schema {
+        [
+            "type": "string", "minLength": 1, "maxLength": .integer(bytes),
+            "pattern": .string("^[^/\\x00]+(/[^/\\x00]+){0,\(RecordKey.componentsMax - 1)}$"),
+        ]
+    }
 
     /// Any JSON. Client generators fail on `{}`, on a list of all types and on a named schema.
     static let value: Schema = ["allOf": [.anything]]
