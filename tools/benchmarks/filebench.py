@@ -123,20 +123,20 @@ def run(stack: ExitStack, options: argparse.Namespace) -> bool:
     fleet = Fleet(sandbox, line, options, store)
     content = os.urandom(int(options.mib * 2**20))
     path = f"/v1/files/{options.namespace}/video?site=s1"
-    timeout = 120 + 4 * len(content) / (options.kbit * 125)
+    timeout = 300 + 4 * len(content) / (options.kbit * 125)
 
     without = take_orders(fleet, line, options, lambda seconds: seconds > options.baseline)
     before = {server: reset_peak(server) for server in fleet.servers}
+
+    def transfer() -> None:
+        response = fleet.sender.admin("PUT", path, content)
+        assert response.status < 300, response.body
+        eventually(lambda: fleet.centre.admin("HEAD", path).status == 200, "the file at the centre", timeout)
+
     with ThreadPoolExecutor(1) as pool:
-        upload = pool.submit(fleet.sender.admin, "PUT", path, content)
-
-        def is_over(seconds: float) -> bool:
-            if not upload.done():
-                return False
-            assert upload.result().status < 300, upload.result().body
-            return seconds > timeout or fleet.centre.admin("HEAD", path).status == 200
-
-        during = take_orders(fleet, line, options, is_over)
+        arrival = pool.submit(transfer)
+        during = take_orders(fleet, line, options, lambda _: arrival.done())
+    arrival.result()
     is_intact = fleet.centre.admin("GET", path).body == content
     added = {server.name: round(memory_mib(server, "VmHWM") - before[server], 1) for server in fleet.servers}
     figures = {

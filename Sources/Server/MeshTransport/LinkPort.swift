@@ -223,13 +223,11 @@ package final class LinkPort: Sendable {
 
     /// The owner's callbacks, with a count kept of those who have not proven who they are.
     private func tracked() -> LinkCallbacks {
-        var tracked = LinkCallbacks(
-            established: { connection, peer in
-                self.state.withLock { $0.halfOpen[connection.number] = nil }
-                self.callbacks.established(connection, peer)
-            },
-            message: callbacks.message, closed: callbacks.closed, newRoot: callbacks.newRoot)
-        tracked.progress = callbacks.progress
+        var tracked: LinkCallbacks = callbacks
+        tracked.established = { connection, peer in
+            self.state.withLock { $0.halfOpen[connection.number] = nil }
+            self.callbacks.established(connection, peer)
+        }
         return tracked
     }
 }
