@@ -67,7 +67,8 @@ for (let number; (number = await note('next')) < end;) {
   if (unanswered === 3) console.log('sales wait');
   await new Promise(done => setTimeout(done, 30));
 }
-while (await site.waiting() || shown.length !== -stock) await new Promise(done => setTimeout(done, 100));
+// The last sale's response can arrive before its change, and both lists then agree without it.
+while (await site.waiting() || shown.at(-1)?.value.number !== end - 1 || shown.length !== -stock) await new Promise(done => setTimeout(done, 100));
 const refused = (await site.refused()).map(write => write.code);
 await site.put('report', 'page', { begun: end, shown: shown.length, kept: await note('kept'), refused, servers: site.servers });
 </script>
