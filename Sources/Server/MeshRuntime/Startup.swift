@@ -74,12 +74,10 @@ struct Startup {
         }
         return logs.map { log, frontier in
             let position: UInt64 = confirmed[log] ?? 0
-            let written: HybridTime?? = store.attempt("read the age of unsent records") {
-                position < frontier ? try store.logs.firstStamp(of: log, after: position) : nil
+            let age: Duration? = store.attempt("read the age of unsent records") {
+                position < frontier ? try store.logs.age(of: log, after: position, at: now) : .zero
             }
-            let age: UInt64 = now - min(now, written??.milliseconds ?? now)
-            return StoredDelivery(
-                log, confirmed: position, frontier: frontier, age: .milliseconds(age))
+            return StoredDelivery(log, confirmed: position, frontier: frontier, age: age ?? .zero)
         }
     }
 }

@@ -8,7 +8,7 @@ import sqlite3
 import time
 import unittest
 from contextlib import closing
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 
 from harness import Mesh, Sandbox, eventually
@@ -125,12 +125,32 @@ class OneServer(unittest.TestCase):
         export, backup = self.sandbox.path / "saved.ndjson", self.sandbox.path / "backup.tar"
         export.write_text(self.server.ctl("export", "saved").stdout)
         self.server.ctl("backup", backup)
+        is_saved = get(self.server, "saved/short").status == 200
         wait_for(self.server, "saved/short", 404)
         for command in (["import", "saved", export, "--key=key"], ["restore", backup, "--namespace=saved", "--yes"]):
             put(self.server, "saved/long", None, "DELETE")
-            self.server.ctl(*command)
+            warnings = self.server.ctl(*command).stderr
+            if is_saved:
+                self.assertIn("expired", warnings)
             (record,) = get(self.server, "saved").json()["records"]
             self.assertAlmostEqual(datetime.fromisoformat(record["expires"]).timestamp(), deadline, delta=60)
+
+    def test_a_restore_removes_a_later_ttl(self):
+        self.mesh.namespace(self.server, "staff", "fields")
+        put(self.server, "staff/ann", {"a": 1})
+        backup = self.sandbox.path / "staff.tar"
+        self.server.ctl("backup", backup)
+        patch(self.server, "staff/ann?ttl=1h", {})
+        self.server.ctl("restore", backup, "--namespace=staff", "--yes")
+        self.assertEqual((get(self.server, "staff/ann").json(), self.expires("staff/ann")), ({"a": 1}, None))
+
+    def test_an_import_accepts_the_date_of_a_fast_clock(self):
+        put(self.server, "carts/fast?ttl=1h")
+        (line,) = (one for one in self.server.ctl("export", "carts").stdout.splitlines() if '"fast"' in one)
+        export = self.sandbox.path / "fast.ndjson"
+        export.write_text(line.replace(self.expires("carts/fast"), "9999-12-31T23:59:59Z"))
+        self.server.ctl("import", "carts", export, "--key=key")
+        self.assertEqual((datetime.fromisoformat(self.expires("carts/fast")) - datetime.now(UTC)).days, 3649)
 
     def test_corrupt_timers_are_rebuilt_and_a_failure_shows_in_health(self):
         def is_failing():
@@ -196,6 +216,28 @@ class Shop(unittest.TestCase):
         self.assertEqual([get(two, path).json() for path in paths[:2]], [{"a": 1}] * 2)
         self.assertEqual(get(two, "people/edited").json(), {"a": 2, "b": 2})
         self.assertEqual(two.http("GET", "/v1/conflicts").json()["conflicts"], [])
+
+    def test_a_revocation_by_time_discards_a_ttl(self):
+        (stolen,) = self.open("stolen")
+        put(stolen, "people/ann?ack=central&wait=30s", {"a": 1})
+        since = datetime.fromtimestamp(int(time.time()) + 1, UTC)
+        eventually(lambda: datetime.now(UTC) > since, "the next second")
+        patch(stolen, "people/ann?ttl=1h&ack=central&wait=30s", {})
+        flags = [f"--keys={self.mesh.keys}", f"--since={since:%FT%TZ}", "--confirm=stolen"]
+        self.centre.ctl("revoke", "s1/stolen", *flags)
+        restored = self.centre.admin("GET", "/v1/records/people/ann?site=s1")
+        self.assertEqual((restored.json(), restored.headers["Mesh-Expires"]), ({"a": 1}, None))
+
+    @unittest.skipUnless(FAKETIME, "needs libfaketime")
+    def test_an_unsent_renewal_keeps_its_age_over_a_restart(self):
+        (till,) = self.open("till")
+        put(till, "people/ann?ack=central&wait=30s", {"a": 1})
+        eventually(lambda: notes(till, "SELECT 1 FROM note WHERE kind = 'delivered'"), "the stored confirmation")
+        self.centre.stop()
+        patch(till, "people/ann?ttl=7d", {})
+        till.stop()
+        start_shifted(till, 12, self.seeds(till))
+        self.assertAlmostEqual(till.admin("GET", "/v1/status").json()["unsent_seconds"], 12 * 3600, delta=600)
 
     @unittest.skipUnless(FAKETIME, "needs libfaketime")
     def test_one_wrong_clock_changes_nothing_and_a_night_counts(self):

@@ -26,6 +26,8 @@ struct KeyValues {
     var isErased = false
     /// How long the backup's value has left to live; nil if it is permanent.
     var secondsLeft: Int64?
+    /// Whether the server's value has a time to live.
+    var willExpire = false
 }
 
 /// How one key differs between a backup and a server, and the writes that undo it.
@@ -51,7 +53,10 @@ struct KeyDifference {
             }
             return
         }
-        if Set(old.values.map(\.content)).isSubset(of: live?.values.map(\.content) ?? []) {
+        let hasGainedTTL: Bool = old.secondsLeft == nil && live?.willExpire == true
+        if !hasGainedTTL,
+            Set(old.values.map(\.content)).isSubset(of: live?.values.map(\.content) ?? [])
+        {
             kind = .unchanged
         } else if merge == .counter {
             let amounts = Self.increments(from: live?.values.first, to: wanted)

@@ -95,7 +95,7 @@ struct NamespaceRestore {
         var all: [(Scope, Counts)] = []
         for scope in scopes {
             var counts = Counts()
-            let erasedCount = try await ScopeComparison(
+            let (erased, expired) = try await ScopeComparison(
                 backup: backup, client: client, scope: scope, prefix: options.prefix ?? "",
                 merge: policy.merge,
                 erasures: ErasureSet(erasures[scope] ?? [], of: scope, mesh: root.meshID)
@@ -104,9 +104,9 @@ struct NamespaceRestore {
                 guard undoes(difference.kind) else { return }
                 for write in difference.writes { try plan.add(write, to: scope, from: backup) }
             }
-            if erasedCount > 0 {
-                let keys = erasedCount == 1 ? "key" : "keys"
-                Console.complain("leaving out \(erasedCount) erased \(keys) of \(scope)")
+            for (count, cause) in [(erased, "erased"), (expired, "expired")] where count > 0 {
+                let keys = count == 1 ? "key" : "keys"
+                Console.complain("leaving out \(count) \(cause) \(keys) of \(scope)")
             }
             all.append((scope, counts))
         }

@@ -43,9 +43,9 @@ struct ScopeComparison {
 
     /// An erased key counts as absent from the backup.
     ///
-    /// - Returns: The number of such keys.
-    func run(visit: (KeyDifference) throws -> Void) async throws -> Int {
-        var erasedCount = 0
+    /// - Returns: The number of such keys, and of the expired ones that were left out.
+    func run(visit: (KeyDifference) throws -> Void) async throws -> (erased: Int, expired: Int) {
+        var (erasedCount, expiredCount) = (0, 0)
         var (old, live) = (
             Cursor { try oldPage(after: $0) }, Cursor { try await livePage(after: $0) }
         )
@@ -59,7 +59,10 @@ struct ScopeComparison {
                 if current == nil { continue }
             }
             // An expired value stays expired, and any renewal of it stays as it is.
-            if let left = saved?.secondsLeft, left <= 0 { continue }
+            if let left = saved?.secondsLeft, left <= 0 {
+                expiredCount += 1
+                continue
+            }
             try visit(KeyDifference(key: key, old: saved, live: current, merge: merge))
         }
         // A missing record would pass for a key that was added since.
@@ -68,25 +71,28 @@ struct ScopeComparison {
             throw Failure(
                 "the backup lacks records of \(scope) that were corrupt; use another backup")
         }
-        return erasedCount
+        return (erasedCount, expiredCount)
     }
 
     private func oldPage(after: String?) throws -> (page: [KeyValues], next: String?) {
         let states = try backup.list(
             scope, prefix: Array(prefix.utf8), after: after.map { try RecordKey($0) },
             limit: Self.pageSize)
-        let now = Int64(Date().timeIntervalSince1970)
         let page = states.map { state in
             KeyValues(
                 key: state.key.utf8,
                 values: state.listed.map {
                     KeyValues.Value(contentType: $0.record.contentType, body: $0.record.body)
                 }, isErased: state.stored.contains { erasures.covers($0.record, at: $0.dot) },
-                secondsLeft: state.lifetime.map {
-                    Int64(clamping: $0.last.endMilliseconds / 1000) - now
-                })
+                secondsLeft: state.lifetime.map { Self.secondsLeft(of: $0.last) })
         }
         return (page, states.count == Self.pageSize ? states.last?.key.description : nil)
+    }
+
+    /// The writer's clock may have been fast, so the result is at most the whole time to live.
+    private static func secondsLeft(of lifetime: Lifetime) -> Int64 {
+        let end = Int64(clamping: lifetime.endMilliseconds / 1000)
+        return min(end - Int64(Date().timeIntervalSince1970), Int64(clamping: lifetime.seconds))
     }
 
     private func livePage(after: String?) async throws -> (page: [KeyValues], next: String?) {
@@ -97,6 +103,7 @@ struct ScopeComparison {
             let key = Array(record.key.utf8)
             if page.last?.key != key {
                 page.append(KeyValues(key: key, values: [], etag: record.etag))
+                page[page.count - 1].willExpire = record.expires != nil
             }
             page[page.count - 1].values.append(
                 KeyValues.Value(contentType: record.contentType, body: Array(record.body)))

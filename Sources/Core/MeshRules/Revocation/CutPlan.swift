@@ -33,9 +33,14 @@ package struct CutPlan {
     /// the revocation may bring them back.
     package mutating func add(_ header: CommitHeader, records: [Record]) {
         if !records.isEmpty { holdsRecords = true }
-        if let since, records.contains(where: { $0.stamp.milliseconds >= since }) {
+        if let since, records.contains(where: { Self.time(of: $0).milliseconds >= since }) {
             through = min(through, header.first - 1)
         }
+    }
+
+    /// A field that only got a lifetime keeps its old timestamp.
+    private static func time(of record: Record) -> HybridTime {
+        record.isAutomatic ? record.lifetime?.start ?? record.stamp : record.stamp
     }
 
     /// The cut, and the lists of commits that it names; nil where nobody needs the log.

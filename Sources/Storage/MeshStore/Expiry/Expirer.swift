@@ -129,7 +129,9 @@ package struct Expirer {
             switch error?.cause {
             case nil: updates[id]?.new = nil
             // The key was written meanwhile, or an operator has taken away the right to write.
-            case .preconditionFailed?, .notGranted?, .revoked?: break
+            case .preconditionFailed?, .notGranted?, .revoked?, .leaving?: break
+            // A namespace that takes no deletions must not hold up the timers of the others.
+            case .unknownNamespace?, .wrongMerge?, .repairing?: break
             // The timer stays due, so the failure lasts until its cause is fixed.
             default: (updates[id], failure) = (nil, error)
             }

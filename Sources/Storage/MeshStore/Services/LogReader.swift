@@ -51,15 +51,16 @@ package struct LogReader: Sendable {
         }
     }
 
-    /// When the first stored commit after a position of a log was written.
-    package func firstStamp(of log: LogName, after position: UInt64) throws -> HybridTime? {
-        try source.read { snapshot in
+    /// The age of a log's first stored commit after a position, at milliseconds since 1970.
+    package func age(of log: LogName, after position: UInt64, at now: UInt64) throws -> Duration {
+        try source.read { snapshot -> Duration in
             guard
                 let commit = try snapshot.commits(of: log, after: position, limit: 1).commits.first,
                 let row = try snapshot.rows(of: log, in: commit.header.range).first
-            else { return nil }
+            else { return .zero }
             // An automatic record has the timestamp of the version that it replaced.
-            return row.held.record.isAutomatic ? nil : row.held.record.stamp
+            if row.held.record.isAutomatic { return row.position.age(at: now) }
+            return .milliseconds(now - min(now, row.held.record.stamp.milliseconds))
         }
     }
 
