@@ -42,8 +42,7 @@ package struct Engine {
     private var acknowledger: Acknowledger
     private var witness: ReplicaWitness
     private var delivery: DeliveryTracker = DeliveryTracker()
-    private var rights: RightsBroker
-    private var fences: FenceBroker = FenceBroker()
+    private var negotiator: WriteNegotiator
 
     // Health.
     private var clock: ClockMonitor = ClockMonitor()
@@ -81,7 +80,7 @@ package struct Engine {
         replicator = Replicator(limits: limits, tuning: tuning)
         acknowledger = Acknowledger(own: own, mesh: membership.identity.mesh)
         witness = ReplicaWitness(identity: membership.identity)
-        rights = RightsBroker(own: own, limits: limits)
+        negotiator = WriteNegotiator(own: own, limits: limits)
         selfCheck = SelfCheck(tuning: tuning)
         reportGossip = ReportGossip(own: own.node, now: now)
     }
@@ -126,12 +125,8 @@ package struct Engine {
         case .commitFound(nil, let log, let end): acknowledger.measured(log, end: end)
         case .commitFound(.some, let log, let end):
             witness.measured(log, end: end, isDraining: departure.isDraining, &out)
-        case .seekRights(let want): rights.seek(want, routes: routes, now: now, &out)
-        case .rightsChanged(let update): rights.holders.apply(update)
-        case .transferred(let id): rights.requestDecided(on: id)
-        case .fence(let round): begin(round)
-        case .fenceDecided(let id, let number, let isStored):
-            fences.respond(to: number, isStored: isStored, on: links[id], &out)
+        case .seekRights, .rightsChanged, .transferred, .fence, .fenceDecided:
+            negotiator.handle(input, routes: routes, centres: centres, now: now, &out)
         case .writeTimerFired: expireWrites(now)
         case .recalledDelivery(let logs): delivery.restore(logs, now: now)
 
@@ -195,12 +190,9 @@ package struct Engine {
                 request: bytes, on: link, isRevoked: isRevoked, isDraining: departure.isDraining,
                 links: links, membership: membership, &out)
         case .holding(let bytes): try receive(Holding(fromPeer: bytes), on: link)
-        case .rights(let bytes):
-            try rights.receive(
-                request: bytes, on: link, own: links.own, isRevoked: isRevoked, now: now, &out)
-        case .routedRights(let bytes):
-            try rights.receive(routed: bytes, on: link, routes: routes, now: now, &out)
-        case .fence, .fenced: try fences.receive(message, on: link, &out)
+        case .rights, .routedRights, .fence, .fenced:
+            try negotiator.receive(
+                message, on: link, routes: routes, isRevoked: isRevoked, now: now, &out)
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
             gateway.receiveSaturationNotice(from: link.node, now: now)
         case .delivered(let positions):
@@ -314,7 +306,7 @@ package struct Engine {
         witness.stored(
             message, outcome: outcome, isFromAuthor: link?.node == message.author.node,
             isDraining: departure.isDraining, &out)
-        if outcome.isNews { rights.storedNews(in: message, routes: routes, &out) }
+        if outcome.isNews { negotiator.storedNews(in: message, routes: routes, &out) }
         delivery.stored(message.log, outcome, from: id, links: links, now: now)
         let isSettled: Bool = replicator.settle(
             ticket, outcome: outcome, from: id, links: links, isLargeSite: membership.isLargeSite,
@@ -365,19 +357,11 @@ package struct Engine {
             membership: membership, credentials: &credentials, &out)
     }
 
-    private mutating func begin(_ round: FenceRound) {
-        let neighbours = FenceBroker.neighbours(of: links.own, in: membership, centres: centres)
-            .filter { !rights.isReleased($0) }
-        fences.begin(round, among: neighbours, links: links, &out)
-    }
-
     private var routes: RightsRoutes { RightsRoutes(links: links, membership: membership) }
 
     private mutating func expireWrites(_ now: Instant) {
-        fences.tick(now: now, &out)
         acknowledger.tick(links: links, now: now, &out)
-        rights.holders.tick(links: links, replicator: &replicator, now: now, &out)
-        rights.tick(routes: routes, now: now, &out)
+        negotiator.tick(routes: routes, replicator: &replicator, now: now, &out)
     }
 
     // MARK: Links
@@ -453,7 +437,7 @@ package struct Engine {
         escrow.remove(id)
         replicator.remove(id)
         delivery.remove(id)
-        rights.remove(id)
+        negotiator.remove(id)
         reportGossip.remove(id)
     }
 
@@ -553,8 +537,7 @@ package struct Engine {
             roster.memberChanged(node, to: state, presence: membership.member(node)?.presence, &out)
             reportGossip.memberChanged(node, to: state)
             updateCentres(after: node, now)
-            rights.holders.memberChanged(
-                node, membership: membership, names: roster.names, partitions: centres.map, &out)
+            negotiator.memberChanged(node, in: membership, roster: roster, centres: centres, &out)
             // The link need not wait for its own timeout.
             if state == .away, let link = links.link(to: node) { out.close(link, .away) }
         }
@@ -589,8 +572,7 @@ package struct Engine {
             updateCentres(after: node, now)
             roster.assignName(certificate, in: &membership, now: now)
         }
-        rights.holders.memberChanged(
-            node, membership: membership, names: roster.names, partitions: centres.map, &out)
+        negotiator.memberChanged(node, in: membership, roster: roster, centres: centres, &out)
     }
 
     private mutating func updateCentres(after node: NodeID, _ now: Instant) {

@@ -73,29 +73,37 @@ final class RightsRebalancer: Sendable {
         }
     }
 
+    /// The latest sites go first, so that a new one does not wait for a scan of the whole fleet.
     private func planScans(now: Instant) throws {
-        let due: [String: Instant] = state.withLock { state in
-            state.scans.isEmpty ? state.due.filter { $0.value <= now } : [:]
-        }
+        let due: [String: Instant] = state.withLock { $0.due.filter { $0.value <= now } }
         if due.isEmpty { return }
         let counters = try store.policies.all().filter { $0.policy.merge == .counter }
         let namespaces: Set<String> = Set(counters.map(\.namespace))
-        let scopes: [Scope] = try (namespaces.isEmpty ? [] : store.scopes()).filter { scope in
+        let stored: [Scope] =
+            namespaces.isEmpty ? [] : try store.consult { try $0.scopes(ofSites: Set(due.keys)) }
+        let scopes: Set<Scope> = Set(stored).filter { scope in
             guard case .site(let site) = scope.audience else { return false }
             return due[site] != nil && namespaces.contains(scope.namespace)
         }
         state.withLock { state in
-            state.scans = scopes.map { Scan(scope: $0) }
+            state.scans.removeAll { scopes.contains($0.scope) }
+            state.scans += scopes.sorted().map { Scan(scope: $0) }
             state.due = state.due.filter { due[$0.key] != $0.value }
         }
     }
 
     private func scanPage(now: Instant) throws {
         let directory: RightsDirectory = store.rights.directory
-        // An incomplete database may show rights that this server has spent.
         guard let scan = state.withLock({ $0.scans.last }), !directory.isSuspended,
-            store.writeRefusal == nil, !store.accessScopes.missing.mayAffect(scan.scope)
+            store.writeRefusal == nil
         else { return state.withLock { $0.next = now } }
+        // An incomplete scope may show rights that this server has spent, so the others go first.
+        guard !store.accessScopes.missing.mayAffect(scan.scope) else {
+            return state.withLock { state in
+                state.scans = [scan] + state.scans.dropLast()
+                state.next = now
+            }
+        }
         guard let policy = try store.policies.current(of: scan.scope.namespace) else {
             return advance(to: nil, now: now)
         }

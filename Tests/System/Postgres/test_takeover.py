@@ -12,6 +12,8 @@ from suite import OLD, StoreTest, issues, needs_old, put
 class Takeover(StoreTest):
     def test_one_of_two_standbys_replaces_a_killed_holder(self):
         centre, first = self.serve(standbys=2)
+        self.mesh.namespace(first, "stock", "counter", "site", "site")
+        first.ctl("increment", "stock", "soup", "5", "--site=s1")
         shop = self.shop(centre)
         put(shop, "orders/1", 1, "?ack=central")
         put(first, "orders/own", 0)
@@ -22,6 +24,8 @@ class Takeover(StoreTest):
         self.expect(second, "orders", [("1", 1), ("2", 2), ("3", 3)], "?site=s1")
         put(second, "orders/own", 0)
         self.assertEqual(self.rows(centre, "scope = 'orders@site/hq'"), 1)
+        eventually(lambda: "s1/shop" in shop.ctl("rights", "show", "stock", "soup", check=False).stdout, "the rights")
+        self.assertEqual([one["rights"] for one in shop.http("GET", "/v1/rights/stock/soup").json()["holders"]], [5])
         (third,) = (host for host in centre.hosts[1:] if host is not second)
         self.assertNotIn("meshd: ready", third.log.read_text())
 

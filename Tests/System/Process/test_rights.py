@@ -114,7 +114,8 @@ class Spreading(RightsTestCase):
         self.add(a, {"tea": 10})
         self.assertEqual(holders(a, "tea"), {"a": 10})
         self.start(b)
-        self.expect_holders([a, b], "tea", {"a": 5, "b": 5})
+        self.expect_holders([a, b, self.centre], "tea", {"a": 5, "b": 5})
+        self.add(self.centre, {"tea": -10}, "site=s1&wait=20s")
 
     def test_an_addition_that_two_servers_applied_gives_its_rights_once(self):
         a, b = self.open_shop("ab")
@@ -132,7 +133,7 @@ class Spreading(RightsTestCase):
         self.assertEqual([sell(a, "soup", 7), sell(b, "soup", 3), sell(b, "soup")], [200, 200, 409])
 
     @unittest.skipUnless("HOLDFAST_OLD_BIN" in os.environ, "needs the programs of a release")
-    def test_an_old_server_sells_its_share_and_replicates_a_release(self):
+    def test_an_old_server_sells_its_share_and_spreads_its_own_stock_once_upgraded(self):
         a, b, c = self.open_shop("abc", old="b")
         self.add(self.centre, {"soup": 30})
         self.expect_value([a, b], "stock/soup", 30)
@@ -142,6 +143,15 @@ class Spreading(RightsTestCase):
         self.assertEqual(sell(a, "soup", 25), 200)
         self.expect_value([a, b], "stock/soup", 0)
         self.assertEqual(sell(b, "soup"), 409)
+
+        self.add(b, {"tea": 12}, "")
+        self.assertEqual(sell(b, "tea", 2), 200)
+        self.expect_holders([a], "tea", {"b": 10})
+        b.stop()
+        b.programs = a.programs
+        self.start(b)
+        self.expect_holders([a, b], "tea", {"a": 5, "b": 5})
+        self.assertEqual([sell(a, "tea", 10), sell(b, "tea")], [200, 409])
 
 
 class Routing(RightsTestCase):
@@ -200,9 +210,20 @@ class Releasing(RightsTestCase):
         for server in (b, c):
             self.start(server)
         self.expect_value([b, c], "stock/late", 3)
-        self.assertEqual([sell(b, "late", 3), sell(b, "tea", 15)], [200, 200])
+        self.assertEqual(sell(b, "late", 3), 200)
 
-        self.start(a)
+        # Only the heir knows of this sale, and it is down when the released server returns.
+        self.centre.stop()
+        c.stop()
+        self.assertEqual(sell(b, "tea", 15), 200)
+        b.stop()
+        for server in (c, a):
+            self.start(server)
+        eventually(lambda: standing(a)["a"]["released"], "the release to arrive")
+        self.assertGreater(standing(a)["b"]["stranded"], 0)
+        self.assertEqual(sell(a, "tea", 10, wait="5s"), 503)
+        self.start(b)
+        self.centre.start()
         self.assertEqual(sell(a, "soup"), 409)
         eventually(lambda: not any(standing(one)["a"]["released"] for one in (a, b, c)), "the release to end")
         self.expect_holders([a, b, c, self.centre], "tea", {"b": 5, "c": 10})

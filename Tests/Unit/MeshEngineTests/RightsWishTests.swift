@@ -124,6 +124,44 @@ extension [Effect] {
         #expect(bench.give(.message(id, bytes)).wishes.isEmpty)
     }
 
+    @Test func `are requested by another site only for its own servers`() {
+        var bench = bench()
+        let (id, _) = bench.link(elsewhere.certificate, dialled: true)
+        _ = bench.link(near.certificate, dialled: true)
+        let shared = RightsMessage(Scope("cards@all")!, message.key, amount: 3)
+        let receivers: [NodeID] = [
+            elsewhere.certificate.node, near.certificate.node, TestMesh.bytes(9, 9),
+        ]
+        let counts: [Int] = receivers.map { receiver in
+            let request = RoutedRightsMessage(
+                shared, holder: CounterCell.Transfer.name(of: own.certificate.node),
+                receiver: receiver, number: 1)
+            return bench.give(.message(id, LinkMessage.routedRights(request.encoded).encoded))
+                .wishes.count
+        }
+        #expect(counts == [1, 0, 0])
+    }
+
+    @Test func `stay released until their server has caught up, however long that takes`() throws {
+        var bench = bench()
+        _ = bench.give(.rightsChanged(.released([near.certificate.node])))
+        let (id, _) = bench.link(near.certificate, dialled: false)
+        func ends(within seconds: Int) -> Bool {
+            let effects: [Effect] = (0..<seconds).flatMap { _ in
+                bench.give(.progress(id)) + bench.wait(1)
+            }
+            return effects.contains {
+                if case .store(.endRightsRelease) = $0 { true } else { false }
+            }
+        }
+        var results: [Bool] = [ends(within: 5)]
+        let session: SyncSession = try bench.beginRound(on: id)
+        results.append(ends(within: 40))
+        bench.finish(session, on: id, peerLacks: 0)
+        results.append(ends(within: 1))
+        #expect(results == [false, false, true])
+    }
+
     @Test func `that nobody gives are waited for 200 ms`() {
         var bench = bench()
         _ = bench.link(near.certificate, dialled: true)

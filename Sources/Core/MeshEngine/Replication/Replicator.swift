@@ -39,6 +39,9 @@ struct Replicator {
     /// Whether an anti-entropy round or a stream is in progress.
     func isSyncing(_ id: LinkID) -> Bool { antiEntropy.isInRound(id) || !sender.isDrained(id) }
 
+    /// Whether a link has had a round and is idle again.
+    func isSettled(_ id: LinkID) -> Bool { antiEntropy.hasBegunRound(id) && !isSyncing(id) }
+
     // MARK: Links
 
     mutating func add(_ link: Link, links: LinkTable, now: Instant, _ out: inout Output) {

@@ -2,6 +2,7 @@
 
 internal import MeshCore
 internal import MeshLink
+internal import MeshMembership
 internal import MeshReplication
 internal import MeshTrust
 
@@ -128,12 +129,11 @@ struct RightsBroker {
 
     /// Whether the peer may write depends on the namespace's policy, which the store checks.
     mutating func receive(
-        request bytes: [UInt8], on link: Link, own: Certificate, isRevoked: Bool, now: Instant,
-        _ out: inout Output
+        request bytes: [UInt8], on link: Link, own: Certificate, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
         let message: RightsMessage
         do { message = try RightsMessage(decoding: bytes) } catch { throw .malformed(error) }
-        guard !isRevoked, link.peer.replicates(message.scope), own.allows(.read, message.scope)
+        guard link.peer.replicates(message.scope), own.allows(.read, message.scope)
         else { return out.count(.rightsRefused) }
         accept(RightsWish(message, for: link.node), on: link.id, own: own.node, now: now, &out)
     }
@@ -145,7 +145,11 @@ struct RightsBroker {
         var request: RoutedRightsMessage
         do { request = try RoutedRightsMessage(decoding: bytes) } catch { throw .malformed(error) }
         let (own, scope) = (routes.links.own, request.message.scope)
-        guard link.peer.replicates(scope), own.allows(.read, scope) else {
+        // No revocation undoes a transfer, so a stolen server must not name arbitrary receivers.
+        let mayNameReceiver: Bool =
+            link.isSameSite || link.isCentral
+            || routes.membership.site(of: request.receiver) == link.site
+        guard mayNameReceiver, link.peer.replicates(scope), own.allows(.read, scope) else {
             return out.count(.rightsRefused)
         }
         let id = RequestID(receiver: request.receiver, number: request.number)

@@ -88,10 +88,14 @@ struct RightsHolders {
             if let proof = replicator.progress.lastInSync(link.node), proof >= link.since {
                 return true
             }
-            let age: Duration = now.since(link.since)
-            return age >= (replicator.isSyncing(link.id) ? Self.syncTimeout : Self.settlingTime)
+            return now.since(link.since) >= Self.settlingTime && replicator.isSettled(link.id)
         }
-        for node in directory.released.sorted() {
+        // Only the heir is sure to have all claims. Others act for it, as it may predate releases.
+        func hasHeirsClaims() -> Bool {
+            guard let heir = directory.heir, heir.node != own.node else { return true }
+            return heir.state == .alive && links.link(to: heir.node).map(isInSync) != false
+        }
+        for node in directory.released.sorted() where hasHeirsClaims() {
             if let link = links.link(to: node), isInSync(link) {
                 out.request(.endRightsRelease(node))
             }

@@ -78,12 +78,13 @@ struct RightsTransfer {
             followUps: &followUps)
     }
 
-    /// A server of another site is unknown here until it writes. It gets rights only where every
-    /// server that holds the scope could take them anyway.
+    /// A server of another site is unknown here until it writes. It gets rights only to a shared
+    /// counter that every server of the scope may write.
     private func isAllowed(
         _ request: RightsWish, under policy: NamespacePolicy, in work: Workspace
     ) -> Bool {
         let isKnown: Bool = !work.certificates(of: request.receiver).isEmpty
+        if case .site = request.message.scope.audience, !isKnown { return false }
         let isOpen: Bool =
             policy.writers == .any || (policy.writers == .site && policy.audience != .all)
         guard isKnown || isOpen else { return false }

@@ -125,8 +125,13 @@ public struct RightsService: Sendable {
     private func survey() throws -> SiteRightsView {
         let directory: RightsDirectory = store.rights.directory
         let members: [RightsDirectory.Server] = members(in: directory)
-        let stranded = members.filter { $0.isUnreachable && !directory.released.contains($0.node) }
-        let (counts, isComplete) = try countCounters(of: Set(stranded.map(\.name)), in: directory)
+        // A released server's rights are out of use while its heir is down, even if it is back.
+        var blockers: [UInt64: UInt64] = [:]
+        for server in members {
+            let needed = directory.released.contains(server.node) ? directory.heir : server
+            if let needed, needed.isUnreachable { blockers[server.name] = needed.name }
+        }
+        let (counts, isComplete) = try countCounters(blockedBy: blockers, in: directory)
         let servers: [SiteRightsView.Server] = try members.map { server in
             SiteRightsView.Server(
                 server: try name(of: server.node), reachable: !server.isUnreachable,
@@ -138,11 +143,13 @@ public struct RightsService: Sendable {
             complete: isComplete)
     }
 
-    /// Counts the counters of this site, and the shared ones, to which each holder has rights.
+    /// Counts the counters of this site, and the shared ones, whose rights each server strands.
+    ///
+    /// - Parameter blockers: by holder, the unreachable server that its rights depend on.
     private func countCounters(
-        of holders: Set<UInt64>, in directory: RightsDirectory
+        blockedBy blockers: [UInt64: UInt64], in directory: RightsDirectory
     ) throws -> (counts: [UInt64: Int], isComplete: Bool) {
-        if holders.isEmpty { return ([:], true) }
+        if blockers.isEmpty { return ([:], true) }
         let scopes: [Scope] = try store.policies.all().filter { $0.policy.merge == .counter }
             .map { $0.policy.scope(of: $0.namespace, site: store.appSite) }
         var (counts, examined): ([UInt64: Int], Int) = ([:], 0)
@@ -153,9 +160,11 @@ public struct RightsService: Sendable {
                 guard examined < Self.examinedMax else { return (counts, false) }
                 page = try store.states(scope, after: page.last?.key, limit: Self.pageSize)
                 examined += page.count
-                let all = page.flatMap { CounterRights($0.cells, succession: succession).holders }
-                for holder in all where holders.contains(holder.name) {
-                    counts[holder.name, default: 0] += 1
+                for counter in page {
+                    let holders = CounterRights(counter.cells, succession: succession).holders
+                    for server in Set(holders.compactMap { blockers[$0.name] }) {
+                        counts[server, default: 0] += 1
+                    }
                 }
             } while page.count == Self.pageSize
         }

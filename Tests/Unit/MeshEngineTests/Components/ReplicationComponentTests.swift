@@ -172,7 +172,7 @@ import Testing
         let request = RightsMessage(Scope("prices@site/s1")!, try RecordKey("k"), amount: 3).encoded
         func ask() throws -> Int {
             try broker.receive(
-                request: request, on: link, own: f.own, isRevoked: false,
+                request: request, on: link, own: f.own,
                 now: Instant(nanoseconds: 0), &f.out)
             return f.effects().count
         }

@@ -46,6 +46,7 @@ struct AntiEntropy {
         var pushed: PushedRuns = PushedRuns()
         /// Whether the round in progress began too early to prove anything for a handover.
         var isRoundStale: Bool = false
+        var hasBegunRound: Bool = false
 
         var isInRound: Bool { initiator?.isResting == false || responder?.isResting == false }
     }
@@ -69,6 +70,8 @@ struct AntiEntropy {
     mutating func remove(_ id: LinkID) { states[id] = nil }
 
     func isInRound(_ id: LinkID) -> Bool { states[id]?.isInRound ?? false }
+
+    func hasBegunRound(_ id: LinkID) -> Bool { states[id]?.hasBegunRound ?? false }
 
     // MARK: Scheduling
 
@@ -131,6 +134,7 @@ struct AntiEntropy {
     ) {
         guard var state = states[link.id] else { return }
         (state.pushed, state.isRoundStale) = (PushedRuns(), false)
+        state.hasBegunRound = true
         if turn == nil {
             state.initiator?.begin(now: now)
             state.request.grant(now: now)

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshLink
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshTrust
+
+/// Obtains what a write needs from other servers before it is decided: counter rights to apply it,
+/// or fences to refuse it. Neither waits for a server whose rights an operator has released.
+struct WriteNegotiator {
+    private var rights: RightsBroker
+    private var fences: FenceBroker = FenceBroker()
+
+    init(own: Certificate, limits: EngineLimits) { rights = RightsBroker(own: own, limits: limits) }
+
+    mutating func handle(
+        _ input: Input, routes: RightsRoutes, centres: Partitions, now: Instant, _ out: inout Output
+    ) {
+        let links: LinkTable = routes.links
+        switch input {
+        case .seekRights(let want): rights.seek(want, routes: routes, now: now, &out)
+        case .rightsChanged(let update): rights.holders.apply(update)
+        case .transferred(let id): rights.requestDecided(on: id)
+        case .fence(let round):
+            let all = FenceBroker.neighbours(of: links.own, in: routes.membership, centres: centres)
+            let awaited: [NodeID] = all.filter { !rights.isReleased($0) }
+            fences.begin(round, among: awaited, links: links, &out)
+        case .fenceDecided(let id, let number, let isStored):
+            fences.respond(to: number, isStored: isStored, on: links[id], &out)
+        default: assertionFailure("the engine routes other inputs elsewhere")
+        }
+    }
+
+    mutating func receive(
+        _ message: LinkMessage, on link: Link, routes: RightsRoutes, isRevoked: Bool, now: Instant,
+        _ out: inout Output
+    ) throws(PeerFault) {
+        switch message {
+        case .rights where isRevoked, .routedRights where isRevoked: out.count(.rightsRefused)
+        case .rights(let bytes):
+            try rights.receive(request: bytes, on: link, own: routes.links.own, now: now, &out)
+        case .routedRights(let bytes):
+            try rights.receive(routed: bytes, on: link, routes: routes, now: now, &out)
+        default: try fences.receive(message, on: link, &out)
+        }
+    }
+
+    mutating func storedNews(in message: CommitsMessage, routes: RightsRoutes, _ out: inout Output)
+    {
+        rights.storedNews(in: message, routes: routes, &out)
+    }
+
+    mutating func memberChanged(
+        _ node: NodeID, in membership: Membership, roster: Roster, centres: Partitions,
+        _ out: inout Output
+    ) {
+        rights.holders.memberChanged(
+            node, membership: membership, names: roster.names, partitions: centres.map, &out)
+    }
+
+    mutating func tick(
+        routes: RightsRoutes, replicator: inout Replicator, now: Instant, _ out: inout Output
+    ) {
+        fences.tick(now: now, &out)
+        rights.holders.tick(links: routes.links, replicator: &replicator, now: now, &out)
+        rights.tick(routes: routes, now: now, &out)
+    }
+
+    mutating func remove(_ id: LinkID) { rights.remove(id) }
+}
