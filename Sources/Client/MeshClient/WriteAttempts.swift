@@ -56,6 +56,9 @@ extension Problem {
     /// Whether the refusal of a marked retry also rules out earlier attempts. One for a token or
     /// by a schema does not, because it depends on what one server has received.
     var coversEarlierAttempts: Bool {
+        // An older release rejects what it does not know, and some limits apply to each server.
+        let serverSpecific: [ErrorCode] = [.unknownParameter, .badJSON, .limit]
+        if serverSpecific.contains(where: { $0.rawValue == code }) { return false }
         let codes: [ErrorCode] = [
             .floor, .exists, .preconditionFailed, .wrongMerge, .idempotencyMismatch,
         ]
