@@ -73,7 +73,10 @@ extension NodeClient {
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         var options = options
-        options.idempotencyKey = options.idempotencyKey ?? requestName ?? UUID().uuidString
+        // Under a new key, a retry would count twice. Without one, the server refuses it.
+        if options.idempotencyKey == nil, !options.isRetry {
+            options.idempotencyKey = requestName ?? UUID().uuidString
+        }
         let path: String = Call.target(namespace, key + "/increment", site: options.site)
         return try await write(
             "POST", path,

@@ -10,9 +10,11 @@ from partitions.fleet import Fleet
 LATER = 70
 
 
-def send(server, method, path, body, key):
+def send(server, method, path, body, key, is_retry=False):
+    headers = {"Idempotency-Key": f"{path}/{key}"} | ({"Mesh-Retry": "true"} if is_retry else {})
+
     def attempt():
-        response = server.http(method, f"/v1/records/{path}", body, {"Idempotency-Key": f"{path}/{key}"})
+        response = server.http(method, f"/v1/records/{path}", body, headers)
         return response.status != 503 and response
 
     return eventually(attempt, f"{server.name} to accept writes").status
@@ -78,6 +80,13 @@ class PartitionRetries(unittest.TestCase):
             self.assertEqual(send(partition, "PUT", "deliveries/d?site=shop", 5, 5), 201)
             self.assertEqual(partition.http("GET", "/v1/records/deliveries/d?site=shop").json(), 7)
         self.expect_once("split")
+
+    def test_a_refusal_binds_the_other_partition(self):
+        path, sale = "stock/refused/increment", {"by": -1, "floor": 0}
+        self.assertEqual(send(self.p1, "POST", path, sale, "sale", is_retry=True), 409)
+        self.assertEqual(send(self.p2, "POST", path, {"by": 100}, "delivery"), 200)
+        self.assertEqual(send(self.p2, "POST", path, sale, "sale"), 409)
+        self.assertEqual(send(self.p2, "POST", path, sale, "next"), 200)
 
     def test_a_retry_during_the_split_counts_once(self):
         later_requests(self.p1, "filling")

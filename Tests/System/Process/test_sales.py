@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 import signal
+import subprocess
 import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor
@@ -123,6 +124,8 @@ class Site(ServerTestCase):
         self.start(self.two)
         self.assertEqual(outcome(pay(self.two, "gift", 10, RETRY)), UNKNOWN)
         self.assertEqual(outcome(pay(self.two, "empty", 10)), SOLD_OUT)
+        command = "increment cards empty -1 --retry --floor --idempotency-key=k"
+        self.assertIn("ruled out an earlier attempt", self.two.ctl(*command.split(), check=False).stderr)
         self.start(self.one)
         self.assertEqual(settled(lambda: pay(self.two, "gift", 10, RETRY)), (200, None))
 
@@ -160,6 +163,14 @@ class Upgrade(ServerTestCase):
         old.start("--mesh-seeds", self.one.address)
         receipt = number(self.one, "a", "&ack=site:2&wait=30s")
         self.assertEqual(outcome(pay(self.one, "empty", 1, RETRY)), UNKNOWN)
+        # The old server rejects `series`, which the Swift client must not report as a refusal of the sale.
+        calls = [
+            {"op": "open", "servers": [f"http://127.0.0.1:{old.http_port}"], "patience_ms": 5000, "timeout_ms": 300},
+            {"op": "put", "namespace": "receipts", "key": "a", "value": {}, "series": "till", "idempotency_key": "a"},
+        ]
+        script = "\n".join(map(json.dumps, calls))
+        replies = subprocess.check_output([self.one.programs / "conformance-driver"], input=script, text=True)
+        self.assertEqual(json.loads(replies.splitlines()[1]), {"error": "unknown", "idempotency_key": "a"})
         old.stop()
         old.programs = self.one.programs
         old.start("--mesh-seeds", self.one.address)
@@ -244,3 +255,5 @@ class Numbers(ServerTestCase):
             self.assertEqual(outcome(self.one.http("PUT", f"/v1/records/{path}", {}, headers))[1], code, path)
         deletion = {"namespace": "carts", "writes": [{"op": "delete", "key": "a", "series": "till"}]}
         self.assertEqual(outcome(self.one.http("POST", "/v1/batch", deletion, key)), (400, "bad_series"))
+        keyless = self.one.ctl("increment", "cards", "a", "1", "--retry", check=False)
+        self.assertIn("of its first attempt", keyless.stderr)

@@ -206,7 +206,10 @@ import Testing
             try await records.write(sale, options: MeshWriteOptions(idempotencyKey: "used"))
             #expect(try await records.write(sale).counterValues == [4])
             let other = MeshWrite.increment("tea", in: "sold", by: -5, hasFloor: true)
+            var retry = MeshWriteOptions()
+            retry.isRetry = true
             for (options, code) in [
+                (retry, "idempotency_key_needed"),
                 (MeshWriteOptions(site: "No Site"), "bad_site"),
                 (MeshWriteOptions(acknowledgement: .site(0)), "bad_ack"),
                 (MeshWriteOptions(wait: .seconds(31)), "bad_wait"),

@@ -79,7 +79,7 @@ public struct RecordService: Sendable {
         return try await writer.submit(prepared)
     }
 
-    /// Every increment needs an idempotency key. A caller that gives none does not retry.
+    /// Every increment needs an idempotency key. A retry must bring that of its first attempt.
     private static func identify(
         _ writes: [MeshWrite], _ options: MeshWriteOptions
     ) -> MeshWriteOptions {
@@ -87,7 +87,7 @@ public struct RecordService: Sendable {
         let hasIncrement = writes.contains {
             if case .increment = $0.operation { true } else { false }
         }
-        if hasIncrement, options.idempotencyKey == nil {
+        if hasIncrement, options.idempotencyKey == nil, !options.isRetry {
             options.idempotencyKey = Hex.encode(Sodium.random(16))
         }
         return options
