@@ -104,6 +104,7 @@ function mostInformative(errors) {
     errors.flatMap(one => one instanceof Refused && one.code !== 'locked' ? [one] : []);
   const refusal = refusals.find(one => isFinal(one) && !mayBeOutdated(one)) ??
     refusals.find(one => one.code === 'outcome_unknown') ??
+    (refusals.some(mayBeOutdated) ? refusals.find(one => one.code === 'busy') : null) ??
     refusals.find(isFinal) ?? refusals.find(concernsRequestOnly) ?? refusals[0];
   if (!refusal) return new Unreachable(errors[0]);
   refusal.isUnanimous = errors.every(error => hasCode(error, refusal.code ?? ''));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Starts each request at a server of an earlier release. With 'alone', its neighbour is down.
-/* global Blob, process */
+/* global Blob, process, Response */
 import assert from 'node:assert/strict';
 import { Site } from 'holdfast-client';
 
@@ -10,6 +10,13 @@ const open = () => new Site({ servers: [server], token, patience: 20_000 });
 if (alone) {
   await assert.rejects(open().getFile('photos', 'a'), { code: 'not_implemented' });
 } else {
+  // The upgraded server is busy at the first attempt.
+  const { fetch } = globalThis;
+  globalThis.fetch = async (url, options) => {
+    if (url.startsWith(server) || options?.method !== 'PUT') return fetch(url, options);
+    globalThis.fetch = fetch;
+    return new Response('{"code":"busy"}', { status: 503 });
+  };
   await open().putFile('photos', 'a', new Blob(['coat']));
   assert.equal(await (await (await open().getFile('photos', 'a')).blob()).text(), 'coat');
   assert.equal(await open().getFile('photos', 'missing'), null);
