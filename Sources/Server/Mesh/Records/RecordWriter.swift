@@ -143,13 +143,17 @@ package struct RecordWriter: Sendable {
         var trial: WriteRequest = write.request
         // The rules consult the validator last, and never for a retry.
         trial.first.validator = { write.request.first.validator?($0) ?? .objection(passed) }
-        do throws(StoreError) {
-            _ = try await store.write(trial)
-            return false
-        } catch {
-            guard error == .objection(passed) else { throw MeshError(error) }
-            return true
+        let result: Result<Bool, MeshError> = await withCheckedContinuation { done in
+            // The coordinator makes a refusal final for the request's other attempts.
+            writes.write(trial, within: write.requirement.wait) { [store] outcome in
+                guard case .failure(let error) = outcome else {
+                    return done.resume(returning: .success(false))
+                }
+                if error == .objection(passed) { return done.resume(returning: .success(true)) }
+                Self.explain(error, in: store) { done.resume(returning: .failure($0)) }
+            }
         }
+        return try result.get()
     }
 
     /// Names the cause of a refusal that has several. It reads on the store's reader threads.
