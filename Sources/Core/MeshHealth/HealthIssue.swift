@@ -30,6 +30,7 @@ package struct HealthIssue: Hashable, Sendable {
         case databaseRebuilt = "database_rebuilt"
         case notesCorrupt = "notes_corrupt"
         case expiryFailed = "expiry_failed"
+        case fileMissing = "file_missing"
         case standbyMissing = "standby_missing"
         case backupOverdue = "backup_overdue"
         case clockWrong = "clock_wrong"
@@ -130,6 +131,7 @@ extension ServerReport.Trouble {
         case .certificateExpired: .certificateExpired
         case .linkBlocked: .linkBlocked
         case .expiryFailed: .expiryFailed
+        case .fileMissing: .fileMissing
         case .noDescriptors: .noDescriptors
         default: nil
         }

@@ -91,7 +91,7 @@ extension HealthIssue.Code {
             .ticketReused:
             .identity
         case .diskFull, .diskLow, .diskStalled, .diskReadOnly, .noDescriptors, .damaged,
-            .databaseRebuilt, .notesCorrupt, .expiryFailed, .standbyMissing:
+            .databaseRebuilt, .notesCorrupt, .expiryFailed, .fileMissing, .standbyMissing:
             .disk
         case .versionIncompatible, .unknownTrouble: .version
         case .multicastDisabled, .multicastBlocked, .noInterface, .interfaceMissing,

@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 import socket
+import time
 import unittest
 from contextlib import closing
 from pathlib import Path
@@ -15,6 +16,7 @@ from pathlib import Path
 from harness import Mesh, Sandbox, eventually, find_bytes
 
 CHUNK = 65536
+SLOW_CHUNKS = 100  # Storing these takes long enough to be interrupted.
 HEAD = "application/vnd.holdfast.file+json"
 GRACE = "--files-grace=1"
 OLD = os.environ.get("HOLDFAST_OLD_BIN")
@@ -145,7 +147,7 @@ class OneServer(FileTest):
         self.put(server, "a/" * 15 + "k" * 417, b"x")
         self.put(server, "k" * 448, b"x", status=400)
         self.put(server, "a", b"x", {"Content-Type": "t" * 128}, status=400)
-        clients = [self.begin_upload(server, number, 1) for number in range(16)]
+        clients = [self.begin_upload(server, number, 1) for number in range(8)]
         self.put(server, "a", b"x", status=503)
         for client in clients:
             client.sendall(b"x")
@@ -182,17 +184,12 @@ class OneServer(FileTest):
         self.assertEqual(self.get(server, "replaced").body, kept)
         self.assertEqual({self.get(server, key).status for key in ("deleted", "overwritten", "expired")}, {404})
 
-    def test_a_download_that_outlasts_its_version_fails_visibly(self):
-        server, old = self.create("outlasted"), content(200)
-        self.put(server, "a", old)
-        client = self.enterContext(closing(http.client.HTTPConnection("127.0.0.1", server.http_port, timeout=60)))
-        client.request("GET", "/v1/files/outlasted/a")
-        response = client.getresponse()
-        self.put(server, "a", content(1), status=200)
-        self.wait_for_chunks(server, 1)
-        with self.assertRaises(http.client.IncompleteRead) as caught:
-            response.read()
-        self.assertTrue(old.startswith(caught.exception.partial))
+    def test_a_refused_retry_stops_its_first_attempt(self):
+        server, headers = self.create("final"), {"Idempotency-Key": "1", "If-None-Match": "*"}
+        self.put(server, "a", b"taken")
+        self.put(server, "a", b"late", headers | {"Mesh-Retry": "true"}, status=412)
+        server.http("DELETE", "/v1/files/final/a")
+        self.put(server, "a", b"late", headers, status=412)
 
     def test_meshctl_transfers_and_restores_files(self):
         server, body = self.create("restored"), content()
@@ -232,7 +229,7 @@ class TwoServers(FileTest):
 
     def pause_first_while_it_stores(self, key, body):
         """Stop the process once its peer has some chunks, which is long before the head."""
-        known = self.record_count(self.second)
+        known = self.record_count(self.first)
         client = self.begin_upload(self.first, key, len(body))
         client.sendall(body)
         while self.record_count(self.second) < known + 2:
@@ -276,7 +273,7 @@ class TwoServers(FileTest):
     def test_a_peer_frees_a_deleted_file_but_awaits_a_head_until_its_writer_is_revoked(self):
         self.put(self.first, "deleted", content())
         self.put(self.first, "a?ack=site:2&wait=30s", b"old")
-        body = content(200)
+        body = content(SLOW_CHUNKS)
         self.pause_first_while_it_stores("a", body)
         eventually(lambda: "away" in self.second.ctl("peers", check=False).stdout, "the writer to be missed")
         before = stored_chunks(self.second, self.name)
@@ -285,22 +282,27 @@ class TwoServers(FileTest):
         self.assertIn(self.get(self.second, "a").body, (b"old", body))
         self.assertEqual(stored_chunks(self.second, self.name), before - 3)
         self.second.ctl("revoke", "first", "--confirm=first", f"--keys={self.mesh.keys}")
-        self.wait_for_chunks(self.second, 200 if self.get(self.second, "a").body == body else 0)
+        self.wait_for_chunks(self.second, SLOW_CHUNKS if self.get(self.second, "a").body == body else 0)
 
-    def test_a_crash_leaves_the_whole_file_or_no_chunk(self):
-        body = content(200)
+    def test_an_upload_survives_a_pause_and_a_crash_leaves_the_whole_file_or_no_chunk(self):
+        body = content(SLOW_CHUNKS)
+        client = self.pause_first_while_it_stores("paused", body)
+        time.sleep(3.5)  # The server begins a new generation after a pause of this length.
+        self.first.process.send_signal(signal.SIGCONT)
+        self.assertIn(b" 201 ", client.recv(1000))
+        self.wait_for_file(self.second, "paused", body)
+        self.first.http("DELETE", "/v1/files/photos/paused")
         self.pause_first_while_it_stores("a", body)
         self.first.stop(signal.SIGKILL)
         self.start(self.first)
-        self.wait_for_chunks(self.second, 200 if self.get(self.first, "a").body == body else 0)
+        self.wait_for_chunks(self.second, SLOW_CHUNKS if self.get(self.first, "a").body == body else 0)
 
     def test_a_snapshot_from_before_the_head_does_not_destroy_the_file(self):
-        body, snapshot = content(200), self.sandbox.path / "snapshot"
+        body, snapshot = content(SLOW_CHUNKS), self.sandbox.path / "snapshot"
         client = self.pause_first_while_it_stores("a", body)
         shutil.copytree(self.first.data, snapshot, ignore=shutil.ignore_patterns("*.sock"))
         self.first.process.send_signal(signal.SIGCONT)
-        if b" 503 " in client.recv(1000):
-            self.skipTest("the snapshot took so long that the server gave up the upload")
+        self.assertIn(b" 201 ", client.recv(1000))
         self.wait_for_file(self.second, "a", body)
         self.second.stop()
         self.first.stop()
@@ -314,6 +316,37 @@ class TwoServers(FileTest):
         self.wait_for_chunks(self.first, before)
         self.start(self.second)
         self.wait_for_file(self.first, "a", body)
+
+    def test_a_revocation_brings_back_a_collected_file_or_reports_its_loss(self):
+        def is_reported():
+            return b"file_missing" in self.first.admin("GET", "/v1/status").body
+
+        # With the default grace period, it leaves the collection to the writer.
+        self.second.stop()
+        self.second.start("--mesh-seeds", self.first.address)
+        # The large file exceeds the 16 MiB that are retained for undo.
+        large, small = content(274), content()
+        self.put(self.first, "large", large)
+        self.put(self.first, "small?ack=site:2&wait=30s", small)
+        client = self.enterContext(closing(http.client.HTTPConnection("127.0.0.1", self.first.http_port, timeout=60)))
+        client.request("GET", "/v1/files/photos/large")
+        download = client.getresponse()
+        self.second.http("DELETE", "/v1/files/photos/large")
+        eventually(lambda: b"undo_dropped_total 0" not in self.first.admin("GET", "/metrics").body, "a trim")
+        self.second.http("DELETE", "/v1/files/photos/small")
+        self.wait_for_chunks(self.first, 0)
+        with self.assertRaises(http.client.IncompleteRead) as caught:
+            download.read()
+        self.assertTrue(large.startswith(caught.exception.partial))
+
+        since = "--since=2020-01-01T00:00:00Z"
+        self.first.ctl("revoke", "second", "--confirm=second", "--erase", since, f"--keys={self.mesh.keys}")
+        self.wait_for_file(self.first, "small", small)
+        eventually(is_reported, "the health issue")
+        self.assertEqual(self.get(self.first, "large").status, 503)
+        self.first.http("DELETE", "/v1/files/photos/large")
+        eventually(lambda: not is_reported(), "the end of the health issue")
+        self.assertEqual(stored_chunks(self.first, self.name), 3)
 
     def test_erasure_removes_the_bytes(self):
         for key in ("alice-key", "guests/bob", "alice-key2"):

@@ -8,4 +8,6 @@ package enum MaintenanceFact: Hashable, Sendable {
     case backupOverdue(Bool?)
     /// Whether the server fails to expire records.
     case expiryFailing(Bool)
+    /// Whether a file is listed whose content was deleted.
+    case fileContentMissing(Bool)
 }

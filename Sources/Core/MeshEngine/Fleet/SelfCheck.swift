@@ -21,6 +21,7 @@ struct SelfCheck {
     /// Nil if no backup is expected.
     private var isBackupOverdue: Bool?
     private var isExpiryFailing: Bool = false
+    private var isFileContentMissing: Bool = false
     /// Whether the disk's condition has changed since the last report.
     private(set) var isDiskUnreported: Bool = false
     /// Whether a central server reported more records than this one held at the last count.
@@ -52,6 +53,7 @@ struct SelfCheck {
         switch fact {
         case .certificateExpiry(let time): certificateExpiry = time
         case .expiryFailing(let isFailing): isExpiryFailing = isFailing
+        case .fileContentMissing(let isMissing): isFileContentMissing = isMissing
         case .backupOverdue(let isOverdue): isBackupOverdue = isOverdue
         }
     }
@@ -141,6 +143,7 @@ struct SelfCheck {
             troubles.append(.diskLow)
         }
         if isExpiryFailing { troubles.append(.expiryFailed) }
+        if isFileContentMissing { troubles.append(.fileMissing) }
         if host.lacksDescriptors { troubles.append(.noDescriptors) }
         if store?.isDamaged == true { troubles.append(.damaged) }
         if clock.verdict.error != nil { troubles.append(.clockWrong) }

@@ -46,11 +46,13 @@ package struct ServerReport: Hashable, Sendable {
         package static let noDescriptors = Trouble(rawValue: 14)
         /// It cannot delete records whose time to live has passed.
         package static let expiryFailed = Trouble(rawValue: 15)
+        /// It lists a file whose content was deleted.
+        package static let fileMissing = Trouble(rawValue: 16)
         /// All that this program knows.
         package static let all: [Trouble] = [
             diskFull, diskLow, clockWrong, damaged, copied, seedSilent, unsent, behind,
             diskStalled, diskReadOnly, certificateExpiring, certificateExpired, linkBlocked,
-            noDescriptors, expiryFailed,
+            noDescriptors, expiryFailed, fileMissing,
         ]
 
         /// In the order of their numbers.

@@ -13,7 +13,7 @@ package struct OrphanedCopy: Sendable {
     }
 
     /// Other servers wait longer than the writer, so that usually only one writes tombstones.
-    private static let takeoverFactor: Int = 6
+    package static let takeoverFactor: Int = 6
 
     private let writer: Writer
     private let isClosed: Bool

@@ -8,10 +8,17 @@ internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
-/// Deletes the chunks that no head needs, however the head went. It runs on a reader thread.
+/// Deletes the chunks that no head needs, and recovers those of a head that has come back.
+///
+/// It runs on a reader thread.
 struct FileCollector: Sendable {
-    /// When each orphaned copy of a scope was first seen.
-    private typealias Sightings = [FileCopy: Instant]
+    /// What a round has left to do in a scope, and when it first saw each copy in that state.
+    private struct Sightings {
+        var orphans: [FileCopy: Instant] = [:]
+        var bareHeads: [FileCopy: Instant] = [:]
+        /// Where the feed stood before a round that left nothing to do.
+        var settledAt: FeedPosition?
+    }
 
     private static let sightingsMax: Int = 10_000
     /// The writer loads each chunk that it deletes.
@@ -28,18 +35,25 @@ struct FileCollector: Sendable {
     func run() async {
         var sightings: [Scope: Sightings] = [:]
         var rest: Duration = .zero
+        var wasMissing: Bool = false
         while (try? await Task.sleep(for: min(max(grace / 2, rest), grace * 6))) != nil {
             guard !store.accessScopes.isNewOrRestored else { continue }
             let (start, node) = (ContinuousClock.now, await engine.snapshot())
             let earlier: [Scope: Sightings] = exchange(&sightings, with: [:])
             for scope in writableScopes() where !Task.isCancelled {
+                let last: Sightings = earlier[scope] ?? Sightings()
                 do {
-                    sightings[scope] = try await sweep(scope, earlier[scope] ?? [:], node: node)
+                    sightings[scope] = try await sweep(scope, last, node: node)
                 } catch {
                     if Task.isCancelled { return }
                     store.report(operation: "free the space of deleted files", error: error)
                 }
             }
+            let isMissing: Bool = sightings.values.contains { scope in
+                scope.bareHeads.values.contains { node.at.since($0) >= grace }
+            }
+            if isMissing != wasMissing { engine.post(.maintenance(.fileContentMissing(isMissing))) }
+            wasMissing = isMissing
             rest = start.duration(to: .now) * Self.restFactor
         }
     }
@@ -57,37 +71,60 @@ struct FileCollector: Sendable {
         } ?? []
     }
 
-    /// Returns the orphans that are not due yet.
     private func sweep(
         _ scope: Scope, _ earlier: Sightings, node: NodeSnapshot
     ) async throws -> Sightings {
+        let position: FeedPosition = store.lastPosition
+        if earlier.settledAt == position { return earlier }
         let parts = FileParts(of: scope, in: store)
-        var (waiting, next): (Sightings, [UInt8]?) = ([:], FileCopy.markerPrefix)
+        var (waiting, next): (Sightings, [UInt8]?) = (Sightings(), FileCopy.markerPrefix)
         while let start = next {
             try Task.checkCancellation()
             // This precedes the read, which may miss the head of an upload that ends meanwhile.
             let unfinished: Set<FileCopy> = uploads.unfinished
-            let page = try parts.orphans(after: start)
+            let page = try parts.examine(after: start)
             next = page.next
-            for orphan in page.found
-            where !unfinished.contains(orphan.copy) && isResponsible(for: orphan, in: scope) {
-                if let since = earlier[orphan.copy], isDue(orphan, since: since, node: node) {
+            for orphan in page.orphans where !unfinished.contains(orphan.copy) {
+                let involved: Set<NodeID> = orphan.successors.union([orphan.author.node])
+                guard isResponsible(in: scope, involved: involved) else { continue }
+                let since: Instant? = earlier.orphans[orphan.copy]
+                if let since, isDue(orphan, since: since, node: node) {
                     try await delete(orphan.copy, from: parts)
-                } else if waiting.count < Self.sightingsMax {
-                    waiting[orphan.copy] = earlier[orphan.copy] ?? node.at
+                } else if waiting.orphans.count < Self.sightingsMax {
+                    waiting.orphans[orphan.copy] = since ?? node.at
                 }
+            }
+            for file in page.bareHeads where isResponsible(in: scope, involved: file.collectors) {
+                let since: Instant = earlier.bareHeads[file.copy] ?? node.at
+                await recover(file, from: parts, since: since, node: node)
+                guard waiting.bareHeads.count < Self.sightingsMax else { continue }
+                waiting.bareHeads[file.copy] = since
             }
             await Task.yield()
         }
+        if waiting.orphans.isEmpty, waiting.bareHeads.isEmpty { waiting.settledAt = position }
         return waiting
     }
 
+    /// Only the server that deleted the copy knows that the head has come back. At any other, the
+    /// head's tombstone may be late. Without the centre, a new copy could escape an erasure.
+    private func recover(
+        _ file: FileParts.BareHead, from parts: FileParts, since: Instant, node: NodeSnapshot
+    ) async {
+        let isOverdue: Bool = node.at.since(since) >= grace * OrphanedCopy.takeoverFactor
+        guard file.collectors.contains(store.author.node) || isOverdue, hasCentre(node) else {
+            return
+        }
+        do {
+            try await FileRecovery(file: file, parts: parts, store: store).run()
+        } catch { store.report(operation: "recover a file", error: error) }
+    }
+
     /// In a shared scope, every site of the fleet would otherwise write the same tombstones.
-    private func isResponsible(for orphan: FileParts.Orphan, in scope: Scope) -> Bool {
+    private func isResponsible(in scope: Scope, involved: Set<NodeID>) -> Bool {
         if case .site = scope.audience { return true }
         let own: Certificate = store.identity.certificate
-        return own.ticket.isCentral || orphan.author.node == own.node
-            || orphan.successors.contains(own.node)
+        return own.ticket.isCentral || involved.contains(own.node)
     }
 
     private func isDue(_ orphan: FileParts.Orphan, since: Instant, node: NodeSnapshot) -> Bool {
@@ -108,12 +145,14 @@ struct FileCollector: Sendable {
         let others: [Member] = node.members.values.filter {
             $0.node != store.author.node && $0.state != .left && $0.state != .revoked
         }
-        let hasCentre: Bool =
-            store.identity.certificate.ticket.isCentral
-            || others.contains { $0.isCentral && $0.state == .alive }
-        return hasCentre && (others.isEmpty || !node.peers.isEmpty)
+        return hasCentre(node) && (others.isEmpty || !node.peers.isEmpty)
             && others.allSatisfy { $0.site != site || $0.state == .alive }
             && node.peers.allSatisfy { peer in peer.exchange.inStep.map { $0 > since } ?? false }
+    }
+
+    private func hasCentre(_ node: NodeSnapshot) -> Bool {
+        store.identity.certificate.ticket.isCentral
+            || node.members.values.contains { $0.isCentral && $0.state == .alive }
     }
 
     /// The marker goes last, so that the next round finishes an interrupted deletion.

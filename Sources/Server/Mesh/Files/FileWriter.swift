@@ -9,8 +9,7 @@ internal import MeshStore
 
 /// Stores a file as a marker, chunks and a head, in that order. Call it on a reader thread.
 package struct FileWriter: Sendable {
-    /// Orders wait for the transaction in progress, so only this many chunks are queued at a time.
-    private static let chunksInFlight: Int = 8
+    private static let attemptsMax: Int = 3
     /// Uploads leave this much disk space to other records.
     private static let diskReserve: Int = 64 << 20
 
@@ -56,20 +55,19 @@ package struct FileWriter: Sendable {
             try !isLog || store.get(name.key, in: name.scope) == nil
         else { return try await records.submit(write) }
 
-        guard let copy = FileCopy(of: name.key, upload: head.upload, attempt: Sodium.random(8))
-        else { preconditionFailure("the length of the key was checked") }
-        uploads.begin(copy)
-        defer { uploads.end(copy) }
-        let author: Author = try await save(spool, as: copy, of: head, in: name.scope)
-        let result: MeshWriteResult = try await records.submit(write)
-        if !isLog, store.author == author {
-            // An open marker only delays the collection of the copy.
-            store.write(Self.mark(copy, .closed, in: name.scope)) { [store] closing in
-                guard case .failure(let error) = closing else { return }
-                store.report(operation: "mark an upload as complete", error: error)
-            }
+        // An acknowledgement of the head covers only its own log, which a pause or repair ends.
+        for _ in 0..<Self.attemptsMax {
+            let writer = CopyWriter(of: head, at: name, in: store)
+            uploads.begin(writer.copy)
+            defer { uploads.end(writer.copy) }
+            var unread: UploadSpool = spool
+            let author: Author? = try await writer.save { _ in try unread.nextChunk() }
+            if author == nil { continue }
+            let result: MeshWriteResult = try await records.submit(write)
+            if !isLog, store.author == author { writer.close() }
+            return result
         }
-        return result
+        throw MeshError(.busy, "pauses, clock changes or repairs interrupted the upload; try again")
     }
 
     private func target(of put: MeshWrite, site: String?) throws -> (name: KeyName, isLog: Bool) {
@@ -87,39 +85,6 @@ package struct FileWriter: Sendable {
         }
         let scope: Scope = try resolver.scope(of: put.namespace, site: site)
         return (KeyName(scope: scope, key: try RecordKey(validating: put.key)), merge == .log)
-    }
-
-    /// Writes the marker and the chunks, and returns the author of their log.
-    private func save(
-        _ content: UploadSpool, as copy: FileCopy, of head: FileHead, in scope: Scope
-    ) async throws -> Author {
-        let marked: [Receipt] = try await store.write(Self.mark(copy, .open, in: scope))
-        try await withThrowingTaskGroup(of: Void.self) { [store] group in
-            var spool: UploadSpool = content
-            for index in 0..<head.chunkCount {
-                if index >= Self.chunksInFlight { try await group.next() }
-                let request = Self.put(try spool.nextChunk(), at: copy.chunk(index), in: scope)
-                group.addTask { _ = try await store.write(request) }
-            }
-            try await group.waitForAll()
-        }
-        // An acknowledgement of the head covers only the chunks in its own log.
-        guard let author = marked.first?.dot?.author, author == store.author,
-            try FileParts(of: scope, in: store).completeCopy(of: head, at: copy.owner) != nil
-        else {
-            throw MeshError(
-                .busy, "a pause, clock change or repair interrupted the upload; try again")
-        }
-        return author
-    }
-
-    private static func mark(
-        _ copy: FileCopy, _ state: FileCopy.State, in scope: Scope
-    ) -> WriteRequest { put([state.rawValue], at: copy.marker, in: scope) }
-
-    private static func put(_ body: [UInt8], at key: RecordKey, in scope: Scope) -> WriteRequest {
-        WriteRequest(
-            scope: scope, writes: [Write(.put, key, contentType: FileCopy.contentType, body: body)])
     }
 }
 

@@ -49,6 +49,7 @@ struct HealthText {
         case .diskStalled: "the disk of \(subject) does not respond, so it takes no writes"
         case .diskReadOnly: "the disk of \(subject) is read-only, so it takes no writes"
         case .expiryFailed: "\(subject) cannot delete records whose ttl has passed"
+        case .fileMissing: "\(subject) lists a file whose content was deleted"
         case .noDescriptors: "\(subject) has no file descriptors left, so it accepts no connections"
         case .certificateExpiring:
             "the TLS certificate of \(subject) expires\(issue.number(.seconds) == nil ? " soon" : age(" in "))"
@@ -133,6 +134,7 @@ struct HealthText {
         case .certificateExpiring, .certificateExpired:
             "at the centre, run: meshctl site renew-certificates"
         case .expiryFailed: "check its disk; the line 'expiry_failed' in its log names the error"
+        case .fileMissing: "its log names the upload; delete that file and restore it from a backup"
         case .noDescriptors: "restart it, and check LimitNOFILE and fs.file-max on its host"
         case .versionIncompatible: "upgrade the older server"
         case .notObserved: "at the centre, run: meshctl why \(subject)"

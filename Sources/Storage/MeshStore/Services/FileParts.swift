@@ -15,6 +15,22 @@ package struct FileParts: Sendable {
         package let successors: Set<NodeID>
     }
 
+    /// A live head that has no complete copy, with one of its deleted copies.
+    package struct BareHead: Sendable {
+        package let head: FileHead
+        package let copy: FileCopy
+        /// The servers that have deleted the copy.
+        package let collectors: Set<NodeID>
+    }
+
+    /// What one page of markers reveals.
+    package struct Page: Sendable {
+        package var orphans: [Orphan] = []
+        package var bareHeads: [BareHead] = []
+        /// The key after which the next page starts, if there is one.
+        package var next: [UInt8]?
+    }
+
     private static let chunksMax: Int = FileHead.sizeMax / FileHead.chunkBytes
     private static let markersPerRead: Int = 32
 
@@ -25,10 +41,21 @@ package struct FileParts: Sendable {
 
     /// Finds a copy of a file's content of which this server has every chunk.
     package func completeCopy(of head: FileHead, at key: RecordKey) throws -> FileCopy? {
-        try store.read { snapshot in
-            let prefix: [UInt8] = FileCopy.markerPrefix + Array(head.upload.utf8)
-            return try keys(withPrefix: prefix, snapshot).compactMap { FileCopy(marker: $0) }
-                .first { try $0.owner == key && isComplete($0, for: head, snapshot) }
+        try store.read { try completeCopy(of: head, at: key, $0) }
+    }
+
+    /// Reads a chunk from the superseded records; nil if they no longer include it.
+    package func deletedChunk(_ index: Int, of copy: FileCopy) throws -> [UInt8]? {
+        try store.read { snapshot -> [UInt8]? in
+            let name = KeyName(scope: scope, key: copy.chunk(index))
+            // A revocation revives the chunks that the revoked server had deleted itself.
+            if let body = try value(of: name.key, snapshot) { return body }
+            var needs = Needs()
+            for dot in try snapshot.versions(of: name).map(\.held.dot) {
+                needs.undo[LogName(scope: scope, author: dot.author)] = dot.sequence...dot.sequence
+            }
+            return try snapshot.facts(needs).undo.values.joined()
+                .first { $0.held.record.kind == .put }?.held.record.body
         }
     }
 
@@ -51,23 +78,52 @@ package struct FileParts: Sendable {
         return count
     }
 
-    /// Examines one page of markers.
-    ///
-    /// - Returns: The orphans, and the key after which the next page starts, if there is one.
-    package func orphans(after start: [UInt8]) throws -> (found: [Orphan], next: [UInt8]?) {
-        try store.read(allOf: scope) { snapshot -> (found: [Orphan], next: [UInt8]?) in
-            guard try snapshot.hasFileParts(in: scope) else { return ([], nil) }
-            let page = try snapshot.statesSkippingTombstones(
+    /// Examines one page of markers, including deleted ones.
+    package func examine(after start: [UInt8]) throws -> Page {
+        let erasures: ErasureSet? = store.purging.erasures[scope]
+        return try store.read(allOf: scope) { snapshot -> Page in
+            var page = Page()
+            guard try snapshot.hasFileParts(in: scope) else { return page }
+            let markers = try snapshot.states(
                 in: scope, from: start, including: false, limit: Self.markersPerRead
             ).filter { $0.key.starts(with: FileCopy.markerPrefix) }
-            let found: [Orphan] = try page.compactMap { entry in
-                guard let key = entry.versions.first?.held.record.key else { return nil }
-                return try orphan(marker: KeyState(key, held: entry.versions), snapshot)
+            for entry in markers {
+                guard let key = entry.versions.first?.held.record.key else { continue }
+                let state = KeyState(key, held: entry.versions)
+                if let found = try orphan(marker: state, snapshot) { page.orphans.append(found) }
+                if let found = try bareHead(marker: state, erasures: erasures, snapshot) {
+                    page.bareHeads.append(found)
+                }
             }
             // A head that could not be read is not absent.
             guard snapshot.damage.isEmpty else { throw StoreError.repairing(scope) }
-            return (found, page.count == Self.markersPerRead ? page.last?.key : nil)
+            if markers.count == Self.markersPerRead { page.next = markers.last?.key }
+            return page
         }
+    }
+
+    private func completeCopy(
+        of head: FileHead, at key: RecordKey, _ snapshot: any RecordSnapshot
+    ) throws -> FileCopy? {
+        let prefix: [UInt8] = FileCopy.markerPrefix + Array(head.upload.utf8)
+        return try keys(withPrefix: prefix, snapshot).compactMap { FileCopy(marker: $0) }
+            .filter { try $0.owner == key && value(of: $0.marker, snapshot) != nil }
+            .first { try isComplete($0, for: head, snapshot) }
+    }
+
+    private func bareHead(
+        marker state: KeyState, erasures: ErasureSet?, _ snapshot: any RecordSnapshot
+    ) throws -> BareHead? {
+        guard state.value == nil, let copy = FileCopy(marker: state.key) else { return nil }
+        for (held, _) in try snapshot.versions(of: KeyName(scope: scope, key: copy.owner)) {
+            guard let head = FileHead(contentType: held.record.contentType, body: held.record.body),
+                head.upload == copy.upload, erasures?.covers(held.record, at: held.dot) != true,
+                try completeCopy(of: head, at: copy.owner, snapshot) == nil
+            else { continue }
+            return BareHead(
+                head: head, copy: copy, collectors: Set(state.stored.map(\.dot.author.node)))
+        }
+        return nil
     }
 
     private func orphan(marker state: KeyState, _ snapshot: any RecordSnapshot) throws -> Orphan? {

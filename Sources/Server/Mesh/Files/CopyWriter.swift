@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Writes the marker and the chunks of one new copy of a file. Call it on a reader thread.
+struct CopyWriter: Sendable {
+    /// Orders wait for the transaction in progress, so only this many chunks are queued at a time.
+    private static let chunksInFlight: Int = 8
+
+    let copy: FileCopy
+    private let head: FileHead
+    private let scope: Scope
+    private let store: Store
+
+    init(of head: FileHead, at name: KeyName, in store: Store) {
+        guard let copy = FileCopy(of: name.key, upload: head.upload, attempt: Sodium.random(8))
+        else { preconditionFailure("the caller has checked the length of the key") }
+        (self.copy, self.head, self.scope, self.store) = (copy, head, name.scope, store)
+    }
+
+    /// Writes the open marker and the chunks.
+    ///
+    /// - Returns: The author of their log; nil if a new generation began or a chunk was lost.
+    func save(chunk: (Int) throws -> [UInt8]) async throws -> Author? {
+        let author: Author? = try await store.write(mark(.open)).first?.dot?.author
+        try await withThrowingTaskGroup(of: Void.self) { [store] group in
+            for index in 0..<head.chunkCount {
+                if index >= Self.chunksInFlight { try await group.next() }
+                guard store.author == author else { break }
+                let request: WriteRequest = put(try chunk(index), at: copy.chunk(index))
+                group.addTask { _ = try await store.write(request) }
+            }
+            try await group.waitForAll()
+        }
+        let complete = try FileParts(of: scope, in: store).completeCopy(of: head, at: copy.owner)
+        return complete != nil && store.author == author ? author : nil
+    }
+
+    /// It does not wait, because an open marker only delays the collection of the copy.
+    func close() {
+        store.write(mark(.closed)) { [store] in store.report($0, of: "mark an upload as complete") }
+    }
+
+    private func mark(_ state: FileCopy.State) -> WriteRequest {
+        put([state.rawValue], at: copy.marker)
+    }
+
+    private func put(_ body: [UInt8], at key: RecordKey) -> WriteRequest {
+        WriteRequest(
+            scope: scope, writes: [Write(.put, key, contentType: FileCopy.contentType, body: body)])
+    }
+}

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshRules
+internal import MeshStore
+
+/// Writes a file's content again from deleted chunks, after a revocation has revived its head.
+struct FileRecovery: Sendable {
+    let file: FileParts.BareHead
+    let parts: FileParts
+    let store: Store
+
+    /// Writes nothing unless the whole content is still retained for undo.
+    func run() async throws {
+        // A head can have several deleted copies, of which an earlier one was just recovered.
+        guard try parts.completeCopy(of: file.head, at: file.copy.owner) == nil else { return }
+        let hash = RunningHash()
+        for index in 0..<file.head.chunkCount { hash.update(try chunk(index)[...]) }
+        guard Hex.encode(hash.finish().array) == file.head.hash else { throw loss }
+        let name = KeyName(scope: parts.scope, key: file.copy.owner)
+        let writer = CopyWriter(of: file.head, at: name, in: store)
+        if try await writer.save(chunk: chunk) != nil { writer.close() }
+    }
+
+    private func chunk(_ index: Int) throws -> [UInt8] {
+        guard let bytes = try parts.deletedChunk(index, of: file.copy),
+            bytes.count == file.head.range(ofChunk: index).count
+        else { throw loss }
+        return bytes
+    }
+
+    /// The log must not name the key, which may be erased later.
+    private var loss: MeshError {
+        MeshError(.damaged, "the upload \(file.head.upload) in \(parts.scope) has no content left")
+    }
+}
