@@ -82,6 +82,17 @@ extension [Effect] {
         #expect(ofFile == [32])
     }
 
+    @Test func `takes turns with content that fills the window`() throws {
+        var queue = SendQueue()
+        queue.add([PackingSpecification.contentTag])
+        queue.add(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
+        let turns: [TrafficClass?] = (0..<4).map { _ in
+            queue.nextTurn(hasRoomForChunk: false) { _, _ in true }?.kind
+        }
+        let expected: [TrafficClass?] = [.content, .records(scope), .content, .records(scope)]
+        #expect(turns == expected)
+    }
+
     @Test func `starts with two fragments on a new link`() throws {
         var multiplexer = Multiplexer(salt: Salt([1]), codec: nil)
         multiplexer.send(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)

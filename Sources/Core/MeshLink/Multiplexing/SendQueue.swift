@@ -47,15 +47,17 @@ struct SendQueue {
         let hasChunks: Bool = turns[2].contains { $0 != .content }
         let isChunkDue: Bool = hasChunks && yields >= Self.yieldsMax
         let ranks: [Int] = isChunkDue ? [0, 2, 1] : [0, 1, 2]
+        // Content fills the whole send window, so a chunk would never find room beside it.
+        let admitsChunk: Bool = hasRoomForChunk || isChunkDue || queues[.content] != nil
         for rank in ranks {
             for (index, kind) in turns[rank].enumerated() {
-                if rank == 2, kind != .content, !hasRoomForChunk, !isChunkDue { continue }
+                if rank == 2, kind != .content, !admitsChunk { continue }
                 guard let message = queues[kind]?.first?.bytes, isEligible(kind, message) else {
                     continue
                 }
                 turns[rank].remove(at: index)
                 turns[rank].append(kind)
-                yields = hasChunks && rank < 2 ? yields + 1 : 0
+                yields = hasChunks && (rank < 2 || kind == .content) ? yields + 1 : 0
                 return (kind, message)
             }
         }
