@@ -8,6 +8,8 @@ internal import MeshHTTPServer
 struct APILimits: Sendable {
     /// Bytes of bodies of all requests that are not answered yet.
     static let bodyBytes = 64 << 20
+    /// An upload is charged 1 MiB, so one client gets half of `ActiveUploads.countMax`.
+    private static let streamedBytes: Int = 16 << 20
     /// Descriptors for 2,048 links, the database, the content that is fetched, and the admin
     /// socket; half of all where there are fewer.
     static let descriptorsKept = 2560
@@ -32,7 +34,7 @@ struct APILimits: Sendable {
             },
             strangers: strangers, turnedAway: { count(.httpStrangerTurnedAway) })
         bodies = Allowance(total: Self.bodyBytes) { count(.httpBodyOverLimit) }
-        streamedBodies = Allowance(total: Self.bodyBytes) { count(.httpBodyOverLimit) }
+        streamedBodies = Allowance(total: Self.streamedBytes) { count(.httpBodyOverLimit) }
         feeds = Allowance(total: ChangeHub.waitersMax) { count(.httpFeedOverLimit) }
         rate = RequestRate(setting: requestsPerSecond) { count(.httpRateOverLimit) }
     }

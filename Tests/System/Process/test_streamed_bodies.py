@@ -14,6 +14,7 @@ from partitions.fleet import Fleet
 # Several times the server's buffer, and no multiple of a chunk.
 CONTENT = os.urandom(1_000_001)
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
+UPLOADS_MAX = 16
 
 
 def status_of(client):
@@ -92,17 +93,26 @@ class Plain(unittest.TestCase):
         self.assertEqual(status_of(client), 400)
         self.assertEqual(self.stored().status, 404)
 
-    def test_disconnects_store_nothing_and_free_their_allowance(self):
-        def abandon():
-            with self.send(self.head("Content-Length: 9", "Expect: 100-continue")) as client:
-                is_admitted = client.recv(len(CONTINUE)) == CONTINUE
-                client.sendall(b"half")
-                return is_admitted
+    def begin_upload(self):
+        """Return a connection that has sent half of its body, or None if the server refuses it."""
+        client = self.send(self.head("Content-Length: 8", "Expect: 100-continue"))
+        if client.recv(len(CONTINUE)) != CONTINUE:
+            return client.close()
+        client.sendall(b"half")
+        return client
 
-        # One client may have 32 uploads in progress.
-        for _ in range(40):
-            eventually(abandon, "room for an upload")
+    def test_disconnects_store_nothing_and_free_their_allowance(self):
+        for _ in range(UPLOADS_MAX + 1):
+            eventually(self.begin_upload, "room for an upload").close()
         self.assertEqual(self.stored().status, 404)
+
+    def test_one_client_leaves_half_of_the_uploads_to_others(self):
+        clients = [eventually(self.begin_upload, "room for an upload") for _ in range(UPLOADS_MAX // 2)]
+        self.assertIsNone(self.begin_upload())
+        self.assertEqual(self.server.admin("PUT", self.path(), b"other").status, 201)
+        for client in clients:
+            client.sendall(b"rest")
+            self.assertEqual(status_of(client), 200)
 
 
 class Encrypted(Plain):
