@@ -160,6 +160,10 @@ class RegularAPI(unittest.TestCase):
         response = self.shop.http("POST", "/v1/changes", {"namespaces": ["stock", "north"], "follow": False})
         self.assertEqual(response.status, 200)
         self.assertIn("north@group/north", response.headers.get("Mesh-Warning", ""))
+        sites = [f"shop{number}" for number in range(4096)]
+        for named, status in ((sites, 200), (sites[2:], 403)):
+            response = self.shop.http("POST", "/v1/changes", {"namespaces": ["stock"], "sites": named, "follow": False})
+            self.assertEqual((response.status, "Mesh-Warning" in response.headers), (status, status == 200))
         with closing(http.client.HTTPConnection("127.0.0.1", self.shop.http_port, timeout=60)) as connection:
             connection.request("GET", "/v1/changes?namespace=later")
             stream = connection.getresponse()
@@ -173,7 +177,7 @@ class RegularAPI(unittest.TestCase):
             return response.headers.get("Mesh-Warning", "")
 
         honoured = {"Idempotency-Key": "w", "If-None-Match": "*", "Mesh-Origin": "till", "Accept": "*/*"}
-        self.assertEqual(warning("PUT", "/v1/records/stock/w", 1, honoured), "")
+        self.assertEqual(warning("PUT", "/v1/records/stock/w", 1, honoured | {"Mesh-Audit": "1"}), "")
         self.assertEqual(warning("GET", "/v1/root", None, {"Prefer": "return=minimal"}), "")
         self.assertEqual(warning("GET", "/v1/records/stock?total=true", None, {"If-None-Match": '"0"'}), "")
         for name, value in (("If-None-Match", '"0"'), ("If-Match", '"0"'), ("Accept", "text/event-stream")):

@@ -49,8 +49,12 @@ struct ScopeResolver {
                 refusal = refusal ?? error
             }
         }
-        for site in sites where namespaces.isEmpty { try check { try requireHeld(site: site) } }
-        let named: [String?] = sites.isEmpty ? [nil] : sites
+        // A request can name thousands of sites. One stands for all that no grant mentions.
+        let granted: [Audience] = store.fleet.certificate.ticket.grants.compactMap(\.audience)
+        let others: [String] = sites.filter { !granted.contains(.site($0)) }
+        let sample: [String] = sites.filter { granted.contains(.site($0)) } + others.prefix(1)
+        for site in sample where namespaces.isEmpty { try check { try requireHeld(site: site) } }
+        let named: [String?] = sample.isEmpty ? [nil] : sample
         for namespace in namespaces {
             for site in named { try check { _ = try scope(of: namespace, site: site) } }
         }

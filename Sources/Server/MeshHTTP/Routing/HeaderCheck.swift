@@ -10,8 +10,8 @@ internal import NIOHTTP1
 /// refused. The others only get a warning, because HTTP lets a server ignore them, and browsers and
 /// released clients send them unasked.
 enum HeaderCheck {
-    /// `PartitionRouter` honours this header for all routes.
-    private static let partition: String = "Mesh-Partition"
+    /// `Audit` and `PartitionRouter` honour these headers for all routes.
+    private static let universal: [String] = ["Mesh-Audit", "Mesh-Partition"]
     /// The standard headers that change what a request does, besides those that a route declares.
     private static let standard: [String] = [
         "If-Modified-Since", "If-Unmodified-Since", "If-Range", "Range",
@@ -26,7 +26,7 @@ enum HeaderCheck {
     /// All headers with a meaning, which pages of other origins may therefore send.
     static let names: [String] = Set(
         RouteTable.all.flatMap(\.parameters).filter { $0.location == .header }.map(\.name)
-            + standard + [partition]
+            + standard + universal
     ).sorted()
     private static let lowercaseNames: Set<String> = Set(names.map { $0.lowercased() })
 
@@ -38,7 +38,7 @@ enum HeaderCheck {
         for (spelling, value) in request.headers.all {
             let name: String = spelling.lowercased()
             switch name {
-            case _ where route.headerNames.contains(name), "mesh-partition": break
+            case _ where route.headerNames.contains(name), "mesh-audit", "mesh-partition": break
             case "if-match" where route.makesChanges, "if-none-match" where route.makesChanges:
                 throw refusal(of: spelling, by: route)
             case "content-length" where Int(value) != 0, "transfer-encoding":
