@@ -184,6 +184,8 @@ struct HTTPConnection: Sendable {
 
     /// Sends a call and collects its answer; a problem document becomes an error.
     func answer(_ call: Call) async throws -> Answer {
+        // The attempt that the caller knows of stays unanswered, whatever becomes of this one.
+        if call.isRetry, let key = call.idempotencyKey { attempts?.recordSending(key: key) }
         var waited = Duration.zero
         while true {
             let answer = try await send(call)

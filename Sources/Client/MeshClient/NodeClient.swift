@@ -344,10 +344,12 @@ public struct NodeClient: Sendable {
     }
 
     static func escape(_ text: some StringProtocol) -> String {
-        var allowed = CharacterSet.alphanumerics
-        allowed.insert(charactersIn: "-._~")
-        allowed.formIntersection(
-            CharacterSet(charactersIn: Unicode.Scalar(0)..<Unicode.Scalar(128)))
-        return text.addingPercentEncoding(withAllowedCharacters: allowed) ?? ""
+        text.addingPercentEncoding(withAllowedCharacters: .unreserved) ?? ""
     }
+}
+
+extension CharacterSet {
+    /// The characters that no part of a URL needs to escape (RFC 3986).
+    fileprivate static let unreserved: CharacterSet = CharacterSet(
+        charactersIn: "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~")
 }

@@ -69,7 +69,7 @@ public actor SiteClient {
 
     /// Makes one write or batch with failover, and tells a refusal from an unknown outcome.
     ///
-    /// - Parameter key: that of an `OutcomeUnknown`, to repeat its write.
+    /// - Parameter key: that of an `OutcomeUnknown`, or any other that may have been sent before.
     /// - Throws: `OutcomeUnknown` if the write may have taken effect. After any other error, it has
     ///   no effect.
     public func write(
@@ -170,6 +170,9 @@ public actor SiteClient {
         }
     }
 
+    /// Probes and discovery allow for a slow link, but do not share a caller's hurry.
+    private var backgroundPatience: Duration { max(patience, Self.patience) }
+
     /// Who is asked first for a feed.
     func first() -> (url: String, client: NodeClient)? {
         urls.lazy.compactMap { url in
@@ -179,9 +182,9 @@ public actor SiteClient {
 
     /// The same, with a probe that ends the feed soon after the server has stopped responding.
     func firstWithProbe() -> (url: String, client: NodeClient)? {
-        guard var server = first(), let prober = client(server.url, Self.patience, name: nil)
+        guard var server = first(), let prober = client(server.url, backgroundPatience, name: nil)
         else { return nil }
-        server.client.connection.probe = Exchange.Probe(interval: Self.patience) {
+        server.client.connection.probe = Exchange.Probe(interval: backgroundPatience) {
             do { _ = try await prober.connection.answer(Call(path: "/healthz")) } catch {
                 return error is Problem
             }
@@ -209,7 +212,7 @@ public actor SiteClient {
         if let place = urls.firstIndex(of: url) { urls.insert(urls.remove(at: place), at: 0) }
         if let looked, ContinuousClock.now < looked + Self.interval { return }
         looked = ContinuousClock.now
-        guard let client = client(url, Self.patience, name: nil) else { return }
+        guard let client = client(url, backgroundPatience, name: nil) else { return }
         Task {
             guard let found = try? await client.servers() else {
                 // Whoever knows one server alone needs the others: the next answer asks again.

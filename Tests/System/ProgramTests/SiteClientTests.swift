@@ -33,6 +33,22 @@ import Testing
         return (first, second, token.trimmingCharacters(in: .whitespacesAndNewlines))
     }
 
+    @Test func `is not told that one server's refusal covers an earlier attempt`() async throws {
+        let node: Node = try Node()
+        defer { _ = node.stop() }
+        let client: SiteClient = try SiteClient([node.base], token: nil)
+        let empty: BatchRequest = try MeshJSON.decode(
+            BatchRequest.self, from: Data(#"{"writes":[]}"#.utf8))
+        // The response is `bad_json`, as from an older server that does not know a member.
+        await #expect(throws: OutcomeUnknown.self) {
+            _ = try await client.write(within: .seconds(1)) { server in
+                var options: NodeClient.WriteOptions = NodeClient.WriteOptions()
+                (options.idempotencyKey, options.isRetry) = ("sent-before", true)
+                return try await server.batch(empty, options: options)
+            }
+        }
+    }
+
     @Test func `has every answer and every change while a server is killed`() async throws {
         let (first, second, token) = try site()
         #expect(try eventually { try first.curl("/v1/servers").body.contains(second.base) })
