@@ -206,6 +206,12 @@ import Testing
             try await records.write(sale, options: MeshWriteOptions(idempotencyKey: "used"))
             #expect(try await records.write(sale).counterValues == [4])
             let other = MeshWrite.increment("tea", in: "sold", by: -5, hasFloor: true)
+            // A new node cannot know that a counter is too low until it has caught up.
+            for _ in 0..<400 {
+                let code: String? = try await failure { try await records.write(other) }
+                if code != "outcome_unknown" { break }
+                try await Task.sleep(for: .milliseconds(50))
+            }
             var retry = MeshWriteOptions()
             retry.isRetry = true
             for (options, code) in [
