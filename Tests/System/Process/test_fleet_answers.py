@@ -73,6 +73,15 @@ class Partitioned(unittest.TestCase):
     def ctl(self, *words):
         return self.p2.ctl(*words, check=False)
 
+    def test_a_feed_of_named_sites_spans_the_partitions(self):
+        for sites in ([LOW], [HIGH], [LOW, HIGH]):
+            response = self.p2.admin("POST", "/v1/changes", {"namespaces": ["sales"], "sites": sites, "follow": False})
+            self.assertEqual(response.status, 200, response.body)
+            pages = [json.loads(line) for line in response.body.splitlines()]
+            changes = [event for page in pages for event in page["events"] if event["type"] == "change"]
+            self.assertEqual({change["site"] for change in changes}, set(sites))
+            self.assertTrue(pages[-1]["caught_up"])
+
     def change(self, name):
         policy = ["--audience=all", "--writers=central", "--merge=register"]
         return self.ctl("namespace", "create", name, *policy, "--change", "--keys=keys")

@@ -43,8 +43,9 @@ public struct ChangeService: Sendable {
                 return StoreError.unknownNamespace(name).description
             }
         }
+        // One partition's share of a feed may contain none of the sites.
         return try ScopeResolver(store: store).resolve(
-            namespaces: filter.namespaces, sites: filter.sites.sorted())
+            namespaces: filter.namespaces, sites: filter.share == nil ? filter.sites.sorted() : [])
     }
 
     /// Reads the database.
@@ -74,8 +75,8 @@ public struct ChangeService: Sendable {
     }
 
     /// Throws what `pager` would for a bad request. Reads the database.
-    package func validate(_ request: [UInt8], access: Access) throws {
-        _ = try filter(of: try FeedRequestReader(request), access: access, share: nil)
+    package func validate(_ request: [UInt8], access: Access, share: SiteRange?) throws {
+        _ = try filter(of: try FeedRequestReader(request), access: access, share: share)
     }
 
     /// Measures what the paged feed would send for the same request. Reads the database.

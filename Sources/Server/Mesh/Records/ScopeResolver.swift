@@ -49,10 +49,14 @@ struct ScopeResolver {
                 refusal = refusal ?? error
             }
         }
-        // A request can name thousands of sites. One stands for all that no grant mentions.
-        let granted: [Audience] = store.fleet.certificate.ticket.grants.compactMap(\.audience)
+        // A request can name thousands of sites. Of those that no grant mentions, one inside the
+        // served range and one outside it stand for all.
+        let ticket: Ticket = store.fleet.certificate.ticket
+        let granted: [Audience] = ticket.grants.compactMap(\.audience)
+        var sample: [String] = sites.filter { granted.contains(.site($0)) }
         let others: [String] = sites.filter { !granted.contains(.site($0)) }
-        let sample: [String] = sites.filter { granted.contains(.site($0)) } + others.prefix(1)
+        sample += others.filter { ticket.serves(site: $0) }.prefix(1)
+        sample += others.filter { !ticket.serves(site: $0) }.prefix(1)
         for site in sample where namespaces.isEmpty { try check { try requireHeld(site: site) } }
         let named: [String?] = sample.isEmpty ? [nil] : sample
         for namespace in namespaces {

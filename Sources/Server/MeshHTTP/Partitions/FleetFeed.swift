@@ -40,7 +40,8 @@ struct FleetFeed: Sendable {
         calls = try shares.map { share in
             var part = call.request
             part.body = Array(try JSONEncoder().encode(start.request(request, for: share.range)))
-            try resources.changes.changes.validate(part.body, access: call.access)
+            try resources.changes.changes.validate(
+                part.body, access: call.access, share: share.range)
             return Call(request: part, names: call.names, access: call.access, share: share.range)
         }
         (self.forwarding, self.shares, self.start) = (forwarding, shares, start)
