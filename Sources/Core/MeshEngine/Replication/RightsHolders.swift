@@ -93,7 +93,7 @@ struct RightsHolders {
         // Only the heir is sure to have all claims. Others act for it, as it may predate releases.
         func hasHeirsClaims() -> Bool {
             guard let heir = directory.heir, heir.node != own.node else { return true }
-            return heir.state == .alive && links.link(to: heir.node).map(isInSync) != false
+            return heir.state == .alive && links.link(to: heir.node).map(isInSync) == true
         }
         for node in directory.released.sorted() where hasHeirsClaims() {
             if let link = links.link(to: node), isInSync(link) {

@@ -99,6 +99,7 @@ struct AntiEntropy {
         let timeout: Duration = liveness.timeout(atLeast: tuning.syncSilenceMax)
         if !isTransferring, states[id]?.initiator?.giveUp(after: timeout, now: now) == true {
             out.count(.syncUnanswered)
+            states[id]?.hasBegunRound = false
             states[id]?.coverage.restart()
             return .rest
         }
