@@ -81,8 +81,7 @@ extension NodeClient {
         return try await write(
             "POST", path,
             body: Array("{\"by\":\(amount)\(hasFloor ? ",\"floor\":0" : "")}".utf8),
-            type: "application/json",
-            options: options)
+            type: "application/json", options: options)
     }
 
     /// Changes fields of an object as a merge patch says.
@@ -106,7 +105,8 @@ extension NodeClient {
 
     func write(_ call: Call, options: WriteOptions) async throws -> WriteView {
         var call: Call = call
-        call.apply(options, defaultKey: requestName)
+        let key: String? = options.isRetry ? connection.attempts?.repeatedKey : requestName
+        call.apply(options, defaultKey: key)
         return try Self.decode(try await connection.answer(call))
     }
 

@@ -102,6 +102,9 @@ public actor SiteClient {
         while true {
             var failure: any Error = ClientError.unreachable("no server was tried")
             var mayChange = false
+            // An older release's refusal stands unless another server may yet accept the request.
+            var outdated: Problem?
+            var mayBeOverruled: Bool = false
             for url in urls where ContinuousClock.now < end {
                 // Of what is left of the time, so that a host without power does not take it all.
                 let patience = min(self.patience, (end - ContinuousClock.now) / 2)
@@ -114,6 +117,13 @@ public actor SiteClient {
                     return answer
                 } catch {
                     let verdict = judge(error)
+                    if verdict == .final, let problem = error as? Problem, problem.mayBeOutdated {
+                        outdated = problem
+                        continue
+                    }
+                    if verdict == .later, error is Problem || attempts.mayHaveLanded {
+                        mayBeOverruled = true
+                    }
                     if verdict == .final {
                         if error is Problem { answered(url) }
                         throw error
@@ -123,6 +133,7 @@ public actor SiteClient {
                     passOver(url)
                 }
             }
+            if let outdated, !mayBeOverruled { throw outdated }
             guard mayChange, ContinuousClock.now + pause < end else { throw failure }
             try await Task.sleep(for: pause)
             pause = min(pause * 2, .seconds(1))

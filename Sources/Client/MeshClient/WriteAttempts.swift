@@ -22,10 +22,13 @@ final class WriteAttempts: Sendable {
         var isUndecided: Bool = false
     }
 
+    /// The only default key for a write that its caller marks as a retry. A new one counts twice.
+    let repeatedKey: String?
     private let state: Mutex<State>
 
     /// - Parameter key: that of an earlier call whose outcome is unknown; nil for a new write.
     init(repeating key: String? = nil) {
+        repeatedKey = key
         state = Mutex(State(key: key ?? UUID().uuidString, unanswered: key == nil ? 0 : 1))
     }
 
@@ -53,12 +56,16 @@ final class WriteAttempts: Sendable {
 }
 
 extension Problem {
+    /// Whether a server of a later release may accept the request.
+    var mayBeOutdated: Bool {
+        code == ErrorCode.unknownParameter.rawValue || code == ErrorCode.badJSON.rawValue
+    }
+
     /// Whether the refusal of a marked retry also rules out earlier attempts. One for a token or
     /// by a schema does not, because it depends on what one server has received.
     var coversEarlierAttempts: Bool {
         // An older release rejects what it does not know, and some limits apply to each server.
-        let serverSpecific: [ErrorCode] = [.unknownParameter, .badJSON, .limit]
-        if serverSpecific.contains(where: { $0.rawValue == code }) { return false }
+        if mayBeOutdated || code == ErrorCode.limit.rawValue { return false }
         let codes: [ErrorCode] = [
             .floor, .exists, .preconditionFailed, .wrongMerge, .idempotencyMismatch,
         ]

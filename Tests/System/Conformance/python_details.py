@@ -8,7 +8,7 @@ from importlib.resources import files
 from pathlib import Path
 
 import httpx
-from holdfast import HoldfastError, OutcomeUnknown, Queue, QueueFull, Refused, Site, increment, put
+from holdfast import HoldfastError, OutcomeUnknown, Queue, QueueFull, Refused, Site, Unreachable, increment, put
 
 
 class Details(unittest.TestCase):
@@ -94,6 +94,16 @@ class ScriptedServers(unittest.TestCase):
             site.batch([put("orders", "1", {}, series="receipt")])
         is_paused = False
         self.assertEqual(site.retry(caught.exception).durable_on, ["a"])
+
+    def test_what_an_older_server_does_not_know_goes_to_the_next(self):
+        def write(code, status, body):
+            responses = {"a": httpx.Response(400, json={"code": code}), "b": httpx.Response(status, json=body)}
+            return self.site(lambda request: responses[request.url.host]).put("carts", "x", 1, ttl="1h")
+
+        for code in ("unknown_parameter", "bad_json"):
+            self.assertEqual(write(code, 200, {"reached": True, "durable_on": ["b"], "etags": []}).durable_on, ["b"])
+            self.assertRaises(Unreachable, write, code, 503, {"code": "busy"})
+            self.assertRaises(Refused, write, code, 400, {"code": code})
 
     def test_a_malformed_url_is_left_out(self):
         site = self.site(lambda _: httpx.Response(404, json={"code": "not_found"}), ["http://b:x", 7, "http://c"])

@@ -3,7 +3,7 @@
 import { Refused, Unreachable } from './errors.js';
 import { backoff, sleep } from './tasks.js';
 import { Transport } from './transport.js';
-import { concernsRequestOnly, hasCode, isFinal, mayBeOutdated } from './verdicts.js';
+import { concernsRequestOnly, hasCode, isFinal, isTransient, mayBeOutdated } from './verdicts.js';
 
 /** Sends a request to one server after another, until one decides it. */
 export class Failover {
@@ -102,9 +102,12 @@ export class Failover {
 function mostInformative(errors) {
   const refusals =
     errors.flatMap(one => one instanceof Refused && one.code !== 'locked' ? [one] : []);
+  // An upgraded server may soon accept what an older release does not know.
+  const hasOlderRelease = refusals.some(one => mayBeOutdated(one) && one.code !== 'cursor_gone');
   const refusal = refusals.find(one => isFinal(one) && !mayBeOutdated(one)) ??
     refusals.find(one => one.code === 'outcome_unknown') ??
     (refusals.some(mayBeOutdated) ? refusals.find(one => one.code === 'busy') : null) ??
+    refusals.find(one => hasOlderRelease && one.code && isTransient(one)) ??
     refusals.find(isFinal) ?? refusals.find(concernsRequestOnly) ?? refusals[0];
   if (!refusal) return new Unreachable(errors[0]);
   refusal.isUnanimous = errors.every(error => hasCode(error, refusal.code ?? ''));

@@ -8,11 +8,13 @@ from ._request import Request
 
 # Another server may know a token or a namespace that this one lacks.
 _OF_ONE_SERVER = {"unauthorised", "unknown_namespace", "not_granted", "revoked", "host_refused", None}
+# A later release may know the parameter or the member.
+_OF_ONE_RELEASE = {"unknown_parameter", "bad_json"}
 _TEMPORARY = {"too_slow", "rate_limited", "cursor_gone"}
 _WITHOUT_EFFECT = {"busy", "leaving", "locked", "damaged", "disk_full", "outcome_unknown"}
 # Under Mesh-Retry, a server sends these only when no earlier attempt can take effect.
 _FENCED = {"floor", "exists", "precondition_failed"}
-# No server accepts such a request, whatever it has stored. An older release answers `bad_json` to new members.
+# No server accepts such a request, whatever it has stored.
 _INVALID = {"bad_key", "bad_body", "bad_op", "bad_amount", "too_large", "idempotency_mismatch"}
 
 
@@ -40,7 +42,7 @@ class Attempts:
         """Record an error response, and raise if no other server would respond differently."""
         self.lost(server, refusal, was_sent=refusal.status >= 500 and refusal.code not in _WITHOUT_EFFECT)
         self._is_undecided |= refusal.code == "outcome_unknown"
-        if refusal.status >= 500 or refusal.code in _OF_ONE_SERVER | _TEMPORARY:
+        if refusal.status >= 500 or refusal.code in _OF_ONE_SERVER | _OF_ONE_RELEASE | _TEMPORARY:
             return
         # The server that applied an earlier attempt would repeat its response.
         if not self.request.may_have_landed or refusal.code in _FENCED | _INVALID:
@@ -55,6 +57,8 @@ class Attempts:
     def error(self) -> HoldfastError:
         reasons = "; ".join(f"{server}: {str(one) or type(one).__name__}" for server, one in self._failures.items())
         responses = (one for one in self._failures.values() if isinstance(one, Refused))
+        if not self.is_hopeless:
+            responses = (one for one in responses if one.code not in _OF_ONE_RELEASE)
         refusal = next((one for one in responses if one.status < 500 and one.status not in (408, 429)), None)
         if not (self.request.may_have_landed or self._is_undecided):
             return refusal or Unreachable(f"no server could serve the request ({reasons})")

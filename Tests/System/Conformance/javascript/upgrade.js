@@ -10,12 +10,14 @@ const open = () => new Site({ servers: [server], token, patience: 20_000 });
 if (alone) {
   await assert.rejects(open().getFile('photos', 'a'), { code: 'not_implemented' });
 } else {
-  // The upgraded server is busy at the first attempt.
+  // The upgraded server refuses the first attempts.
+  const refusals = [['busy', 503], ['disk_full', 507]];
   const { fetch } = globalThis;
   globalThis.fetch = async (url, options) => {
     if (url.startsWith(server) || options?.method !== 'PUT') return fetch(url, options);
-    globalThis.fetch = fetch;
-    return new Response('{"code":"busy"}', { status: 503 });
+    const [code, status] = refusals.shift();
+    if (refusals.length === 0) globalThis.fetch = fetch;
+    return new Response(JSON.stringify({ code }), { status });
   };
   await open().putFile('photos', 'a', new Blob(['coat']));
   assert.equal(await (await (await open().getFile('photos', 'a')).blob()).text(), 'coat');
