@@ -39,10 +39,14 @@ struct FileCollector: Sendable {
         while (try? await Task.sleep(for: min(max(grace / 2, rest), grace * 6))) != nil {
             guard !store.accessScopes.isNewOrRestored else { continue }
             let (start, node) = (ContinuousClock.now, await engine.snapshot())
+            guard let scopes = writableScopes() else { continue }
             let earlier: [Scope: Sightings] = exchange(&sightings, with: [:])
-            for scope in writableScopes() where !Task.isCancelled {
+            for scope in scopes where !Task.isCancelled {
                 let last: Sightings = earlier[scope] ?? Sightings()
+                // Without a sweep, missing files stay reported, and orphans restart their grace.
+                sightings[scope] = Sightings(bareHeads: last.bareHeads)
                 do {
+                    if try store.repairs.isRepairing(scope) { continue }
                     sightings[scope] = try await sweep(scope, last, node: node)
                 } catch {
                     if Task.isCancelled { return }
@@ -58,17 +62,16 @@ struct FileCollector: Sendable {
         }
     }
 
-    private func writableScopes() -> [Scope] {
+    private func writableScopes() -> [Scope]? {
         store.attempt("find the namespaces with files") {
             try store.scopes().filter { scope in
                 guard !scope.isOfMesh, !store.fleet.isWithdrawn(scope),
-                    let policy = try store.policies.current(of: scope.namespace),
-                    try !store.repairs.isRepairing(scope)
+                    let policy = try store.policies.current(of: scope.namespace)
                 else { return false }
                 return policy.merge == .register && policy.has(scope)
                     && policy.admits([store.fleet.certificate], to: scope)
             }
-        } ?? []
+        }
     }
 
     private func sweep(
@@ -78,12 +81,15 @@ struct FileCollector: Sendable {
         if earlier.settledAt == position { return earlier }
         let parts = FileParts(of: scope, in: store)
         var (waiting, next): (Sightings, [UInt8]?) = (Sightings(), FileCopy.markerPrefix)
+        // An upload can fail without another write, so the feed would not show its end.
+        var hasSkipped: Bool = false
         while let start = next {
             try Task.checkCancellation()
             // This precedes the read, which may miss the head of an upload that ends meanwhile.
             let unfinished: Set<FileCopy> = uploads.unfinished
             let page = try parts.examine(after: start)
             next = page.next
+            if page.orphans.contains(where: { unfinished.contains($0.copy) }) { hasSkipped = true }
             for orphan in page.orphans where !unfinished.contains(orphan.copy) {
                 let involved: Set<NodeID> = orphan.successors.union([orphan.author.node])
                 guard isResponsible(in: scope, involved: involved) else { continue }
@@ -102,19 +108,21 @@ struct FileCollector: Sendable {
             }
             await Task.yield()
         }
-        if waiting.orphans.isEmpty, waiting.bareHeads.isEmpty { waiting.settledAt = position }
+        if !hasSkipped, waiting.orphans.isEmpty, waiting.bareHeads.isEmpty {
+            waiting.settledAt = position
+        }
         return waiting
     }
 
     /// Only the server that deleted the copy knows that the head has come back. At any other, the
-    /// head's tombstone may be late. Without the centre, a new copy could escape an erasure.
+    /// head's tombstone may be late. A new copy would escape an erasure that has not arrived.
     private func recover(
         _ file: FileParts.BareHead, from parts: FileParts, since: Instant, node: NodeSnapshot
     ) async {
         let isOverdue: Bool = node.at.since(since) >= grace * OrphanedCopy.takeoverFactor
-        guard file.collectors.contains(store.author.node) || isOverdue, hasCentre(node) else {
-            return
-        }
+        guard file.collectors.contains(store.author.node) || isOverdue,
+            hasSyncedWithCentre(since: since, node: node)
+        else { return }
         do {
             try await FileRecovery(file: file, parts: parts, store: store).run()
         } catch { store.report(operation: "recover a file", error: error) }
@@ -148,6 +156,15 @@ struct FileCollector: Sendable {
         return hasCentre(node) && (others.isEmpty || !node.peers.isEmpty)
             && others.allSatisfy { $0.site != site || $0.state == .alive }
             && node.peers.allSatisfy { peer in peer.exchange.inStep.map { $0 > since } ?? false }
+    }
+
+    /// A server without a link to the centre relies on all of its peers instead.
+    private func hasSyncedWithCentre(since: Instant, node: NodeSnapshot) -> Bool {
+        let central: [PeerStatus] = node.peers.filter { $0.exchange.certificate.ticket.isCentral }
+        if central.isEmpty, store.identity.certificate.ticket.isCentral { return true }
+        let sources: [PeerStatus] = central.isEmpty ? node.peers : central
+        return hasCentre(node) && !sources.isEmpty
+            && sources.allSatisfy { peer in peer.exchange.inStep.map { $0 > since } ?? false }
     }
 
     private func hasCentre(_ node: NodeSnapshot) -> Bool {
