@@ -34,7 +34,7 @@ struct ReinstatedServers {
                 try await newestSerial(of: silent).lexicographicallyPrecedes(
                     newestSerial(of: revoked))
             else { continue }
-            commands += silent.map { "\n  meshctl revoke \($0.id)  # \($0.node)" }
+            commands += silent.map { "\n  # \($0.node)\n  meshctl revoke \($0.id)" }
         }
         guard commands.isEmpty else {
             throw Failure(

@@ -150,7 +150,7 @@ struct IncrementCommand: AsyncParsableCommand {
 
             With --floor, a decrement that would take the counter below zero is rejected, even \
             during a partition: each server holds a share of the remaining amount and requests \
-            more from the other servers of its site. If their shares are out of reach, the error \
+            more from the other holders. If their shares are out of reach, the error \
             is outcome_unknown, and the call should be repeated.
 
             \(Durability.discussion)

@@ -246,7 +246,7 @@ private struct NodeMetrics {
             ),
             ("store_waiting_total", "Commits that waited for a dependency.", counts.waiting),
             (
-                "store_transfers_total", "Transfers of counter rights to a neighbour.",
+                "store_transfers_total", "Transfers of counter rights to another server.",
                 counts.transferred
             ),
             (

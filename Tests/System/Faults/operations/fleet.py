@@ -225,10 +225,10 @@ class Fleet:
         try:
             self._ctl(name, *split, again_if="never reported")
         except Failure as refusal:
-            advice = re.findall(r"meshctl revoke (\w+)  # (\w+)", str(refusal))
-            if not advice or not all(self.model.servers[old].revoked for _, old in advice):
+            advice = re.findall(r"# (\w+)\s+meshctl revoke (\w+)", str(refusal))
+            if not advice or not all(self.model.servers[old].revoked for old, _ in advice):
                 raise
-            for identity, old in advice:
+            for old, identity in advice:
                 self._ctl(name, "revoke", identity, f"--confirm={old}", "--erase")
             self._ctl(name, *split)
         for new in partitions:
