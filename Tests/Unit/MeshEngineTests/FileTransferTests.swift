@@ -101,6 +101,21 @@ extension [Effect] {
         #expect(fragments == 2)
     }
 
+    @Test func `stays in small fragments when the send window has grown`() throws {
+        var multiplexer = Multiplexer(salt: Salt([1]), codec: nil)
+        let message = LinkMessage.commits(try chunk(1).encoded).encoded
+        for _ in 0..<40 { multiplexer.send(message, isChunk: true) }
+        var (now, total, largest) = (bench.now, 0, 0)
+        while let fragment = multiplexer.next(now: now) {
+            total += fragment.count
+            largest = max(largest, fragment.count)
+            now = now.advanced(by: .microseconds(fragment.count))
+            _ = try multiplexer.receive(MultiplexMessage.received(total).encoded, now: now)
+        }
+        #expect(total > 40 * message.count)
+        #expect(largest < 8 << 10)
+    }
+
     @Test mutating func `misses no commit that is written during its last read`() throws {
         _ = bench.give(.committed(try [chunk(1), chunk(2)]))
         _ = credit()

@@ -8,7 +8,7 @@ struct ChunkWindow {
     /// Twice what a receiver may leave unacknowledged, and half a second at 64 kbit/s.
     private static let least: Int = 2 * MultiplexMessage.acknowledgeAfter
     /// Allows for the scheduling of both ends on a short path.
-    private static let slack: Duration = .milliseconds(20)
+    private static let slack: Duration = .milliseconds(5)
 
     private(set) var size: Int = Self.least
     private var period = (start: Instant(nanoseconds: 0), bytes: 0)

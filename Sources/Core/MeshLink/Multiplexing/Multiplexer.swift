@@ -67,7 +67,7 @@ package struct Multiplexer {
     }
 
     private mutating func nextBulk(isFull: Bool) -> [UInt8]? {
-        let quantum = window.quantum
+        var quantum: Int = window.quantum
         let sparse = isFull ? queue.sparseScopes : []
         if isFull, sparse.isEmpty { return nil }
         let turn = queue.nextTurn(hasRoomForChunk: window.hasRoomForChunk) {
@@ -76,6 +76,10 @@ package struct Multiplexer {
             return message.count <= quantum || fragmenter.hasStarted(kind) || fragmenter.hasFreeSlot
         }
         guard let (kind, message) = turn else { return nil }
+        let canFragment: Bool = fragmenter.hasStarted(kind) || fragmenter.hasFreeSlot
+        if canFragment, window.hasRoomForChunk, queue.startsWithChunk(kind) {
+            quantum = window.chunkQuantum
+        }
         if message.count <= quantum, !fragmenter.hasStarted(kind) {
             return queue.removeFirst(of: kind)
         }

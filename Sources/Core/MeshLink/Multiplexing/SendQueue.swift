@@ -64,6 +64,10 @@ struct SendQueue {
         return nil
     }
 
+    func startsWithChunk(_ kind: TrafficClass) -> Bool {
+        kind != .content && queues[kind]?.first?.rank == TrafficClass.content.rank
+    }
+
     /// The scopes that have exactly one message waiting, unless a system scope is waiting too.
     var sparseScopes: Set<TrafficClass> {
         turns[0].isEmpty ? Set(turns[1].suffix(16).filter { queues[$0]?.count == 1 }) : []
