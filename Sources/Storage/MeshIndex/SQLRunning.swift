@@ -51,7 +51,8 @@ extension FieldIndex {
             indexes[name] = try follower.index(name).0.tables
         }
         guard !indexes.isEmpty else {
-            try Insight(path, [:], within: call.timeout).checkSyntax(of: call.sql)
+            // The index file may not exist yet.
+            try Insight(":memory:", [:], within: call.timeout).checkSyntax(of: call.sql)
             throw InsightRefusal(
                 reason:
                     "the statement uses no indexed namespace that this server holds and you may read (see: meshctl index create)"

@@ -289,3 +289,11 @@ class RegularAPI(unittest.TestCase):
         url = f"http://127.0.0.1:{self.content_port}/content/page/#{self.token}"
         log = self.enterContext(open_page(self.sandbox, url))
         self.assertEqual(eventually(lambda: re.search("RESULT (.*) END", log.read_text()), "the result", 120)[1], "7")
+
+
+class NewServer(unittest.TestCase):
+    def test_sql_errors_name_their_cause_before_any_index_exists(self):
+        server = Mesh(self.enterContext(Sandbox())).join("centre")
+        server.start()
+        for sql, detail in (("SELEC 1", "syntax error"), ("SELECT * FROM orders", "meshctl index create")):
+            self.assertIn(detail, server.ctl("sql", sql, check=False).stderr)
