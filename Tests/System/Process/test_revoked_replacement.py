@@ -40,7 +40,7 @@ class RevokedReplacement(unittest.TestCase):
     def test_a_split_names_the_predecessor_to_revoke(self):
         refusal = self.split()
         self.assertEqual(refusal.returncode, 3, refusal.stderr)
-        self.revoke(re.search(r"(?m)# a\n  meshctl revoke (\w+)$", refusal.stderr)[1], count=2)
+        self.revoke(re.search(r"(?m)# a\n    meshctl revoke (\w+)$", refusal.stderr)[1], count=2)
         self.assertEqual(self.split().returncode, 0)
 
     def test_a_read_token_gets_a_warning_with_the_remedy(self):
