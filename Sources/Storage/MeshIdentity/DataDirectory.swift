@@ -61,14 +61,15 @@ package struct DataDirectory: Sendable {
     package var hasLeft: Bool { FileManager.default.fileExists(atPath: file("left")) }
 
     /// Describes what survives a reboot and no file copy can preserve: the database's inode and,
-    /// because inodes are reused, the change time of the key file, which is written only once.
+    /// because inodes are reused, the change time of the certificate, which only an approval
+    /// rewrites. The key files are absent where the service manager holds them.
     package func copyDescription() throws -> String {
-        var (records, key) = (stat(), stat())
-        guard stat(database, &records) == 0, stat(file("node.key"), &key) == 0 else {
+        var (records, certificate) = (stat(), stat())
+        guard stat(database, &records) == 0, stat(file("certificate"), &certificate) == 0 else {
             throw DirectoryError.unusable(
                 "cannot examine \(path): \(String(cString: strerror(errno)))")
         }
-        return "\(records.st_ino) \(key.st_ctim.tv_sec) \(key.st_ctim.tv_nsec)"
+        return "\(records.st_ino) \(certificate.st_ctim.tv_sec) \(certificate.st_ctim.tv_nsec)"
     }
 
     /// Marks that the node has left: no process serves from here again.
