@@ -73,7 +73,7 @@ extension NodeClient {
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
         var options = options
-        // Under a new key, a retry would count twice. Without one, the server refuses it.
+        // Under a new key, a retry would count twice. Without one, it is refused.
         if options.idempotencyKey == nil, !options.isRetry {
             options.idempotencyKey = requestName ?? UUID().uuidString
         }
@@ -106,7 +106,7 @@ extension NodeClient {
     func write(_ call: Call, options: WriteOptions) async throws -> WriteView {
         var call: Call = call
         let key: String? = options.isRetry ? connection.attempts?.repeatedKey : requestName
-        call.apply(options, defaultKey: key)
+        try call.apply(options, defaultKey: key)
         return try Self.decode(try await connection.answer(call))
     }
 
@@ -145,7 +145,13 @@ extension NodeClient {
 
 extension Call {
     /// Adds the parameters and headers of a write.
-    fileprivate mutating func apply(_ options: NodeClient.WriteOptions, defaultKey: String?) {
+    fileprivate mutating func apply(_ options: NodeClient.WriteOptions, defaultKey: String?) throws
+    {
+        // An older server would apply such a retry as a new write.
+        if options.isRetry, options.idempotencyKey == nil, defaultKey == nil {
+            throw Problem(
+                .idempotencyKeyNeeded, "a retry needs the Idempotency-Key of its first attempt")
+        }
         let parameters: [(String, String?)] = [
             ("ack", options.ack), ("wait", options.wait), ("ttl", options.ttl),
             ("series", options.series),
