@@ -121,7 +121,8 @@ struct FileCollector: Sendable {
     ) async {
         let isOverdue: Bool = node.at.since(since) >= grace * OrphanedCopy.takeoverFactor
         guard file.collectors.contains(store.author.node) || isOverdue,
-            hasSyncedWithCentre(since: since, node: node)
+            // Under constant load no round proves two servers equal.
+            hasSyncedWithCentre(since: since, node: node) || (isOverdue && hasCentre(node))
         else { return }
         do {
             try await FileRecovery(file: file, parts: parts, store: store).run()
