@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
+import FoundationEssentials
 package import MeshTable
 
 /// A file or pipe with a table or JSON objects in it, whose format has been recognised.

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import Foundation
+#if canImport(FoundationEssentials)
+    package import FoundationEssentials
+#else
+    package import Foundation
+#endif
 
 /// One page of the TLS certificates that servers have published, ordered by site.
 package struct TLSCertificatesView: Codable, Sendable {

@@ -1,10 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
 internal import MeshAPI
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// An answer of the API.
 struct Answer: Sendable {

@@ -1,7 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
 @_exported public import MeshAPI
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// Why a call came to nothing before the node could answer; a node's own refusals are `Problem`s.
 public enum ClientError: Error, Sendable {

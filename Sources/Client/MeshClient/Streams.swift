@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
 public import MeshAPI
 internal import NIOCore
 internal import Synchronization
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
 
 /// Keeps a server from sending more than its reader takes.
 final class Flow: Sendable {

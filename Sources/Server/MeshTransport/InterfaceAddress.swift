@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CNIOLinux
-internal import Foundation
+internal import FoundationEssentials
 package import MeshCore
 internal import NIOCore
 

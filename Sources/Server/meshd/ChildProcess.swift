@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
+import FoundationEssentials
+import Glibc
 import MeshSetup
 
 /// Another process of this program. It ends when its parent does, however the parent ends.

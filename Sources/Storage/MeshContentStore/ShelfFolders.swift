@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
+internal import FoundationEssentials
+internal import Glibc
 internal import MeshIdentity
 
 /// The shelf's file operations that have no caller to return an error to. Failures are reported,

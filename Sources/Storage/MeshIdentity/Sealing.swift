@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
+internal import FoundationEssentials
 package import MeshCore
 
 /// Whether the records of a data directory are sealed, and who may have their key.

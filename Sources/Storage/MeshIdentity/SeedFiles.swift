@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
+internal import FoundationEssentials
 package import MeshCore
 
 /// The seeds in a data directory. They are plain files, because an encrypted server needs them to

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Dispatch
-internal import Foundation
+internal import FoundationEssentials
 internal import GRDB
+internal import Glibc
 internal import MeshCore
 internal import MeshQuery
 internal import MeshReplication

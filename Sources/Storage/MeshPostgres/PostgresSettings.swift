@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CLibPQ
-internal import Foundation
+internal import FoundationEssentials
 internal import MeshStore
 
 /// Where a node's store is, and how long its lease lasts.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
+internal import FoundationEssentials
 internal import MeshCore
 
 /// Some rows of one table of a store in PostgreSQL, as a file of a backup holds them.

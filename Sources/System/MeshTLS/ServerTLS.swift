@@ -3,7 +3,11 @@
 package import NIOCore
 
 #if TLS
-    internal import Foundation
+    #if canImport(FoundationEssentials)
+        internal import FoundationEssentials
+    #else
+        internal import Foundation
+    #endif
     internal import NIOSSL
     internal import Synchronization
 #endif

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
+internal import FoundationEssentials
 
 /// How to reach a broker, database or web server. Secrets are file names.
 package struct Broker: Sendable {

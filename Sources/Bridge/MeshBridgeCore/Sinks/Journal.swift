@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
+internal import FoundationEssentials
 package import MeshAPI
 
 /// An entry of a progress journal: all of the progress, or one update to it.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
+internal import FoundationEssentials
 internal import MeshCore
 
 /// The members of a JSON object, each as the bytes in which it was written.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CNATS
-import Foundation
+import FoundationEssentials
 import MeshBridgeCore
 
 /// A blocking libnats connection with a JetStream context. It does not reconnect.

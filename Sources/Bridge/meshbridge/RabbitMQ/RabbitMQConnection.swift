@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CRabbitMQ
-import Foundation
+import FoundationEssentials
+import Glibc
 import MeshBridgeCore
 
 /// A blocking librabbitmq connection with one open channel.

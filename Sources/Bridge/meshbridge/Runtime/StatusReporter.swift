@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
+import FoundationEssentials
 import MeshClient
 
 /// Writes a connector's status record on every change, and at least every 15 seconds.

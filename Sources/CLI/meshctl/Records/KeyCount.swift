@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
+import FoundationEssentials
 
 /// Counts keys that stand in a file more than once, in the same memory for a file of any size.
 ///

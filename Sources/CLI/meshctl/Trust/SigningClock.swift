@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
+import FoundationEssentials
 
 /// The time of the last ticket or policy that a key directory has signed. The next one must be
 /// later, whatever the host's clock says.

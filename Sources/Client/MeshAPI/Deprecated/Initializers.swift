@@ -2,7 +2,11 @@
 
 // Initializers of release bf53ad9.
 
-public import Foundation
+#if canImport(FoundationEssentials)
+    public import FoundationEssentials
+#else
+    public import Foundation
+#endif
 
 extension AddressView {
     /// Takes the rung and the code as strings.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
+internal import FoundationEssentials
 package import MeshContent
 internal import MeshContentStore
 package import MeshCore

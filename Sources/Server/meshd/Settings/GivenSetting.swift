@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
+import FoundationEssentials
 
 /// A setting as a flag, a variable or a file gives it, converted to the setting's type.
 struct GivenSetting {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
+import FoundationEssentials
 import Yams
 
 /// Reads every setting of a YAML or JSON file, with its line. JSON is parsed as YAML.

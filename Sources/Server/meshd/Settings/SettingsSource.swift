@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
+import FoundationEssentials
 
 /// Where settings come from, kept so that a reload or a child process can read the same ones.
 struct SettingsSource: Sendable {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Foundation
+internal import FoundationEssentials
 internal import MeshStore
 
 /// The files involved in a rebuild, and the crash-safe order in which they are replaced.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Foundation
+import FoundationEssentials
 import MeshClient
 
 /// The job in each shop that shares its stock, which other shops cannot read, as one record.
