@@ -36,9 +36,12 @@ struct FileCollector: Sendable {
         var sightings: [Scope: Sightings] = [:]
         var rest: Duration = .zero
         var wasMissing: Bool = false
+        var centreSince: Instant?
         while (try? await Task.sleep(for: min(max(grace / 2, rest), grace * 6))) != nil {
             guard !store.accessScopes.isNewOrRestored else { continue }
             let (start, node) = (ContinuousClock.now, await engine.snapshot())
+            centreSince = hasCentre(node) ? centreSince ?? node.at : nil
+            let online: Duration = centreSince.map(node.at.since) ?? .zero
             guard let scopes = writableScopes() else { continue }
             let earlier: [Scope: Sightings] = exchange(&sightings, with: [:])
             for scope in scopes where !Task.isCancelled {
@@ -47,7 +50,7 @@ struct FileCollector: Sendable {
                 sightings[scope] = Sightings(bareHeads: last.bareHeads)
                 do {
                     if try store.repairs.isRepairing(scope) { continue }
-                    sightings[scope] = try await sweep(scope, last, node: node)
+                    sightings[scope] = try await sweep(scope, last, node: node, online: online)
                 } catch {
                     if Task.isCancelled { return }
                     store.report(operation: "free the space of deleted files", error: error)
@@ -75,7 +78,7 @@ struct FileCollector: Sendable {
     }
 
     private func sweep(
-        _ scope: Scope, _ earlier: Sightings, node: NodeSnapshot
+        _ scope: Scope, _ earlier: Sightings, node: NodeSnapshot, online: Duration
     ) async throws -> Sightings {
         let position: FeedPosition = store.lastPosition
         if earlier.settledAt == position { return earlier }
@@ -102,7 +105,7 @@ struct FileCollector: Sendable {
             }
             for file in page.bareHeads where isResponsible(in: scope, involved: file.collectors) {
                 let since: Instant = earlier.bareHeads[file.copy] ?? node.at
-                await recover(file, from: parts, since: since, node: node)
+                await recover(file, from: parts, since: since, node: node, online: online)
                 guard waiting.bareHeads.count < Self.sightingsMax else { continue }
                 waiting.bareHeads[file.copy] = since
             }
@@ -116,13 +119,16 @@ struct FileCollector: Sendable {
 
     /// Only the server that deleted the copy knows that the head has come back. At any other, the
     /// head's tombstone may be late. A new copy would escape an erasure that has not arrived.
+    ///
+    /// - Parameter online: How long every round has found a central server alive.
     private func recover(
-        _ file: FileParts.BareHead, from parts: FileParts, since: Instant, node: NodeSnapshot
+        _ file: FileParts.BareHead, from parts: FileParts, since: Instant, node: NodeSnapshot,
+        online: Duration
     ) async {
         let isOverdue: Bool = node.at.since(since) >= grace * OrphanedCopy.takeoverFactor
         guard file.collectors.contains(store.author.node) || isOverdue,
             // Under constant load no round proves two servers equal.
-            hasSyncedWithCentre(since: since, node: node) || (isOverdue && hasCentre(node))
+            hasSyncedWithCentre(since: since, node: node) || (isOverdue && online >= grace)
         else { return }
         do {
             try await FileRecovery(file: file, parts: parts, store: store).run()
