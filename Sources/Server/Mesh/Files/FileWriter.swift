@@ -62,10 +62,14 @@ package struct FileWriter: Sendable {
             defer { uploads.end(writer.copy) }
             var unread: UploadSpool = spool
             let author: Author? = try await writer.save { _ in try unread.nextChunk() }
-            if author == nil { continue }
-            let result: MeshWriteResult = try await records.submit(write)
-            if !isLog, store.author == author { writer.close() }
-            return result
+            guard let author else { continue }
+            do {
+                let result: MeshWriteResult = try await records.submit(write.pinned(to: author))
+                if !isLog, store.author == author { writer.close() }
+                return result
+            } catch {
+                guard error.code == .busy, store.author != author else { throw error }
+            }
         }
         throw MeshError(.busy, "pauses, clock changes or repairs interrupted the upload; try again")
     }
