@@ -8,7 +8,7 @@ public enum Name {
     /// Whether `text` may name a site, node or group: letters, digits, `.`, `_`, `-`, first a
     /// letter or digit.
     public static func isValid(_ text: some StringProtocol) -> Bool {
-        let bytes = Array(text.utf8)
+        let bytes: String.UTF8View = String(text).utf8
         guard let first = bytes.first, bytes.count <= byteCountMax, isAlphanumeric(first) else {
             return false
         }
@@ -18,7 +18,7 @@ public enum Name {
     /// Whether `text` may name a namespace: lower case, digits, `_`, `-`; a leading `_` is the
     /// mesh's own.
     public static func isValidNamespace(_ text: some StringProtocol) -> Bool {
-        let bytes = Array(text.utf8)
+        let bytes: String.UTF8View = String(text).utf8
         guard let first = bytes.first, bytes.count <= byteCountMax, first != UInt8(ascii: "-")
         else {
             return false

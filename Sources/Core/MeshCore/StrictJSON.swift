@@ -66,10 +66,12 @@ package struct StrictJSON {
 
     private var next: UInt8? { offset < bytes.count ? bytes[offset] : nil }
 
+    private static func isSpace(_ byte: UInt8) -> Bool {
+        byte == 0x20 || byte == 0x09 || byte == 0x0a || byte == 0x0d
+    }
+
     private mutating func skipSpace() {
-        while let byte = next, byte == 0x20 || byte == 0x09 || byte == 0x0a || byte == 0x0d {
-            offset += 1
-        }
+        while let byte = next, Self.isSpace(byte) { offset += 1 }
     }
 
     private mutating func expect(_ byte: UInt8) throws(Failure) {
@@ -96,13 +98,14 @@ package struct StrictJSON {
 
     /// The names of an object's members so far.
     package struct Members {
-        fileprivate var names: [[UInt8]] = []
-        fileprivate var many: Set<[UInt8]> = []
+        fileprivate var names: [ArraySlice<UInt8>] = []
+        fileprivate var many: Set<ArraySlice<UInt8>> = []
 
-        fileprivate mutating func insert(_ name: [UInt8]) -> Bool {
+        fileprivate mutating func insert(_ name: ArraySlice<UInt8>) -> Bool {
             // A set costs more than a look at a few.
             if names.count < 8 {
                 if names.contains(name) { return false }
+                if names.isEmpty { names.reserveCapacity(8) }
                 names.append(name)
                 return true
             }
@@ -121,6 +124,10 @@ package struct StrictJSON {
 
     /// The name of the next member, before its value; nil at the object's end.
     package mutating func nextMember(_ members: inout Members) throws(Failure) -> String? {
+        try nextName(&members).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    private mutating func nextName(_ members: inout Members) throws(Failure) -> ArraySlice<UInt8>? {
         skipSpace()
         if next == UInt8(ascii: "}"), members.names.isEmpty { return closed() }
         if !members.names.isEmpty {
@@ -128,15 +135,15 @@ package struct StrictJSON {
             try expect(UInt8(ascii: ","))
             skipSpace()
         }
-        let name = try string()
+        let name: ArraySlice<UInt8> = try stringSlice()
         guard members.insert(name) else { throw failure("duplicate key") }
         skipSpace()
         try expect(UInt8(ascii: ":"))
         skipSpace()
-        return String(decoding: name, as: UTF8.self)
+        return name
     }
 
-    private mutating func closed() -> String? {
+    private mutating func closed() -> ArraySlice<UInt8>? {
         offset += 1
         depth -= 1
         return nil
@@ -182,7 +189,7 @@ package struct StrictJSON {
 
     /// Of which kind the next value is, if it is one.
     package var kind: Kind {
-        let first = bytes[offset...].first { ![0x20, 0x09, 0x0a, 0x0d].contains($0) }
+        let first = bytes[offset...].first { !Self.isSpace($0) }
         return switch first {
         case UInt8(ascii: "{"): .object
         case UInt8(ascii: "["): .array
@@ -211,7 +218,7 @@ package struct StrictJSON {
 
     /// A string.
     package mutating func text() throws(Failure) -> String {
-        String(decoding: try string(), as: UTF8.self)
+        String(decoding: try stringSlice(), as: UTF8.self)
     }
 
     /// The bytes of a value as they stand, checked.
@@ -228,11 +235,11 @@ package struct StrictJSON {
         switch next {
         case UInt8(ascii: "{"):
             var members = try beginObject()
-            while try nextMember(&members) != nil { try skipValue() }
+            while try nextName(&members) != nil { try skipValue() }
         case UInt8(ascii: "["):
             var elements = try beginArray()
             while try nextElement(&elements) { try skipValue() }
-        case UInt8(ascii: "\""): _ = try string()
+        case UInt8(ascii: "\""): _ = try stringSlice()
         case UInt8(ascii: "t"): try word("true")
         case UInt8(ascii: "f"): try word("false")
         case UInt8(ascii: "n"): try word("null")
@@ -245,27 +252,31 @@ package struct StrictJSON {
     }
 
     /// Reads a string; escapes are resolved, so that two spellings of one key are one key.
-    package mutating func string() throws(Failure) -> [UInt8] {
+    package mutating func string() throws(Failure) -> [UInt8] { Array(try stringSlice()) }
+
+    /// Only a string with escapes is copied.
+    private mutating func stringSlice() throws(Failure) -> ArraySlice<UInt8> {
         try expect(UInt8(ascii: "\""))
         var text: [UInt8] = []
-        var start = offset
-        while let byte = next {
-            switch byte {
-            case UInt8(ascii: "\""):
-                let last = bytes[start..<offset]
-                offset += 1
-                if text.isEmpty { return Array(last) }
-                return text + last
-            case UInt8(ascii: "\\"):
-                text += bytes[start..<offset]
-                offset += 1
-                try escape(&text)
-                start = offset
-            case 0..<0x20: throw failure("unescaped control character in a string")
-            default: offset += 1
+        while true {
+            let plain: Range<Int> = offset..<endOfPlainText
+            offset = plain.upperBound
+            guard let byte = next else { throw failure("unterminated string") }
+            guard byte >= 0x20 else { throw failure("unescaped control character in a string") }
+            offset += 1
+            if byte == UInt8(ascii: "\"") {
+                return text.isEmpty ? bytes[plain] : (text + bytes[plain])[...]
             }
+            text += bytes[plain]
+            try escape(&text)
         }
-        throw failure("unterminated string")
+    }
+
+    /// The offset of the next quote, backslash or control character, or else of the end.
+    private var endOfPlainText: Int {
+        bytes.withUnsafeBufferPointer { all in
+            all[offset...].firstIndex { $0 < 0x20 || $0 == 0x22 || $0 == 0x5c } ?? all.count
+        }
     }
 
     private mutating func escape(_ text: inout [UInt8]) throws(Failure) {
@@ -320,6 +331,8 @@ package struct StrictJSON {
             offset += 1
             if next == UInt8(ascii: "+") || next == UInt8(ascii: "-") { offset += 1 }
             guard digits() > 0 else { throw failure("malformed number") }
+        } else if whole <= 308 {
+            return  // A double holds anything below 1e308.
         }
         let text = String(decoding: bytes[start..<offset], as: UTF8.self)
         guard let value = Double(text), value.isFinite else {

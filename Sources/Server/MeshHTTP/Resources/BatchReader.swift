@@ -136,7 +136,7 @@ struct BatchReader {
         var found = Members()
         var members = try json.beginObject()
         while let name = try json.nextMember(&members) {
-            if Self.optional.contains(name), try json.isNull() { continue }
+            if json.kind == .null, Self.optional.contains(name), try json.isNull() { continue }
             switch name {
             case "op": found.op = try json.text()
             case "namespace": found.namespace = try json.text()
