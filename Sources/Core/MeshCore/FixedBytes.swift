@@ -36,7 +36,7 @@ public struct Bytes32: Hashable, Comparable, Sendable {
     public var array: [UInt8] { withUnsafeBytes { Array($0) } }
 
     /// Reads the bytes in place.
-    public func withUnsafeBytes<R>(_ body: (UnsafeRawBufferPointer) -> R) -> R {
+    @inlinable public func withUnsafeBytes<R>(_ body: (UnsafeRawBufferPointer) -> R) -> R {
         Swift.withUnsafeBytes(of: self, body)
     }
 

@@ -189,8 +189,10 @@ public struct WireWriter {
     public mutating func append(_ more: [UInt8]) { bytes.append(contentsOf: more) }
 
     /// Appends 32 bytes.
-    public mutating func append(_ value: some FixedBytes) {
-        value.bytes.withUnsafeBytes { bytes.append(contentsOf: $0) }
+    @inlinable public mutating func append(_ value: some FixedBytes) { append32(value.bytes) }
+
+    @usableFromInline mutating func append32(_ value: Bytes32) {
+        value.withUnsafeBytes { bytes.append(contentsOf: $0) }
     }
 
     /// One byte.

@@ -150,7 +150,9 @@ package struct Ticket: Hashable, Sendable {
 /// and approved by an enrol key where the ticket asks for that.
 ///
 /// Never expires by a clock. Layout: the article `TrustDocuments`.
-package struct Certificate: Hashable, Sendable {
+///
+/// It is an immutable class, so that a copy costs one retain.
+package final class Certificate: Hashable, Sendable {
     /// Most certificates of one node that are kept; the newest stay.
     package static let perNodeMax = 8
     /// Longest encoded certificate, in bytes.
@@ -171,7 +173,7 @@ package struct Certificate: Hashable, Sendable {
     /// The certificate as it came.
     package let encoded: [UInt8]
     /// Groups that fleet changes granted (true) or withdrew. Set by `FleetState`; not encoded.
-    package private(set) var groupOverrides: [String: Bool] = [:]
+    package let groupOverrides: [String: Bool]
 
     /// Makes a certificate on the new node itself, and signs it with the ticket and the node's key.
     package init(
@@ -196,6 +198,7 @@ package struct Certificate: Hashable, Sendable {
         fingerprint = Fingerprint(ofBody: body, in: mesh)
         approval = nil
         encoded = whole.bytes
+        groupOverrides = [:]
     }
 
     /// What a certificate may lack and be decoded all the same: a node starts with its own, and a
@@ -269,6 +272,7 @@ package struct Certificate: Hashable, Sendable {
         fingerprint = Fingerprint(ofBody: body, in: mesh)
         self.approval = approval
         encoded = bytes
+        groupOverrides = [:]
         try judgeApproval(by: root, lack)
     }
 
@@ -297,14 +301,15 @@ package struct Certificate: Hashable, Sendable {
     /// The certificate with an operator's word for it.
     package func approved(by key: SigningKey, in mesh: MeshID) -> Certificate {
         precondition(ticket.needsApproval && approval == nil, "it waits for a word")
-        return Certificate(self, approval: fingerprint.approval(by: key, in: mesh))
+        return Certificate(self, adding: fingerprint.approval(by: key, in: mesh), groups: [:])
     }
 
-    private init(_ other: Certificate, approval: SignedDocument) {
+    private init(_ other: Certificate, adding approval: SignedDocument?, groups: [String: Bool]) {
         (node, linkKey, ticket) = (other.node, other.linkKey, other.ticket)
         (stands, fingerprint) = (other.stands, other.fingerprint)
-        self.approval = approval
-        encoded = other.encoded + approval.encoded
+        self.approval = approval ?? other.approval
+        encoded = approval.map { other.encoded + $0.encoded } ?? other.encoded
+        groupOverrides = groups
     }
 
     /// Whether a certificate that was verified once is by a key that was retired since, or approved
@@ -351,8 +356,15 @@ package struct Certificate: Hashable, Sendable {
 
     /// The same certificate with other overrides.
     package func overriding(groups: [String: Bool]) -> Certificate {
-        var certificate = self
-        certificate.groupOverrides = groups
-        return certificate
+        groups == groupOverrides ? self : Certificate(self, adding: nil, groups: groups)
+    }
+
+    package static func == (lhs: Certificate, rhs: Certificate) -> Bool {
+        lhs.encoded == rhs.encoded && lhs.stands == rhs.stands
+            && lhs.groupOverrides == rhs.groupOverrides
+    }
+
+    package func hash(into hasher: inout Hasher) {
+        hasher.combine(fingerprint)
     }
 }

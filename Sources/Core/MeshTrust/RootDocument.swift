@@ -9,7 +9,9 @@ package import MeshCrypto
 /// knows the identity. Keys are changed by a later version, which a threshold of the one before and
 /// of its own keys has signed. All versions are kept, so a box that was off for a year can walk
 /// from the one that it knows to the newest. Layout: the article `TrustDocuments`.
-package struct RootDocument: Sendable {
+///
+/// It is an immutable class, so that a copy costs one retain.
+package final class RootDocument: Sendable {
     /// Most keys of one role.
     package static let keysMax = 16
     /// Longest body of one version, in bytes.
@@ -183,7 +185,7 @@ package struct RootDocument: Sendable {
     package static let carriedBytesMax = 8 + chainBytesMax + Honours.countMax * 32
 
     /// Decodes and verifies a document with its list.
-    package init(carried bytes: [UInt8], of mesh: MeshID? = nil) throws(TrustError) {
+    package convenience init(carried bytes: [UInt8], of mesh: MeshID? = nil) throws(TrustError) {
         let (document, list): ([UInt8], [UInt8])
         do throws(WireError) {
             var reader = WireReader(bytes)

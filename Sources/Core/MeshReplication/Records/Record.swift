@@ -59,7 +59,8 @@ package struct Record: Hashable, Sendable {
     /// The canonical bytes.
     package var encoded: [UInt8] {
         var writer = WireWriter(
-            reserving: 32 + key.utf8.count + body.count + 48 * context.dots.count)
+            reserving: 96 + key.utf8.count + part.count + contentType.utf8.count + body.count
+                + 48 * context.dots.count)
         writer.u8(kind.rawValue)
         writer.u64(stamp.value)
         writer.medium(key.utf8)
