@@ -67,10 +67,9 @@ struct Layer {
 func nio(_ modules: String...) -> Needs {
     modules.map { .product(name: "NIO" + $0, package: "swift-nio") }
 }
-let grdb: Needs = [.product(name: "GRDB", package: "GRDB.swift")]
-let sqlite: Needs = [.product(name: "GRDBSQLite", package: "GRDB.swift")]
+let sqlite: Needs = ["CSQLite", "MeshSQL"]
+let basics: Needs = ["MeshBasics"]
 let logging: Needs = [.product(name: "Logging", package: "swift-log")]
-let yaml: Needs = [.product(name: "Yams", package: "Yams")]
 let arguments: Needs = [.product(name: "ArgumentParser", package: "swift-argument-parser")]
 let signals: Needs = [.product(name: "UnixSignals", package: "swift-service-lifecycle")]
 let ssl: Needs = [
@@ -93,10 +92,12 @@ func list(_ parts: Needs...) -> Needs { parts.flatMap { $0 } }
 let system = Layer(folder: "Sources/System")
 var targets: [Target] = [
     system.installed("CSodium", apt: "libsodium-dev"),
+    system.installed("CSQLite", apt: "libsqlite3-dev"),
     system.installed("CZstd", apt: "libzstd-dev"),
     system.installed("CZlib", apt: "zlib1g-dev"),
     system.installed("CZip", apt: "libzip-dev"),
     system.installed("CExpat", apt: "libexpat1-dev"),
+    system.installed("CYAML", apt: "libyaml-dev"),
     system.installed("CLibPQ", apt: "libpq-dev"),
     system.installed("CNATS", apt: "libnats-dev"),
     system.installed("CRabbitMQ", apt: "librabbitmq-dev"),
@@ -105,10 +106,14 @@ var targets: [Target] = [
     system.shim("CICU", links: ["icui18n", "icuuc"]),
     // It replaces a function of libc, so only programs may depend on it.
     system.shim("CDispatchGuard"),
-    system.library("MeshProcess"),
+    system.library("MeshBasics"),
+    system.library("MeshProcess", basics),
+    system.library("MeshYAML", ["CYAML"]),
+    system.library("MeshSQL", ["CSQLite"]),
     system.library("MeshTLS", list(nio("Core"), ssl)),
     system.library("MeshX509", ssl),
-    system.library("MeshHTTPServer", list(["CZstd", "CZlib"], nio("Core", "Posix", "HTTP1"))),
+    system.library(
+        "MeshHTTPServer", list(basics, ["CZstd", "CZlib"], nio("Core", "Posix", "HTTP1"))),
 ]
 
 let core = Layer(folder: "Sources/Core")
@@ -131,15 +136,15 @@ targets += [
 
 let storage = Layer(folder: "Sources/Storage")
 targets += [
-    storage.library("MeshIdentity", trust),
+    storage.library("MeshIdentity", list(trust, basics)),
     storage.library("MeshSetup", list(records, ["MeshIdentity"])),
-    storage.library("MeshStore", list(rules, ["MeshContent", "MeshIdentity"])),
-    storage.library("MeshSQLite", list(store, ["MeshIdentity"], grdb, sqlite)),
-    storage.library("MeshPostgres", list(store, ["CLibPQ"])),
-    storage.library("MeshIndex", list(store, ["CICU", "MeshQuery"], grdb, sqlite)),
+    storage.library("MeshStore", list(rules, basics, ["MeshContent", "MeshIdentity"])),
+    storage.library("MeshSQLite", list(store, basics, ["MeshIdentity"], sqlite)),
+    storage.library("MeshPostgres", list(store, basics, ["CLibPQ"])),
+    storage.library("MeshIndex", list(store, ["CICU", "MeshQuery"], sqlite)),
     storage.library(
         "MeshContentStore", list(crypto, ["MeshContent", "MeshIdentity", "MeshStore"])),
-    storage.library("MeshSchema4", list(store, ["MeshContent", "MeshSQLite"], grdb)),
+    storage.library("MeshSchema4", list(store, basics, ["MeshContent", "MeshSQLite"], sqlite)),
 ]
 
 let scriptModules: [String] = [
@@ -155,7 +160,8 @@ targets += [
         name: "MeshClientScript", path: "Sources/Client/JavaScript",
         exclude: ["node", "types", "tsconfig.json"], resources: scriptResources,
         swiftSettings: settings),
-    client.library("MeshClient", list(["MeshAPI", "MeshTLS"], nio("Core", "Posix", "HTTP1"))),
+    client.library(
+        "MeshClient", list(basics, ["MeshAPI", "MeshTLS"], nio("Core", "Posix", "HTTP1"))),
 ]
 
 let consoleAssets: [String] = [
@@ -180,7 +186,7 @@ targets += [
             store, protocols,
             ["MeshEngine", "MeshHealth", "MeshContent", "MeshQuery", "MeshBackup"],
             ["MeshSQLite", "MeshIndex", "MeshContentStore", "MeshIdentity"],
-            ["MeshAPI", "MeshRuntime", "MeshTransport", "MeshProcess"], logging,
+            ["MeshAPI", "MeshRuntime", "MeshTransport", "MeshProcess"], basics, logging,
             nio("Core", "Posix"))),
     server.library(
         "MeshConsole", exclude: ["Assets/types.d.ts"], embed: consoleAssets.map { "Assets/" + $0 }),
@@ -188,7 +194,7 @@ targets += [
         "MeshHTTP",
         list(
             records, ["MeshContent", "MeshQuery", "Mesh", "MeshAPI", "MeshConsole"],
-            ["MeshHTTPServer", "MeshTLS", "MeshX509", "MeshClientScript"], logging,
+            ["MeshHTTPServer", "MeshTLS", "MeshX509", "MeshClientScript"], basics, logging,
             nio("Core", "HTTP1"))),
     server.library(
         "MeshExampleShop", embed: shopPage.map { "Page/" + $0 } + ["products.json", "picture.svg"]),
@@ -198,29 +204,30 @@ targets += [
             store, ["Mesh", "MeshHTTP", "MeshClient", "MeshSQLite", "MeshIdentity", "MeshSetup"],
             ["MeshTLS", "MeshProcess", "CDispatchGuard"],
             ["MeshContent", "MeshHTTPServer", "MeshExampleShop"], nio("Core", "Posix", "HTTP1"),
-            postgres, arguments, logging, signals, yaml), with: postgresDefine),
+            postgres, arguments, logging, signals, basics, ["MeshYAML"]), with: postgresDefine),
 ]
 
 let cli = Layer(folder: "Sources/CLI")
 targets += [
     cli.library("MeshTable", ["MeshCore"]),
-    cli.library("MeshTableIO", ["MeshTable", "CExpat", "CZip", "CZlib"]),
+    cli.library("MeshTableIO", ["MeshBasics", "MeshTable", "CExpat", "CZip", "CZlib"]),
     cli.program(
         "meshctl",
         list(
             store, ["MeshBackup", "MeshContent", "MeshDiscovery", "MeshQuery"],
             ["MeshSQLite", "MeshIdentity", "MeshSetup", "MeshSchema4", "MeshAPI", "MeshClient"],
-            ["MeshTable", "MeshTableIO", "MeshProcess", "MeshX509"], arguments)),
+            ["MeshTable", "MeshTableIO", "MeshProcess", "MeshX509"], basics, arguments)),
 ]
 
 let bridge = Layer(folder: "Sources/Bridge")
 targets += [
-    bridge.library("MeshBridgeCore", list(crypto, ["MeshAPI"], yaml)),
+    bridge.library("MeshBridgeCore", list(crypto, basics, ["MeshAPI", "MeshYAML"])),
     bridge.program(
         "meshbridge",
         list(
             crypto, ["MeshBridgeCore", "MeshClient", "MeshHTTPServer", "MeshTLS", "MeshProcess"],
-            ["CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka", "CDispatchGuard"], arguments, signals,
+            ["CLibPQ", "CNATS", "CRabbitMQ", "CRdKafka", "CDispatchGuard"], basics, arguments,
+            signals,
             nio("Core", "Posix", "HTTP1", "TLS"))),
 ]
 
@@ -238,7 +245,7 @@ targets += [
     support.program("conformance-driver", ["MeshClient"]),
     support.program("evilpeer", list(store, protocols, ["MeshTransport"], nio("Core", "Posix"))),
     Layer(folder: "tools/benchmarks").program(
-        "meshbench", list(node, ["Mesh", "MeshTransport"], grdb, nio("Core", "Posix"))),
+        "meshbench", list(node, ["Mesh", "MeshTransport"], sqlite, nio("Core", "Posix"))),
     Layer(folder: "Tests/System").tests(
         "ProgramTests", list(["meshd", "meshctl", "evilpeer", "Mesh", "MeshClient"], logging)),
 ]
@@ -246,6 +253,7 @@ targets += [
 let unit = Layer(folder: "Tests/Unit")
 let fixtures: Needs = store + ["MeshTesting"]
 targets += [
+    unit.tests("MeshBasicsTests", ["MeshBasics", "MeshProcess"]),
     unit.tests("MeshCoreTests", ["MeshCore"]),
     unit.tests("MeshQueryTests", ["MeshCore", "MeshQuery"]),
     unit.tests("MeshBackupTests", ["MeshBackup"]),
@@ -257,7 +265,7 @@ targets += [
     unit.tests("MeshDiscoveryTests", list(fixtures, ["MeshDiscovery"])),
     unit.tests("MeshContentTests", list(fixtures, ["MeshContent"])),
     unit.tests("MeshLinkTests", list(fixtures, ["MeshLink"]), exclude: ["Vectors"]),
-    unit.tests("MeshStoreTests", list(fixtures, ["MeshSQLite", "MeshContentStore"])),
+    unit.tests("MeshStoreTests", list(fixtures, ["MeshSQLite", "MeshContentStore"], sqlite)),
     unit.tests(
         "MeshRulesTests",
         list(fixtures, ["MeshSQLite", "MeshOracle", "MeshIndex", "MeshQuery"], postgres),
@@ -299,8 +307,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
-        .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
-        .package(url: "https://github.com/groue/GRDB.swift", from: "7.10.0"),
     ],
     targets: targets,
     swiftLanguageModes: [.v6]

@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Glibc
+import MeshBasics
 import MeshTable
 
 /// An open file that can be read from its start any number of times.
@@ -21,9 +22,7 @@ package final class InputFile {
     package static func open(_ path: String) throws -> InputFile {
         let descriptor = path == "-" ? dup(STDIN_FILENO) : Glibc.open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
-            if errno == ENOENT {
-                throw CocoaError(.fileNoSuchFile, userInfo: [NSFilePathErrorKey: path])
-            }
+            if errno == ENOENT { throw SystemError(path) }
             throw systemError("cannot open the file")
         }
         let file = InputFile(descriptor: descriptor)

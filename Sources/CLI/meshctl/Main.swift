@@ -3,6 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import MeshBasics
 import MeshClient
 internal import MeshIdentity
 import MeshProcess
@@ -50,7 +51,10 @@ struct Main: AsyncParsableCommand {
                 ]),
             CommandGroup(
                 name: "Maintenance",
-                subcommands: [Sync.self, Replace.self, Leave.self, SiteCommand.self, Migrate.self]),
+                subcommands: [
+                    Sync.self, Replace.self, Leave.self, SiteCommand.self, Migrate.self,
+                    Downgrade.self,
+                ]),
             CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),
             CommandGroup(name: "Fleet", subcommands: [GroupCommand.self, SeedsCommand.self]),
             CommandGroup(name: "Scaling", subcommands: [PartitionCommand.self]),
@@ -137,6 +141,10 @@ struct Failure: Error {
             self.init("unexpected response; check that the address is a Holdfast server: \(why)")
         case let error as SetupError: self.init(error.description)
         case let failure as Failure: self = failure
+        case let error as SystemError:
+            let reason: String =
+                error.isMissingFile ? "is missing" : "cannot be used: \(error.cause)"
+            self.init("\(error.subject) \(reason)")
         case let error as CocoaError:
             guard let file = error.filePath ?? error.url?.path else { return nil }
             let isMissing = [.fileNoSuchFile, .fileReadNoSuchFile].contains(error.code)

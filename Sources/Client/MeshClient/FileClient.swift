@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import MeshAPI
+internal import MeshBasics
 
 #if canImport(FoundationEssentials)
     internal import FoundationEssentials
@@ -74,15 +75,15 @@ public struct FileClient: Sendable {
     ) async throws -> String {
         let partial: URL = URL(fileURLWithPath: "\(path).\(UUID().uuidString).part")
         try Data().write(to: partial, options: .withoutOverwriting)
-        defer { unlink(partial.path) }
-        let handle: FileHandle = try FileHandle(forWritingTo: partial)
-        let type: String = try await get(namespace, key, site: site) {
-            try handle.write(contentsOf: $0)
+        // After a success there is nothing to remove, and after a failure its error matters more.
+        defer { try? FileManager.default.removeItem(at: partial) }
+        let file = try withCocoaErrors(writing: true) { try SystemFile(partial.path, for: .write) }
+        let type: String = try await get(namespace, key, site: site) { bytes in
+            try withCocoaErrors(writing: true) { try file.write(bytes) }
         }
-        try handle.close()
-        guard rename(partial.path, path) == 0 else {
-            throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO)
-        }
+        // A network file system may report a failed write only now.
+        try withCocoaErrors(writing: true) { try file.synchronize() }
+        do { try SystemFile.move(partial.path, to: path) } catch { throw error.posixError }
         return type
     }
 }

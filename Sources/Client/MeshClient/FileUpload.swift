@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshBasics
+
 #if canImport(FoundationEssentials)
     internal import FoundationEssentials
 #else
@@ -12,26 +14,23 @@ struct FileUpload: Sendable {
 
     let size: Int
     private let path: String
-    private let handle: FileHandle
+    private let file: SystemFile
 
     init(path: String) throws {
-        let handle: FileHandle = try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
-        size = Int(clamping: try handle.seekToEnd())
-        self.handle = handle
+        (file, size) = try withCocoaErrors(writing: false) {
+            let file = try SystemFile(path)
+            return (file, try file.seekToEnd())
+        }
         self.path = path
     }
 
     /// Reads the disk, so it must not run on an event loop.
     func piece(at offset: Int) throws -> [UInt8] {
-        var bytes: [UInt8] = Array(repeating: 0, count: min(Self.pieceBytes, size - offset))
-        let wanted: Int = bytes.count
-        let count: Int = pread(handle.fileDescriptor, &bytes, wanted, off_t(offset))
-        guard count > 0 else {
-            let reason: String =
-                count == 0 ? "it shrank during the upload" : String(cString: strerror(errno))
-            throw ClientError.unexpected("cannot read \(path): \(reason)")
-        }
-        bytes.removeLast(wanted - count)
-        return bytes
+        do {
+            let bytes: [UInt8] = try file.read(
+                upTo: min(Self.pieceBytes, size - offset), at: offset)
+            guard bytes.isEmpty else { return bytes }
+            throw ClientError.unexpected("cannot read \(path): it shrank during the upload")
+        } catch let error as SystemError { throw ClientError.unexpected("cannot read \(error)") }
     }
 }

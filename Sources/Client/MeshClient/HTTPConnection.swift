@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
+internal import MeshBasics
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
@@ -88,7 +89,9 @@ struct HTTPConnection: Sendable {
     /// What a failed connection says to a person.
     private static func reason(_ error: any Error, at endpoint: Endpoint) -> String {
         let first = (error as? NIOConnectionError)?.connectionErrors.first?.error ?? error
-        let why = (first as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(first)"
+        let why =
+            (first as? IOError).map { SystemError("connect", code: $0.errnoCode).cause }
+            ?? "\(first)"
         guard case .socket(let path) = endpoint else { return why }
         return
             "\(path): \(why); the server may be stopped, starting, waiting for its store, or a PostgreSQL standby, which opens no socket; see its log"

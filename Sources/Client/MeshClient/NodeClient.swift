@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 @_exported public import MeshAPI
+internal import MeshBasics
 
 #if canImport(FoundationEssentials)
     internal import FoundationEssentials
@@ -82,7 +83,7 @@ public struct NodeClient: Sendable {
         do { _ = try await connection.answer(Call(path: "/readyz")) } catch let problem as Problem
             where problem.status == 503
         {
-            return problem.detail.trimmingCharacters(in: .whitespacesAndNewlines)
+            return problem.detail.stripped
         }
         return nil
     }
@@ -349,12 +350,6 @@ public struct NodeClient: Sendable {
     }
 
     static func escape(_ text: some StringProtocol) -> String {
-        text.addingPercentEncoding(withAllowedCharacters: .unreserved) ?? ""
+        PercentEncoding.encode(String(text))
     }
-}
-
-extension CharacterSet {
-    /// The characters that no part of a URL needs to escape (RFC 3986).
-    fileprivate static let unreserved: CharacterSet = CharacterSet(
-        charactersIn: "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~")
 }

@@ -47,8 +47,8 @@ package struct ShopAssets: Sendable {
         ]
         let template = String(decoding: PackageResources.picture_svg, as: UTF8.self)
         for product in products {
-            let picture: String = template.replacingOccurrences(of: "$shape", with: product.shape)
-                .replacingOccurrences(of: "$swatch", with: product.swatch)
+            let picture: String = template.replacing("$shape", with: product.shape)
+                .replacing("$swatch", with: product.swatch)
             files[product.picture] = Array(picture.utf8)
         }
         return files

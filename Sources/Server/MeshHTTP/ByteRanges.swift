@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
+internal import MeshBasics
 internal import MeshHTTPServer
 internal import NIOHTTP1
 
@@ -39,7 +40,7 @@ extension Response {
     private static func range(_ text: String, of size: Int) -> Wanted {
         guard text.hasPrefix("bytes="), !text.contains(",") else { return .whole }
         let ends = text.dropFirst(6).split(separator: "-", omittingEmptySubsequences: false)
-            .map { $0.trimmingCharacters(in: .whitespaces) }
+            .map { $0.stripped }
         guard ends.count == 2 else { return .whole }
         let digits = (ends[0] + ends[1]).utf8
         guard digits.allSatisfy({ (48...57).contains($0) }), !digits.isEmpty else { return .whole }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
 import Glibc
+import MeshBasics
+import MeshProcess
 import Synchronization
 
 /// Receives SIGTERM and SIGINT.
@@ -25,12 +26,12 @@ enum EndRequests {
     /// Handles the signals from now on. The stream finishes at the first one.
     static func listen() throws -> AsyncStream<Void> {
         var ends: [Int32] = [-1, -1]
-        guard pipe(&ends) == 0 else { throw POSIXError(POSIXErrorCode(rawValue: errno) ?? .EMFILE) }
+        guard pipe(&ends) == 0 else { throw SystemError("cannot create a pipe") }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         wakeUp.store(ends[1], ordering: .sequentiallyConsistent)
         for number in signals { signal(number) { _ in EndRequests.handle() } }
         let (stream, continuation) = AsyncStream.makeStream(of: Void.self)
-        Thread.detachNewThread { [reader = ends[0]] in
+        try DetachedThread.start { [reader = ends[0]] in
             // After a reload, every other thread has the signals blocked.
             mask(SIG_UNBLOCK, signals)
             var byte: UInt8 = 0

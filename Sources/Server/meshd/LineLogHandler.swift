@@ -73,7 +73,9 @@ struct LineLogHandler: LogHandler {
             "message": "\(event.message)",
         ]
         for (key, value) in fields { object[key] = value }
-        let data = try? JSONSerialization.data(withJSONObject: object, options: .sortedKeys)
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
+        let data = try? encoder.encode(object)
         return String(decoding: data ?? Data(), as: UTF8.self).visibleJSON
     }
 }

@@ -4,6 +4,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import Mesh
+import MeshBasics
 import MeshProcess
 import MeshSetup
 import MeshStore
@@ -73,7 +74,7 @@ struct Main: AsyncParsableCommand {
     }
 
     func run() async throws {
-        prepareProcess()
+        try prepareProcess()
         let source = SettingsSource(file: settingsFile, flags: flags)
         for option in GivenSettings.overriddenOptions(in: CommandLine.arguments) {
             report("warning: \(option) is given more than once; only its last value is used")
@@ -112,15 +113,15 @@ struct Main: AsyncParsableCommand {
         return applies && FileManager.default.fileExists(atPath: installed) ? installed : nil
     }
 
-    private func prepareProcess() {
+    private func prepareProcess() throws {
         // A reload executes /proc/self/exe, after which the kernel would name the process "exe".
-        try? FileHandle(forWritingAtPath: "/proc/self/comm")?.write(contentsOf: Data("meshd".utf8))
+        try? SystemFile("/proc/self/comm", for: .write).write(Array("meshd".utf8))
         Allocator.configure()
         MemoryDumps.forbid()
         if ServerProcess.isReloadable { signal(SIGHUP, SIG_IGN) }
         // New files are the owner's alone.
         umask(0o077)
-        ChildProcess.followParent()
+        try ChildProcess.followParent()
     }
 }
 

@@ -74,12 +74,12 @@ package struct ShelfSpace {
 
     private func allocated(_ path: String) -> UInt64 {
         var total: UInt64 = 0
-        let names = FileManager.default.enumerator(atPath: path)
-        while let name = names?.nextObject() as? String {
+        // A folder that is removed meanwhile takes no space.
+        for name in (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? [] {
             var status = stat()
-            if lstat("\(path)/\(name)", &status) == 0, status.st_mode & S_IFMT == S_IFREG {
-                total += Self.size(status)
-            }
+            guard lstat("\(path)/\(name)", &status) == 0 else { continue }
+            if status.st_mode & S_IFMT == S_IFREG { total += Self.size(status) }
+            if status.st_mode & S_IFMT == S_IFDIR { total += allocated("\(path)/\(name)") }
         }
         return total
     }

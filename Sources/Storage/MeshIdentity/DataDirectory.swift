@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 internal import Glibc
+internal import MeshBasics
 internal import MeshCore
 package import MeshCrypto
 package import MeshTrust
@@ -310,11 +311,10 @@ package struct DataDirectory: Sendable {
             throw DirectoryError.unusable(
                 "\(path) cannot be written: \(String(cString: strerror(errno)))")
         }
-        defer { close(descriptor) }
+        let file = SystemFile(owning: descriptor, name: path)
         fchmod(descriptor, mode)
-        let handle = FileHandle(fileDescriptor: descriptor, closeOnDealloc: false)
-        try handle.write(contentsOf: Data(bytes))
-        try handle.synchronize()
+        try file.write(bytes)
+        try file.synchronize()
         guard rename(temporary, path) == 0 else {
             throw DirectoryError.unusable(
                 "\(path) cannot be renamed: \(String(cString: strerror(errno)))")

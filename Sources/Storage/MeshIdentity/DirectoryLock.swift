@@ -29,7 +29,7 @@ extension DataDirectory {
         }
         ftruncate(descriptor, 0)
         let pid = Array("\(getpid())".utf8)
-        _ = pid.withUnsafeBytes { Foundation.write(descriptor, $0.baseAddress, $0.count) }
+        _ = pid.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
         return Lock(descriptor)
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
+internal import MeshBasics
 
 extension DataDirectory {
     /// The database of the query indexes.
@@ -74,7 +75,7 @@ package struct RemoteStoreFiles: Sendable {
         guard FileManager.default.fileExists(atPath: file) else { return nil }
         // The guard below throws for an unreadable file too.
         let text = try? String(contentsOfFile: file, encoding: .utf8)
-        guard let number = Int(text?.trimmingCharacters(in: .whitespacesAndNewlines) ?? "") else {
+        guard let number = Int(text?.stripped ?? "") else {
             throw DirectoryError.unusable("\(file) is unreadable or holds no number")
         }
         return number

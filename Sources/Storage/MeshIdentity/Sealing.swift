@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
+internal import MeshBasics
 package import MeshCore
 
 /// Whether the records of a data directory are sealed, and who may have their key.
@@ -61,7 +62,6 @@ extension DataDirectory {
         guard let data = FileManager.default.contents(atPath: file) else {
             throw DirectoryError.unusable("\(file) cannot be read")
         }
-        return String(decoding: data, as: UTF8.self)
-            .trimmingCharacters(in: .whitespacesAndNewlines)
+        return String(decoding: data, as: UTF8.self).stripped
     }
 }

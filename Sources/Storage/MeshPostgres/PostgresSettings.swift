@@ -2,6 +2,7 @@
 
 internal import CLibPQ
 internal import FoundationEssentials
+internal import MeshBasics
 internal import MeshStore
 
 /// Where a node's store is, and how long its lease lasts.
@@ -58,9 +59,8 @@ package struct PostgresSettings: Sendable {
     /// libpq's keywords. The password is read for each connection, so it can be rotated.
     func connectionOptions() throws(PostgresFailure) -> [String: String] {
         guard let passwordFile else { return options }
-        let file = FileHandle(forReadingAtPath: passwordFile)
         // The guard below throws for an unreadable file too.
-        let data = try? file?.read(upToCount: Self.passwordBytesMax + 1)
+        let data = try? SystemFile(passwordFile).read(upTo: Self.passwordBytesMax + 1)
         let lines = data.flatMap { String(validating: $0, as: UTF8.self) }?
             .trimmingPrefix("\u{feff}").split(whereSeparator: \.isNewline)
         guard let data, data.count <= Self.passwordBytesMax, !data.contains(0),

@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 internal import Glibc
+internal import MeshBasics
 internal import MeshCore
 package import MeshCrypto
 internal import MeshSQLite
@@ -61,10 +62,7 @@ package struct Schema4Migration {
     /// log. Byte 20 is the space reserved in each page (SQLite file format, section 1.3).
     package func isNeeded() throws -> Bool {
         guard FileManager.default.fileExists(atPath: directory.database) else { return false }
-        let file = try FileHandle(forReadingFrom: URL(fileURLWithPath: directory.database))
-        // The file was only read.
-        defer { try? file.close() }
-        let header = Array(try file.read(upToCount: 21) ?? Data())
+        let header: [UInt8] = try SystemFile(directory.database).read(upTo: 21)
         guard header.count == 21, header.starts(with: "SQLite format 3".utf8) else {
             throw StoreError.unusable("\(directory.database) is not an SQLite database")
         }

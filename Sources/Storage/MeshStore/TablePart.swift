@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
+internal import MeshBasics
 internal import MeshCore
 
 /// Some rows of one table of a store in PostgreSQL, as a file of a backup holds them.
@@ -72,12 +73,11 @@ package struct TablePart: Sendable {
 
     private static func read(_ path: String) throws -> TablePart {
         do {
-            let file = try FileHandle(forReadingFrom: URL(filePath: path))
+            let file = try SystemFile(path)
             guard try file.seekToEnd() <= byteCountMax else {
                 throw StoreError.unusable("it is too large")
             }
-            try file.seek(toOffset: 0)
-            return try TablePart(decoding: Array(file.readToEnd() ?? Data()))
+            return try TablePart(decoding: file.read(at: 0))
         } catch { throw StoreError.unusable("\(path) cannot be read: \(error)") }
     }
 }

@@ -4,8 +4,8 @@ internal import Glibc
 
 /// What a program says on its standard output, and on standard error.
 ///
-/// Foundation's `FileHandle.write` ends the process where nobody takes a line. A server whose log
-/// lies on a full disk, or whose journal was restarted, must go on.
+/// A failed write does not end the process: a server whose log is on a full disk, or whose journal
+/// was restarted, must go on.
 package enum StandardStream: Int32, Sendable {
     case output = 1
     case errors = 2

@@ -3,10 +3,10 @@
 package import NIOCore
 
 #if TLS
-    #if canImport(FoundationEssentials)
-        internal import FoundationEssentials
+    #if canImport(Darwin)
+        internal import Darwin
     #else
-        internal import Foundation
+        internal import Glibc
     #endif
     internal import NIOSSL
     internal import Synchronization
@@ -192,8 +192,13 @@ package final class ServerTLS: Sendable {
             paths.flatMap { path in
                 var found = stat()
                 guard stat(path, &found) == 0 else { return [0] }
+                #if canImport(Darwin)
+                    let time: timespec = found.st_mtimespec
+                #else
+                    let time: timespec = found.st_mtim
+                #endif
                 return [
-                    Int(found.st_mtim.tv_sec), Int(found.st_mtim.tv_nsec), Int(found.st_size),
+                    Int(time.tv_sec), Int(time.tv_nsec), Int(found.st_size),
                     Int(clamping: found.st_ino),
                 ]
             }

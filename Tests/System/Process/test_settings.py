@@ -53,6 +53,10 @@ class Settings(unittest.TestCase):
         twice = '{"log": {\n"level": "info",\n"level": "debug"}}'
         self.assert_refused(self.show(twice, name="mesh.json"), "mesh.json:2: 'level' is set here and again")
 
+    def test_alias(self):
+        shown = self.show("content.keep: &count 4\nfiles.grace: *count\n")
+        self.assertEqual(self.values(shown), {"content.keep": "4", "files.grace": "4"})
+
     def test_quoted_flag_takes_effect(self):
         exposed = "http:\n  listen: 0.0.0.0:7373\n"
         self.assert_refused(self.show(exposed), "http.plaintext: true")
@@ -81,6 +85,12 @@ class Settings(unittest.TestCase):
             ("discovery:\n  group: 10.0.0.1\n", ":2: discovery.group: '10.0.0.1' is not a multicast address"),
             ("http:\n  hosts: [a.example:80]\n", ":2: http.hosts: 'a.example:80' must be a name without"),
             ("- " * 900, ":1: the file must contain"),
+            ("\n" + "[" * 2000, ":2: values are nested more than 1000 deep"),
+            (f"- &a {'[' * 600}{']' * 600}\n- {'[' * 600}*a{']' * 600}", ":2: values are nested more than 1000 deep"),
+            ("- &0 x\n" + "".join(f"- &{n + 1} [*{n}, *{n}]\n" for n in range(70)), ":20: the file has more than"),
+            ("data: &a [*a]\n", ":1: invalid syntax: found undefined alias"),
+            ("log:\n  <<: {level: info}\n", ":2: unknown setting 'log.<<'"),
+            ("# é\r\ndata: \x01\n", ":2: control characters are not allowed"),
             ("log:\n\tlevel: info\n", ":2: invalid syntax"),
         ]:
             with self.subTest(content):

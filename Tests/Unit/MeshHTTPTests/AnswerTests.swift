@@ -2,6 +2,7 @@
 
 import Foundation
 import MeshAPI
+import MeshBasics
 import MeshCore
 @testable import MeshHTTPServer
 import NIOCore
@@ -163,6 +164,6 @@ struct AnswerTests {
     @Test("Malformed escapes are none")
     func decodesPercent() {
         #expect(PercentEncoding.decode("a%2fb%C3%A9") == Array("a/bé".utf8))
-        for text in ["%", "%2", "%zz", "%+1"] { #expect(PercentEncoding.decode(text) == nil) }
+        for text in ["%", "%2", "%zz", "%+1"] { #expect(PercentEncoding.decode(text[...]) == nil) }
     }
 }

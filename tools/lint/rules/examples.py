@@ -21,28 +21,30 @@ _LAYERS = {
     "MeshSimulator": "Simulation",
     "MeshOracle": "Simulation",
     "CNATS": "System",
+    "MeshSQL": "System",
     "MeshNew": "Unsorted",
 }
-_DECLARED = frozenset(_LAYERS) - {"MeshCrypto"} | {"NIOCore", "GRDB"}
+_DECLARED = frozenset(_LAYERS) - {"MeshCrypto"} | {"NIOCore"}
 _HALF_A_TYPE = "    let a = 1\n" * 200 + "}\n"
 
 # The rule that must object, the target, and the code. The rule "" stands for code that must pass.
 _EXAMPLES: tuple[tuple[str, str, str], ...] = (
-    ("imports", "MeshEngine", "import Foundation"),
+    ("imports", "MeshEngine", "import FoundationEssentials"),
     ("imports", "MeshEngine", "internal import MeshStore"),
     ("imports", "MeshEngine", "import MeshCrypto"),
     ("imports", "MeshStore", "package import NIOCore"),
     ("imports", "MeshStore", "import MeshEngine"),
-    ("imports", "MeshStore", "import GRDB"),
+    ("imports", "MeshStore", "import MeshSQL"),
     ("imports", "MeshClient", "import MeshCore"),
-    ("imports", "MeshTable", "import Foundation"),
+    ("imports", "MeshTable", "import FoundationEssentials"),
     ("imports", "meshctl", "import Mesh"),
     ("imports", "MeshHTTP", "import struct MeshStore.StoreError"),
     ("imports", "Mesh", "import MeshSQLite"),
     ("imports", "Mesh", "import CNATS"),
     ("imports", "MeshOracle", "import MeshCore"),
     ("imports", "MeshNew", "import MeshCore"),
-    ("", "Mesh", "import Foundation\nimport MeshStore\nimport NIOCore"),
+    ("imports", "Mesh", "import Foundation"),
+    ("", "Mesh", "import FoundationEssentials\nimport MeshStore\nimport NIOCore"),
     ("purity", "MeshEngine", "let n = Int.random(in: 0..<3)"),
     ("purity", "MeshEngine", "let n = Sodium.random(8)"),
     ("purity", "MeshEngine", "peers.shuffle()"),

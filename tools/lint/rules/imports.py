@@ -7,18 +7,18 @@ from collections.abc import Iterator, Mapping
 from .source import Finding, Source, Target
 
 _IMPORT = re.compile(r"^\s*(?:@\w+ )?(?:public |package |internal )?import (?:(?:struct|class|enum|func) )?(\w+)")
-_TOOLCHAIN = frozenset({"Dispatch", "Foundation", "Glibc", "Synchronization"})
+_TOOLCHAIN = frozenset({"Darwin", "Dispatch", "Foundation", "FoundationEssentials", "Glibc", "Synchronization"})
 
 # The other layers and the packages that a layer may use. Every layer but Core also has System and the toolchain.
 _USES: Mapping[str, frozenset[str]] = {
     "System": frozenset({"NIO"}),
     "Core": frozenset({"CSodium", "CZstd", "CRE2"}),
-    "Storage": frozenset({"Core", "GRDB"}),
+    "Storage": frozenset({"Core"}),
     "Client": frozenset({"NIO"}),
-    "Server": frozenset({"Core", "Storage", "Client", "NIO", "Logging", "ArgumentParser", "UnixSignals", "Yams"}),
+    "Server": frozenset({"Core", "Storage", "Client", "NIO", "Logging", "ArgumentParser", "UnixSignals"}),
     "CLI": frozenset({"Core", "Storage", "Client", "ArgumentParser"}),
-    "Bridge": frozenset({"Core", "Client", "NIO", "ArgumentParser", "UnixSignals", "Yams"}),
-    "Simulation": frozenset({"Core", "Storage", "Server", "GRDB"}),
+    "Bridge": frozenset({"Core", "Client", "NIO", "ArgumentParser", "UnixSignals"}),
+    "Simulation": frozenset({"Core", "Storage", "Server"}),
 }
 
 _PROTOCOLS = frozenset({"MeshEngine", "MeshLink", "MeshDiscovery", "MeshMembership"})
@@ -32,16 +32,13 @@ _EXCLUDED: Mapping[str, frozenset[str]] = {
     "MeshAPI": frozenset({"NIO"}),
     "MeshBridgeCore": frozenset({"NIO", "MeshClient", "Dispatch", "Glibc", "Synchronization"}),
     "MeshClient": frozenset({"Glibc"}),
-    "MeshContentStore": frozenset({"GRDB"}),
     "MeshHTTP": _PROTOCOLS | _INTERNALS | {"ArgumentParser"},
     "MeshHTTPServer": frozenset({"MeshProcess", "MeshTLS"}),
-    "MeshIdentity": frozenset({"GRDB", "MeshStore", "MeshReplication", "MeshRules"}),
-    "MeshPostgres": frozenset({"GRDB"}),
+    "MeshIdentity": frozenset({"MeshStore", "MeshReplication", "MeshRules"}),
     "MeshProcess": frozenset({"NIO"}),
-    "MeshSetup": frozenset({"GRDB", "MeshStore"}),
-    "MeshRuntime": frozenset({"NIO", "Foundation", "Glibc", "Logging", "Mesh", "MeshTransport"}),
-    "MeshSimulator": frozenset({"Foundation", "Mesh", "MeshTransport"}),
-    "MeshStore": frozenset({"GRDB"}),
+    "MeshSetup": frozenset({"MeshStore"}),
+    "MeshRuntime": frozenset({"NIO", "FoundationEssentials", "Glibc", "Logging", "Mesh", "MeshTransport"}),
+    "MeshSimulator": frozenset({"FoundationEssentials", "Mesh", "MeshTransport"}),
     "MeshTable": _TOOLCHAIN | {"System", "Storage", "Client", "ArgumentParser"},
     "MeshTransport": frozenset({"Storage", "MeshReplication"}) | _PROTOCOLS - {"MeshLink"},
     "Mesh": frozenset({"ArgumentParser"}),
@@ -52,6 +49,12 @@ _EXCLUDED: Mapping[str, frozenset[str]] = {
 _IMPORTERS: Mapping[str, tuple[str, ...]] = {
     "MeshSQLite": ("Mesh/DefaultStorage", "meshd/", "meshctl/Backup/", "MeshSchema4/", "MeshSimulator/"),
     "MeshPostgres": ("meshd/StoreChoice",),
+    "MeshSQL": ("MeshSQLite/", "MeshIndex/", "MeshSchema4/"),
+    "CSQLite": ("MeshSQL/", "MeshSQLite/", "MeshIndex/", "MeshSchema4/", "MeshSimulator/"),
+    # These also build on Apple platforms, which have no FoundationEssentials.
+    "Foundation": ("MeshAPI/", "MeshBasics/", "MeshClient/"),
+    "Darwin": ("MeshBasics/", "MeshTLS/"),
+    "CYAML": ("MeshYAML/",),
     "CLibPQ": ("MeshPostgres/", "meshbridge/"),
     "CNIOBoringSSL": ("MeshX509/",),
     "CNATS": ("meshbridge/",),
@@ -62,8 +65,7 @@ _IMPORTERS: Mapping[str, tuple[str, ...]] = {
 
 def _group(module: str, layers: Mapping[str, str]) -> str:
     """The layer of one of our modules, or the family of a package's."""
-    family = re.match(r"C?(NIO)|(GRDB)", module)
-    return family[1] or family[2] if family else layers.get(module, module)
+    return "NIO" if re.match(r"C?NIO", module) else layers.get(module, module)
 
 
 def _objection(target: Target, path: str, module: str, layers: Mapping[str, str]) -> str | None:

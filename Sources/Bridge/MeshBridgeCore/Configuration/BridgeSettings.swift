@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshBasics
 internal import MeshCore
 
 /// The configuration file of `meshbridge`.
@@ -28,7 +29,7 @@ package struct BridgeSettings: Sendable {
             guard let parts = URLComponents(string: "//" + text), let host = parts.host,
                 !host.isEmpty, let port = parts.port, (1...65_535).contains(port)
             else { throw BridgeError("must be HOST:PORT") }
-            return (host.trimmingCharacters(in: ["[", "]"]), port)
+            return (host.unbracketed, port)
         }
         sinks = try Self.connectors("sinks", in: &file) {
             try SinkSettings(&$0, name: $1, stateNamespace: mesh.namespace)

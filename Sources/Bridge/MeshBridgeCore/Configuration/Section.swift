@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Yams
+internal import MeshYAML
 
 /// Reads one YAML mapping. Every error names the line and the setting.
 struct Section {
     private static let valueBytesMax = 2048
 
     private let path: String
-    private let node: Node
+    private let node: YAMLNode
     /// The directory against which relative file names are resolved.
     private let directory: String
     private var known: [String] = []
@@ -16,16 +16,19 @@ struct Section {
     static func read<Value>(
         _ yaml: String, directory: String, with body: (inout Section) throws -> Value
     ) throws -> Value {
-        let root: Node?
-        do { root = try Yams.compose(yaml: yaml) } catch {
-            // The following lines of the description quote the file, which may hold a secret.
-            throw BridgeError("invalid YAML: " + "\(error)".prefix { !$0.isNewline })
+        let documents: [YAMLNode]
+        do { documents = try YAMLReader.documents(in: yaml) } catch {
+            throw BridgeError("invalid YAML: line \(error.line): \(error.reason)")
         }
-        guard let root else { throw BridgeError("the file has no settings") }
+        if let second = documents.dropFirst().first {
+            throw BridgeError(
+                "line \(second.line): a second document begins here; remove the '---'")
+        }
+        guard let root = documents.first else { throw BridgeError("the file has no settings") }
         return try Section(path: "", node: root, directory: directory).read(with: body)
     }
 
-    private init(path: String, node: Node, directory: String) {
+    private init(path: String, node: YAMLNode, directory: String) {
         self.path = path
         self.node = node
         self.directory = directory
@@ -43,9 +46,9 @@ struct Section {
         return value
     }
 
-    var names: [String] { node.mapping?.keys.map { $0.scalar?.string ?? "?" } ?? [] }
+    var names: [String] { node.mapping?.map { $0.key.scalar?.string ?? "?" } ?? [] }
 
-    private func entry(_ name: String?) -> (key: Node, value: Node)? {
+    private func entry(_ name: String?) -> YAMLNode.Entry? {
         node.mapping?.first { $0.key.scalar?.string == name }
     }
 
@@ -54,18 +57,18 @@ struct Section {
     }
 
     func failure(_ name: String?, _ reason: String) -> BridgeError {
-        let line = (entry(name)?.key ?? node).mark?.line ?? 1
+        let line = (entry(name)?.key ?? node).line
         let setting = path(to: name)
         return BridgeError("line \(line): \(setting.isEmpty ? "the file" : setting): \(reason)")
     }
 
-    private mutating func value(_ name: String) -> Node? {
+    private mutating func value(_ name: String) -> YAMLNode? {
         if !known.contains(name) { known.append(name) }
         guard let value = entry(name)?.value else { return nil }
-        return value.scalar?.style == .plain && value.null != nil ? nil : value
+        return value.isNull ? nil : value
     }
 
-    private func text(of node: Node, _ name: String) throws -> String {
+    private func text(of node: YAMLNode, _ name: String) throws -> String {
         guard let text = node.scalar?.string else {
             throw failure(name, "must be text; put a value that starts with a brace in quotes")
         }
@@ -82,7 +85,7 @@ struct Section {
     /// Reads a list, or a single value as a list of one.
     mutating func list(_ name: String) throws -> [String] {
         guard let value = value(name) else { return [] }
-        return try (value.sequence.map(Array.init) ?? [value]).map { try text(of: $0, name) }
+        return try (value.sequence ?? [value]).map { try text(of: $0, name) }
     }
 
     mutating func requiredList(_ name: String) throws -> [String] {

@@ -3,6 +3,7 @@
 import CRabbitMQ
 import FoundationEssentials
 import Glibc
+import MeshBasics
 import MeshBridgeCore
 
 /// A blocking librabbitmq connection with one open channel.
@@ -32,7 +33,7 @@ final class RabbitMQConnection {
             amqp_socket_open_noblock(socket, address.host, Int32(address.port), &timeout),
             "cannot connect to \(address.authority): ")
         let path = address.path.dropFirst()
-        let host = path.isEmpty ? "/" : path.removingPercentEncoding ?? String(path)
+        let host = path.isEmpty ? "/" : path.percentDecoded ?? String(path)
         let (user, password) = (credentials.username ?? "guest", try credentials.password())
         try check(
             amqp_login_plain(handle, host, Self.heartbeatSeconds, user, password ?? "guest"),

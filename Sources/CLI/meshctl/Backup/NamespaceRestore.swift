@@ -3,6 +3,7 @@
 import FoundationEssentials
 import Glibc
 import MeshBackup
+import MeshBasics
 import MeshClient
 import MeshCore
 import MeshIdentity
@@ -177,7 +178,7 @@ struct NamespaceRestore {
             throw Failure("nothing was written; add --yes to make \(Self.writes(plan.writeCount))")
         }
         StandardStream.errors.write("make \(Self.writes(plan.writeCount))? [y/N] ".utf8)
-        let answer = readLine()?.trimmingCharacters(in: .whitespaces).lowercased()
+        let answer = readLine()?.stripped.lowercased()
         guard answer == "y" || answer == "yes" else {
             throw Failure("not confirmed; nothing was written")
         }

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import FoundationEssentials
+import MeshBasics
 import MeshClient
 import MeshContent
 import MeshCore
@@ -49,22 +50,21 @@ struct ContentExport: AsyncParsableCommand {
                 code: 4)
         }
         let layout = Layout(try Manifest(decoding: manifest))
-        guard FileManager.default.createFile(atPath: out, contents: nil),
-            let file = FileHandle(forWritingAtPath: out)
-        else {
+        guard FileManager.default.createFile(atPath: out, contents: nil) else {
             throw Failure("cannot create \(out); check that its directory exists and is writable")
         }
+        let file = try SystemFile(out, for: .write)
         var head = WireWriter()
         head.append(Carried.magic)
         head.long(signed)
         head.long(manifest)
-        try file.write(contentsOf: Data(head.bytes))
+        try file.write(head.bytes)
         let bar = ProgressBar("writing", of: release.bytes)
         var written: UInt64 = 0
         for start in stride(from: 0, to: layout.chunks.count, by: Carried.step) {
             let range = start..<min(start + Carried.step, layout.chunks.count)
             let bytes = try await client.chunks(release.manifest, range)
-            try file.write(contentsOf: Data(bytes))
+            try file.write(bytes)
             written += UInt64(bytes.count)
             bar.show(written)
         }
@@ -89,7 +89,8 @@ struct ContentImport: AsyncParsableCommand {
 
     func run() async throws {
         try Sodium.start()
-        guard let handle = FileHandle(forReadingAtPath: file) else {
+        let handle: SystemFile
+        do { handle = try SystemFile(file) } catch {
             throw Failure("cannot open \(file); check that it exists and is readable")
         }
         guard try take(handle, 8) == Carried.magic else {
@@ -116,15 +117,15 @@ struct ContentImport: AsyncParsableCommand {
         Console.line("release \(try await client.commitPublication(signed).release)")
     }
 
-    private func take(_ handle: FileHandle, _ count: Int) throws -> [UInt8] {
-        let bytes = Array(try handle.read(upToCount: count) ?? Data())
+    private func take(_ handle: SystemFile, _ count: Int) throws -> [UInt8] {
+        let bytes = try handle.read(upTo: count)
         guard bytes.count == count else {
             throw Failure("\(file) is truncated; copy or export it again")
         }
         return bytes
     }
 
-    private func long(_ handle: FileHandle, _ limit: Int) throws -> [UInt8] {
+    private func long(_ handle: SystemFile, _ limit: Int) throws -> [UInt8] {
         var reader = WireReader(try take(handle, 4))
         let count = Int(try reader.u32())
         guard count <= limit else {

@@ -4,6 +4,7 @@ import FoundationEssentials
 import MeshClient
 import MeshContent
 import MeshCore
+import MeshProcess
 
 /// A channel's releases in relation to the server's clock: which are due, pending or replaced.
 struct ChannelSchedule {
@@ -15,22 +16,12 @@ struct ChannelSchedule {
     init(_ channel: String, in view: ContentView) {
         releases = view.channels.first { $0.channel == channel }?.releases ?? []
         // Servers of release 2662e05 do not report their time.
-        now = view.localTime ?? Self.formatter(.current).string(from: Date())
-    }
-
-    private static func formatter(_ zone: TimeZone) -> DateFormatter {
-        let formatter = DateFormatter()
-        formatter.locale = Locale(identifier: "en_US_POSIX")
-        formatter.timeZone = zone
-        formatter.dateFormat = "yyyy-MM-dd'T'HH:mm"
-        return formatter
+        now = view.localTime ?? LocalMinute.text(at: Int64(Date().timeIntervalSince1970))
     }
 
     /// Whether an activation time names a minute that exists. `T24:00` is the end of a day.
     static func isValid(time: String) -> Bool {
-        let text = time.replacingOccurrences(of: "T24:00", with: "T23:59")
-        let formatter = formatter(.gmt)
-        return formatter.date(from: text).map { formatter.string(from: $0) } == text
+        LocalMinute.isValid(time.replacing("T24:00", with: "T23:59"))
     }
 
     subscript(number: String) -> ReleaseView? { releases.last { $0.release == number } }

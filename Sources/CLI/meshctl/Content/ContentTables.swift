@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import FoundationEssentials
+import MeshBasics
 import MeshClient
 import MeshContent
 
@@ -157,7 +158,7 @@ struct ContentStatus: AsyncParsableCommand {
         let remaining: Double? = isOwn ? channel.expectedSeconds : nil
         return [
             channel.channel, server.site, node, active, server.goal, server.label,
-            server.isUnaware ? "-" : String(format: "%.0f%%", percent), rate,
+            server.isUnaware ? "-" : "\(percent.fixed(places: 0))%", rate,
             Console.age(remaining), Console.age(server.toldSeconds),
             waitingFor(server, target: schedule[server.target]),
         ]

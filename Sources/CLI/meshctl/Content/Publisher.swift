@@ -3,6 +3,7 @@
 import FoundationEssentials
 import Glibc
 import MeshAPI
+import MeshBasics
 import MeshContent
 import MeshCore
 import MeshCrypto
@@ -203,7 +204,7 @@ extension KeyFolder {
         var last: ReleaseNumber?
         if FileManager.default.fileExists(atPath: "\(path)/\(name)") {
             let text = String(decoding: try read(name), as: UTF8.self)
-            last = ReleaseNumber(text.trimmingCharacters(in: .whitespacesAndNewlines))
+            last = ReleaseNumber(text.stripped)
             guard last != nil else {
                 throw Failure(
                     "\(path)/\(name) is corrupt; write the newest release number into it, such as 1.4"

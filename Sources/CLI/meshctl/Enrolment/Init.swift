@@ -4,6 +4,7 @@ import ArgumentParser
 import FoundationEssentials
 import MeshCore
 import MeshIdentity
+import MeshProcess
 import MeshSetup
 import MeshTrust
 
@@ -94,12 +95,9 @@ struct Init: ParsableCommand {
     }
 
     private func startService() throws {
-        let systemctl = Process()
-        systemctl.executableURL = URL(fileURLWithPath: "/bin/systemctl")
-        systemctl.arguments = ["start", "holdfast"]
-        try systemctl.run()
-        systemctl.waitUntilExit()
-        guard systemctl.terminationStatus == 0 else {
+        let systemctl = try Subprocess(
+            "/bin/systemctl", arguments: ["systemctl", "start", "holdfast"])
+        guard try systemctl.wait() == 0 else {
             throw Failure(
                 "the mesh exists, but the service did not start (run: sudo meshd --check)")
         }

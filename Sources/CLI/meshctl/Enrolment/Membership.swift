@@ -3,6 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import MeshBasics
 import MeshCore
 import MeshCrypto
 import MeshIdentity
@@ -99,7 +100,7 @@ struct Join: ParsableCommand {
         let directory = data ?? ProcessInfo.processInfo.environment["MESH_DATA"] ?? "/var/lib/mesh"
         let bytes: [UInt8]
         if ticket == "-" {
-            bytes = Array(FileHandle.standardInput.readDataToEndOfFile())
+            bytes = try SystemFile.standardInput.read()
         } else {
             do { bytes = try DataDirectory.readSecret(ticket, isBrought: true) } catch let error
                 as DirectoryError

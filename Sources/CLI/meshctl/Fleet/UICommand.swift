@@ -5,6 +5,7 @@ import Dispatch
 import FoundationEssentials
 import Glibc
 import MeshClient
+import MeshProcess
 
 /// `meshctl ui`.
 struct UICommand: AsyncParsableCommand {
@@ -79,7 +80,9 @@ struct UICommand: AsyncParsableCommand {
 
     /// Nil if the server cannot store a token: a full disk is a reason to open the console.
     private func makeToken(_ client: NodeClient) async throws -> TokenView? {
-        let user = NSUserName().filter { $0.isASCII && ($0.isLetter || $0.isNumber) }.prefix(32)
+        let user = ProcessInfo.processInfo.userName.filter {
+            $0.isASCII && ($0.isLetter || $0.isNumber)
+        }.prefix(32)
         let right = readOnly ? "r" : "w"
         let expiry = Date().addingTimeInterval(Self.tokenLifetime).timeIntervalSince1970
         let wanted = TokenView(
@@ -135,7 +138,9 @@ private struct BrowserLauncher {
                 echo 'meshctl: cannot start a browser; open the link yourself' >&2
             """
         do {
-            _ = try Process.run(URL(filePath: "/bin/sh"), arguments: ["-c", script, "sh", url])
+            _ = try Subprocess(
+                "/bin/sh", arguments: ["sh", "-c", script, "sh", url],
+                isolating: [.signals, .descriptors])
         } catch {
             Console.complain("cannot start a browser; open the link yourself")
         }

@@ -138,9 +138,7 @@ struct QueryCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try part.client(connection)
-        let body = selector.map {
-            $0 == "-" ? Array(FileHandle.standardInput.readDataToEndOfFile()) : Array($0.utf8)
-        }
+        let body = try selector.map(Input.bytes)
         try await output.show {
             let answer = try await QueryOutput.whenIndexed {
                 if let body { return try await client.query(namespace, body) }
@@ -167,52 +165,44 @@ struct QueryCommand: AsyncParsableCommand {
     }
 
     private func show(_ answer: [UInt8]) throws -> ExitCode {
-        guard let object = try JSONSerialization.jsonObject(with: Data(answer)) as? [String: Any],
-            let records = object["records"] as? [[String: Any]]
+        let object = try JSONDecoder().decode(JSONValue.self, from: Data(answer))
+        guard let records = object["records"]?.array
         else { throw Failure("unexpected response; check that the address is a Holdfast server") }
         switch output.output {
         case .json: Console.write(answer)
-        case .ndjson: for record in records { Console.line(Self.text(record)) }
-        case .name: for record in records { Console.line(record["key"] as? String ?? "") }
-        case .table, .wide: table(records, object)
+        case .ndjson: for record in records { Console.line(try record.line()) }
+        case .name: for record in records { Console.line(record["key"]?.string ?? "") }
+        case .table, .wide: try table(records, object)
         }
         return records.isEmpty ? ExitCode(4) : .success
     }
 
-    private func table(_ records: [[String: Any]], _ object: [String: Any]) {
-        let values = records.map { record in
-            record["value"] as? [String: Any]
-                ?? ["value": record["value"] ?? record["text"] ?? record["base64"] ?? ""]
+    private func table(_ records: [JSONValue], _ object: JSONValue) throws {
+        let values: [[String: JSONValue]] = records.map { record in
+            let value: JSONValue? = record["value"] ?? record["text"] ?? record["base64"]
+            return value?.object ?? ["value": value ?? .string("")]
         }
         let most = output.output == .wide ? 20 : 6
         let wanted = select.flatMap { try? FilterReader.paths($0) }?.map(\.title)
         // A list or an object is no cell.
         let simple = Set(
-            values.flatMap { $0.filter { !($0.value is [Any] || $0.value is [String: Any]) }.keys })
+            values.flatMap { $0.filter { $0.value.array == nil && $0.value.object == nil }.keys })
         let columns = wanted ?? Array(simple.sorted().prefix(most))
-        let rows = zip(records, values).map { record, value in
-            [record["key"] as? String ?? "", record["site"] as? String ?? "-"]
-                + columns.map { value[$0].map(Self.text) ?? "-" }
+        let rows: [[String]] = try zip(records, values).map { record, value in
+            let cells: [String] = try columns.map { try value[$0]?.line() ?? "-" }
+            return [record["key"]?.string ?? "", record["site"]?.string ?? "-"] + cells
         }
         Console.table(
             ["KEY", "SITE"] + columns.map { $0.uppercased() }, rows, noHeaders: output.noHeaders)
-        if let total = object["total"] as? Int, total > records.count {
+        if case .integer(let total) = object["total"], total > records.count {
             Console.line("\(records.count) of \(total)")
         }
-        for facet in object["facets"] as? [[String: Any]] ?? [] {
-            let counts = (facet["counts"] as? [[String: Any]] ?? []).map {
-                "\(Self.text($0["value"] ?? "")) \($0["count"] ?? 0)"
+        for facet in object["facets"]?.array ?? [] {
+            let counts: [String] = try (facet["counts"]?.array ?? []).map {
+                try "\($0["value"]?.line() ?? "") \($0["count"]?.line() ?? "0")"
             }
-            Console.line("\(facet["field"] ?? ""): \(counts.joined(separator: ", "))")
+            Console.line("\(facet["field"]?.string ?? ""): \(counts.joined(separator: ", "))")
         }
-    }
-
-    static func text(_ value: Any) -> String {
-        if let text = value as? String { return text.replacing("\n", with: " ") }
-        let data = try? JSONSerialization.data(
-            withJSONObject: value,
-            options: [.fragmentsAllowed, .sortedKeys, .withoutEscapingSlashes])
-        return String(decoding: data ?? Data(), as: UTF8.self)
     }
 }
 
@@ -263,12 +253,12 @@ struct SQLCommand: AsyncParsableCommand {
             Console.write(answer)
             return .success
         }
-        guard let object = try JSONSerialization.jsonObject(with: Data(answer)) as? [String: Any],
-            let columns = object["columns"] as? [String], let rows = object["rows"] as? [[Any]]
+        let object = try JSONDecoder().decode(JSONValue.self, from: Data(answer))
+        guard let columns = object["columns"]?.array, let rows = object["rows"]?.array
         else { throw Failure("unexpected response; check that the address is a Holdfast server") }
         Console.table(
-            columns.map { $0.uppercased() },
-            rows.map { $0.map { $0 is NSNull ? "-" : QueryCommand.text($0) } },
+            try columns.map { try $0.line().uppercased() },
+            try rows.map { try ($0.array ?? []).map { $0 == .null ? "-" : try $0.line() } },
             noHeaders: output.noHeaders)
         return rows.isEmpty ? ExitCode(4) : .success
     }

@@ -3,6 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import MeshAPI
+import MeshBasics
 import MeshClient
 import MeshCore
 import MeshQuery
@@ -156,7 +157,7 @@ extension NamespaceCommand {
             guard let file else { return Console.write(try await client.schema(of: name) + [10]) }
             let bytes: Data
             if file == "-" {
-                bytes = FileHandle.standardInput.readDataToEndOfFile()
+                bytes = Data(try SystemFile.standardInput.read())
             } else {
                 guard let data = FileManager.default.contents(atPath: file) else {
                     throw Failure("cannot read \(file); check the path and its permissions")

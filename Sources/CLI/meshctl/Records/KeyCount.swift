@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import MeshBasics
 
 /// Counts keys that stand in a file more than once, in the same memory for a file of any size.
 ///
@@ -13,7 +14,7 @@ struct KeyCount {
     private static let roomOfPart = 2048
 
     private var waiting = [[UInt64]](repeating: [], count: parts)
-    private var files: [Int: FileHandle] = [:]
+    private var files: [Int: SystemFile] = [:]
     /// Why keys could not be counted; nil if they were.
     private(set) var failure: (any Error)?
 
@@ -43,7 +44,7 @@ struct KeyCount {
         do {
             let file = try files[part] ?? Self.namelessFile()
             files[part] = file
-            try waiting[part].withUnsafeBytes { try file.write(contentsOf: Data($0)) }
+            try waiting[part].withUnsafeBytes { try file.write(Array($0)) }
             waiting[part].removeAll(keepingCapacity: true)
         } catch {
             failure = error
@@ -53,8 +54,7 @@ struct KeyCount {
 
     private func spilled(_ part: Int) throws -> [UInt64] {
         guard let file = files[part] else { return [] }
-        try file.seek(toOffset: 0)
-        let bytes = try file.readToEnd() ?? Data()
+        let bytes = try file.read(at: 0)
         return bytes.withUnsafeBytes { raw in
             (0..<raw.count / 8).map {
                 raw.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)
@@ -63,11 +63,11 @@ struct KeyCount {
     }
 
     /// A file that is gone with the process, however that ends.
-    private static func namelessFile() throws -> FileHandle {
+    private static func namelessFile() throws -> SystemFile {
         let path = FileManager.default.temporaryDirectory.appending(
             component: "meshctl-import-\(UUID().uuidString)")
         try Data().write(to: path, options: .withoutOverwriting)
         defer { FileManager.default.removeTemporary(path.path) }
-        return try FileHandle(forUpdating: path)
+        return try SystemFile(path.path, for: .update)
     }
 }

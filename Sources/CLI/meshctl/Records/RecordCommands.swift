@@ -20,9 +20,8 @@ enum SecretFile {
             throw Failure(
                 "cannot write \(path): the directory \(folder) does not exist or is not writable")
         }
-        var isFolder: ObjCBool = false
-        if FileManager.default.fileExists(atPath: path, isDirectory: &isFolder), isFolder.boolValue
-        {
+        var isFolder: Bool = false
+        if FileManager.default.fileExists(atPath: path, isDirectory: &isFolder), isFolder {
             throw Failure("\(path) is a directory; give a file name")
         }
     }
@@ -118,8 +117,8 @@ struct List: AsyncParsableCommand {
                 [
                     row.key, row.twin == true ? "\(row.siblings) twin" : "\(row.siblings)",
                     row.contentType,
-                    (row.text ?? "(\(row.body.count) bytes)").replacingOccurrences(
-                        of: "\n", with: " "
+                    (row.text ?? "(\(row.body.count) bytes)").replacing(
+                        /\n/.matchingSemantics(.unicodeScalar), with: " "
                     )
                     .prefix(width).description,
                 ]

@@ -3,6 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import MeshAPI
+import MeshBasics
 import MeshClient
 import MeshCore
 
@@ -47,9 +48,9 @@ struct Durability: ParsableArguments {
 
 /// A value from the command line, or from standard input.
 enum Input {
-    static func bytes(_ value: String?) -> [UInt8] {
+    static func bytes(_ value: String?) throws -> [UInt8] {
         guard let value, value != "-" else {
-            return Array(FileHandle.standardInput.readDataToEndOfFile())
+            return try SystemFile.standardInput.read()
         }
         return Array(value.utf8)
     }
@@ -103,7 +104,7 @@ struct Put: AsyncParsableCommand {
         (options.ifMatch, options.ifAbsent) = (ifMatch, ifAbsent)
         options.ttl = ttl
         options.series = series
-        let bytes = Input.bytes(value)
+        let bytes = try Input.bytes(value)
         let answer = try await connection.client().put(
             namespace, key, body: bytes, contentType: type ?? Input.mediaType(of: bytes),
             options: options)

@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import FoundationEssentials
+import MeshBasics
 import MeshClient
 import MeshSetup
 
@@ -68,8 +69,7 @@ struct Connection: ParsableArguments {
                 throw Failure(
                     "cannot read the token file \(path); check the path and its permissions")
             }
-            return String(decoding: bytes, as: UTF8.self)
-                .trimmingCharacters(in: .whitespacesAndNewlines)
+            return String(decoding: bytes, as: UTF8.self).stripped
         }
         guard let endpoint = Endpoint(url: url, token: token, authority: authority) else {
             throw ValidationError(

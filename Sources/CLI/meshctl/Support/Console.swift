@@ -3,6 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import MeshBasics
 import MeshClient
 import MeshCore
 import MeshProcess
@@ -149,6 +150,6 @@ enum Console {
             value /= 1024
             unit += 1
         }
-        return unit == 0 ? "\(bytes) B" : String(format: "%.1f %@", value, units[unit])
+        return unit == 0 ? "\(bytes) B" : "\(value.fixed(places: 1)) \(units[unit])"
     }
 }

@@ -4,7 +4,9 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import MeshAPI
+import MeshBasics
 import MeshIdentity
+import MeshProcess
 import Synchronization
 
 /// The servers that an operator asks, each by a name.
@@ -31,7 +33,7 @@ struct Contexts: Codable {
         let environment = ProcessInfo.processInfo.environment
         let folder =
             environment["XDG_CONFIG_HOME"].flatMap { $0.hasPrefix("/") ? $0 : nil }
-            ?? NSHomeDirectory() + "/.config"
+            ?? URL.homeDirectory.path + "/.config"
         return folder + "/meshctl/contexts.json"
     }
 
@@ -44,7 +46,7 @@ struct Contexts: Codable {
     }
 
     func write() throws {
-        let folder = (Self.path as NSString).deletingLastPathComponent
+        let folder = DataDirectory.folder(of: Self.path)
         try FileManager.default.createDirectory(
             atPath: folder, withIntermediateDirectories: true,
             attributes: [.posixPermissions: 0o700])
@@ -222,9 +224,7 @@ enum Tunnel {
         let folder = String(
             decoding: template.dropLast().map(UInt8.init(bitPattern:)), as: UTF8.self)
         let output = try start(["sh", "-c", script, "sh", folder, host, forwarding(folder)])
-        defer { close(output) }
-        guard FileHandle(fileDescriptor: output).readData(ofLength: 6) == Data("ready\n".utf8)
-        else {
+        guard try output.read(upTo: 6) == Array("ready\n".utf8) else {
             throw Failure(
                 "cannot open an SSH tunnel to \(host); check that you can log in there with ssh",
                 code: 69)
@@ -234,34 +234,15 @@ enum Tunnel {
 
     /// Starts the shell with a standard input that stays open for as long as this program runs.
     ///
-    /// Foundation's `Process` would put it behind the terminal, where ssh can ask for nothing.
+    /// It stays in this process group, so that ssh can ask questions at the terminal.
     ///
-    /// - Returns: what it says.
-    private static func start(_ words: [String]) throws -> Int32 {
-        var (input, output): ([Int32], [Int32]) = ([0, 0], [0, 0])
-        guard pipe(&input) == 0, pipe(&output) == 0 else {
-            throw Failure(
-                "cannot create a pipe for the SSH tunnel: \(String(cString: strerror(errno)))")
-        }
-        defer { for end in [input[0], output[1]] { close(end) } }
-        // The shell has no ends but its own.
-        for end in input + output { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_adddup2(&actions, input[0], STDIN_FILENO)
-        posix_spawn_file_actions_adddup2(&actions, output[1], STDOUT_FILENO)
-        let environment = ProcessInfo.processInfo.environment.map { "\($0)=\($1)" }
-        let (arguments, variables) = (
-            words.map { strdup($0) } + [nil], environment.map { strdup($0) } + [nil]
-        )
-        defer { for text in arguments + variables { free(text) } }
-        var process: pid_t = 0
-        let code = posix_spawn(&process, "/bin/sh", &actions, nil, arguments, variables)
-        guard code == 0 else {
-            throw Failure(
-                "cannot run /bin/sh for the SSH tunnel: \(String(cString: strerror(code)))")
-        }
-        return output[0]
+    /// - Returns: its standard output.
+    private static func start(_ words: [String]) throws -> SystemFile {
+        let (input, output) = try (Subprocess.pipe(), Subprocess.pipe())
+        _ = try Subprocess(
+            "/bin/sh", arguments: words,
+            streams: [STDIN_FILENO: input.reader, STDOUT_FILENO: output.writer])
+        _ = Unmanaged.passRetained(input.writer)
+        return output.reader
     }
 }

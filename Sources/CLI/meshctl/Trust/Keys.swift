@@ -3,6 +3,7 @@
 import ArgumentParser
 import FoundationEssentials
 import MeshAPI
+import MeshBasics
 import MeshClient
 import MeshCore
 import MeshCrypto
@@ -52,7 +53,7 @@ struct KeysCommand: AsyncParsableCommand {
             )
             for (role, named) in [("enrol", current.enrolKeys), ("revoke", current.revokeKeys)] {
                 let text = Self.text { "\(folder.path)/\(try folder.key(role, among: named).file)" }
-                Console.line("\(role):".padding(toLength: 10, withPad: " ", startingAt: 0) + text)
+                Console.line("\(role):".padded(to: 10) + text)
             }
             do {
                 let view = try await connection.client().minimalRoot()

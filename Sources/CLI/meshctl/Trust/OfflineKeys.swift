@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Glibc
+import MeshBasics
 import MeshClient
 import MeshCore
 import MeshProcess
@@ -91,7 +92,7 @@ extension Console {
         StandardStream.errors.write("type '\(name)' to \(act): ".utf8)
         let answer = readLine()
         if answer == nil, allowsNoInput, isatty(STDIN_FILENO) == 0 { return }
-        guard answer?.trimmingCharacters(in: .whitespaces) == name else {
+        guard answer?.stripped == name else {
             throw Failure("not confirmed; nothing was done")
         }
     }

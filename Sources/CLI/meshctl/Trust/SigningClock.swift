@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import MeshBasics
 
 /// The time of the last ticket or policy that a key directory has signed. The next one must be
 /// later, whatever the host's clock says.
@@ -26,7 +27,7 @@ struct SigningClock {
     func last() throws -> UInt64? {
         guard FileManager.default.fileExists(atPath: path) else { return nil }
         let text: String = String(decoding: try folder.read(file), as: UTF8.self)
-        guard let time = UInt64(text.trimmingCharacters(in: .whitespacesAndNewlines)), time < .max
+        guard let time = UInt64(text.stripped), time < .max
         else {
             throw Failure(
                 "\(path) is corrupt: expected a Unix time in milliseconds; write the time of the newest \(kind.rawValue) there, or remove the file"

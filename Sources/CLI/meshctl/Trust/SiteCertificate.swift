@@ -8,6 +8,7 @@ import MeshCore
 import MeshCrypto
 import MeshDiscovery
 import MeshIdentity
+import MeshProcess
 import MeshTrust
 
 struct SiteCommand: AsyncParsableCommand {
@@ -229,24 +230,13 @@ struct TLSAuthority {
 
     /// Runs `openssl`; keys go through its standard input, not over a disk.
     private static func openssl(_ words: [String], _ input: [UInt8]) throws -> [UInt8] {
-        let process = Process()
-        let (into, out, errors) = (Pipe(), Pipe(), Pipe())
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = ["openssl"] + words
-        (process.standardInput, process.standardOutput) = (into, out)
-        process.standardError = errors
-        try process.run()
-        try into.fileHandleForWriting.write(contentsOf: Data(input))
-        try into.fileHandleForWriting.close()
-        let made = out.fileHandleForReading.readDataToEndOfFile()
-        let said = errors.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        if process.terminationStatus == 127 {
+        let (code, output, errors) = try Subprocess.run(["openssl"] + words, input: input)
+        if code == 127 {
             throw Failure("openssl is not installed (on Debian, run: apt install openssl)")
         }
-        guard process.terminationStatus == 0 else {
-            throw Failure("openssl \(words[0]) failed: \(String(decoding: said, as: UTF8.self))")
+        guard code == 0 else {
+            throw Failure("openssl \(words[0]) failed: \(String(decoding: errors, as: UTF8.self))")
         }
-        return Array(made)
+        return output
     }
 }

@@ -3,6 +3,7 @@
 internal import FoundationEssentials
 internal import Logging
 internal import MeshAPI
+internal import MeshBasics
 internal import MeshCore
 internal import NIOCore
 internal import Synchronization
@@ -45,7 +46,7 @@ final class ActivityLog: Sendable {
     func redactKeys(in namespace: String, where isErased: (RecordKey) -> Bool) {
         let route = " /v1/records/\(namespace)/"
         func names(_ path: Substring) -> Bool {
-            path.removingPercentEncoding.flatMap { try? RecordKey($0) }.map(isErased) ?? false
+            path.percentDecoded.flatMap { try? RecordKey($0) }.map(isErased) ?? false
         }
         changes.withLock { events in
             for index in events.indices {

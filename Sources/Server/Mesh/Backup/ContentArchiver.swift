@@ -4,6 +4,7 @@ internal import FoundationEssentials
 internal import Glibc
 internal import MeshAPI
 internal import MeshBackup
+internal import MeshBasics
 
 /// Adds the content directory to a backup, with its links.
 ///
@@ -61,14 +62,12 @@ struct ContentArchiver {
     }
 
     private func add(file source: String, as entry: ArchiveEntry) async throws {
-        guard let file = FileHandle(forReadingAtPath: source) else { throw Self.unreadable(source) }
-        // A file that was only read loses nothing if closing it fails.
-        defer { try? file.close() }
+        let file: SystemFile
+        do { file = try SystemFile(source) } catch { throw Self.unreadable(source) }
         try await archive.add(entry) { range in
-            guard let data = try file.read(upToCount: range.count), data.count == range.count else {
-                throw Self.unreadable(source)
-            }
-            return Array(data)
+            let bytes: [UInt8] = try file.read(upTo: range.count)
+            guard bytes.count == range.count else { throw Self.unreadable(source) }
+            return bytes
         }
     }
 

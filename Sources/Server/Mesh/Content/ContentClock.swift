@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
 internal import Glibc
 internal import MeshContent
 internal import MeshCore
 internal import MeshEngine
+internal import MeshProcess
 
 /// The local time for schedules. It runs on from the engine's last reading instead of reading the
 /// system clock, so a clock that was just set has no effect before the engine has noticed.
@@ -25,10 +25,10 @@ struct ContentClock {
         let latest = clock.latest.map { time in
             // When summer time ends, local times that have passed come again.
             let repeated = Self.parts(time - 3 * 3600).tm_gmtoff - Self.parts(time).tm_gmtoff
-            return Self.local(time + Self.undoMarginSeconds + Int64(max(0, repeated)))
+            return LocalMinute.text(at: time + Self.undoMarginSeconds + Int64(max(0, repeated)))
         }
         return RolloutTime(
-            monotonic: now, local: Self.local(clock.now), mayActivate: clock.mayActivate,
+            monotonic: now, local: LocalMinute.text(at: clock.now), mayActivate: clock.mayActivate,
             latest: latest)
     }
 
@@ -46,12 +46,5 @@ struct ContentClock {
         var (seconds, parts) = (time_t(clamping: time), tm())
         localtime_r(&seconds, &parts)
         return parts
-    }
-
-    private static func local(_ time: Int64) -> String {
-        let parts = Self.parts(time)
-        return String(
-            format: "%04d-%02d-%02dT%02d:%02d", parts.tm_year + 1900, parts.tm_mon + 1,
-            parts.tm_mday, parts.tm_hour, parts.tm_min)
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import FoundationEssentials
+internal import MeshBasics
 internal import MeshCore
 internal import MeshTransport
 
@@ -15,7 +16,7 @@ public struct HTTPProxy: Sendable {
         guard !rest.contains("/") else { return nil }
         var credentials: String?
         if let at = rest.lastIndex(of: "@") {
-            guard let pair = rest[..<at].removingPercentEncoding, pair.contains(":") else {
+            guard let pair = rest[..<at].percentDecoded, pair.contains(":") else {
                 return nil
             }
             credentials = Data(pair.utf8).base64EncodedString()

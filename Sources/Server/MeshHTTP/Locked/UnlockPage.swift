@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
+internal import MeshBasics
 internal import MeshHTTPServer
 internal import NIOHTTP1
 

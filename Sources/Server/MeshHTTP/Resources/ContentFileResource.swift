@@ -3,6 +3,7 @@
 internal import FoundationEssentials
 internal import Mesh
 internal import MeshAPI
+internal import MeshBasics
 internal import MeshContent
 internal import MeshHTTPServer
 internal import NIOCore
@@ -20,11 +21,12 @@ struct ContentFileResource {
     /// The answer is immediate unless the file has to be verified first.
     func get(_ request: Request) throws -> Answer {
         let path = request.path
-        guard let decoded = path.removingPercentEncoding, !decoded.utf8.contains(0) else {
+        guard let decoded = path.percentDecoded, !decoded.utf8.contains(0) else {
             throw Problem(.badPath, "the path has a malformed percent escape")
         }
         let parts = decoded.dropFirst("/content/".count)
             .split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
+        let isStillServed: @Sendable () -> Bool = content.watchServed()
         guard let channel = content.served[String(parts.first ?? "")] else {
             throw Problem.notFound(
                 "this server serves no release of '\(parts.first ?? "")'; see 'meshctl content status'"
@@ -59,7 +61,13 @@ struct ContentFileResource {
             fields: fields, request: request)
         do {
             let opened = try content.open(chosen.file)
-            if opened.isVerified { return .now(try reply.response(from: opened)) }
+            if opened.isVerified {
+                var response: Response = try reply.response(from: opened)
+                if let isIntact = opened.watch() {
+                    response.isCurrent = { isStillServed() && isIntact() }
+                }
+                return .now(response)
+            }
             return .later {
                 do {
                     try await opened.verify()

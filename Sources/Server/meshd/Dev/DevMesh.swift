@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Mesh
+import MeshBasics
 import MeshIdentity
 import MeshProcess
 import MeshReplication
@@ -52,7 +53,7 @@ struct DevMesh {
 
     private func summary(_ nodes: [DevNode], layout: DevLayout, directory: DevDirectory) -> String {
         let addresses: [String] = nodes.map {
-            let name: String = $0.name.padding(toLength: 12, withPad: " ", startingAt: 0)
+            let name: String = $0.name.padded(to: 12)
             return "  \(name)\($0.url) (mesh \($0.meshAddress))"
         }
         let namespaces: [String] = layout.namespaces.map { "\($0) (\($1.merge.name))" }

@@ -46,7 +46,7 @@ struct DevProvisioning {
         do {
             return try FileManager.default.contentsOfDirectory(atPath: directory.path)
                 .allSatisfy { $0 == "lost+found" }
-        } catch CocoaError.fileReadNoSuchFile {
+        } catch let error as CocoaError where error.code == .fileReadNoSuchFile {
             return true
         } catch {
             throw SetupError("cannot list \(directory.path): \(causeOfFileError(error))")

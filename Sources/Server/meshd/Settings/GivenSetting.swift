@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import MeshBasics
 
 /// A setting as a flag, a variable or a file gives it, converted to the setting's type.
 struct GivenSetting {
@@ -27,7 +28,7 @@ struct GivenSetting {
     /// Converts text. The setting decides the type, so quotes in a file make no difference.
     init(_ setting: Setting, text: String, origin: String) throws(SettingsError) {
         let key: String = setting.key
-        let word = text.trimmingCharacters(in: .whitespacesAndNewlines)
+        let word = text.stripped
         let value: Setting.Value?
         switch setting.kind {
         case .text:
@@ -52,7 +53,7 @@ struct GivenSetting {
 
     /// Items are names and addresses. One with list syntax left in it would never match anything.
     init(_ setting: Setting, items: [String], origin: String) throws(SettingsError) {
-        let items = items.map { $0.trimmingCharacters(in: .whitespacesAndNewlines) }
+        let items = items.map { $0.stripped }
         for item in items {
             let hasSyntax = item.contains {
                 $0.isWhitespace || ",;\"'".contains($0) || Self.typographicQuotes.contains($0)

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
-import Yams
+import MeshBasics
+import MeshYAML
 
 /// Reads every setting of a YAML or JSON file, with its line. JSON is parsed as YAML.
 struct SettingsFile {
@@ -18,7 +19,7 @@ struct SettingsFile {
 
     func read() throws(SettingsError) -> [GivenSetting] {
         var settings: [GivenSetting] = []
-        for document in try documents(in: text()) where !Self.isNull(document) {
+        for document in try documents(in: text()) where !document.isNull {
             guard settings.isEmpty else {
                 throw error(at: document, "a second document begins here; remove the '---'")
             }
@@ -30,8 +31,7 @@ struct SettingsFile {
     private func text() throws(SettingsError) -> String {
         let data: Data
         do {
-            let file = try FileHandle(forReadingFrom: URL(filePath: path))
-            data = try file.read(upToCount: Self.byteCountMax + 1) ?? Data()
+            data = Data(try SystemFile(path).read(upTo: Self.byteCountMax + 1))
         } catch {
             throw SettingsError(description: "\(path): the file is missing or cannot be read")
         }
@@ -60,40 +60,27 @@ struct SettingsFile {
         }
     }
 
-    private func documents(in text: String) throws(SettingsError) -> [Node] {
-        do {
-            let parser = try Parser(yaml: text, encoding: .utf8)
-            var documents: [Node] = []
-            while let document = try parser.nextRoot() { documents.append(document) }
-            return documents
-        } catch { throw syntaxError(error, in: text) }
+    private func documents(in text: String) throws(SettingsError) -> [YAMLNode] {
+        do { return try YAMLReader.documents(in: text) } catch {
+            throw SettingsError(description: "\(path):\(error.line): \(explain(error, in: text))")
+        }
     }
 
-    private func syntaxError(_ error: any Error, in text: String) -> SettingsError {
-        let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-        switch error as? YamlError {
-        case .scanner(let context, let problem, let mark, _),
-            .parser(let context, let problem, let mark, _),
-            .composer(let context, let problem, let mark, _):
+    private func explain(_ error: YAMLError, in text: String) -> String {
+        switch error.kind {
+        case .syntax:
+            let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
             // The parser often notices a mistake one line late.
-            let nearby = lines.prefix(mark.line).suffix(2).joined()
+            let nearby: String = lines.prefix(error.line).suffix(2).joined()
             let hint = Self.hints.first { nearby.contains($0.sign) }.map { "; " + $0.advice }
-            let start = context.map { " \($0.text) from line \($0.mark.line)" }
-            let reason = problem + (start ?? "") + (hint ?? "")
-            return SettingsError(description: "\(path):\(mark.line): invalid syntax: \(reason)")
-        case .duplicatedKeysInMapping(let names, let context):
-            let name = names.first ?? ""
-            return SettingsError(
-                description: "\(path):\(context.mark.line): '\(name)' is set here and again below")
-        case .reader(let problem, let offset, _, _):
-            let line = text.prefix(offset ?? 0).count(where: \.isNewline) + 1
-            return SettingsError(description: "\(path):\(line): \(problem); save the file as UTF-8")
-        default: return SettingsError(description: "\(path): \(error)")
+            return "invalid syntax: \(error.reason)\(hint ?? "")"
+        case .encoding: return "\(error.reason); save the file as UTF-8"
+        case .duplicateKey, .limit: return error.reason
         }
     }
 
     private func collect(
-        _ node: Node, under section: String?, into settings: inout [GivenSetting]
+        _ node: YAMLNode, under section: String?, into settings: inout [GivenSetting]
     ) throws(SettingsError) {
         guard let mapping = node.mapping else {
             let subject = section.map { "'\($0)'" } ?? "the file"
@@ -105,7 +92,7 @@ struct SettingsFile {
             if Setting.byKey[key] == nil,
                 Setting.byKey.keys.contains(where: { $0.hasPrefix(key + ".") })
             {
-                if !Self.isNull(value) { try collect(value, under: key, into: &settings) }
+                if !value.isNull { try collect(value, under: key, into: &settings) }
             } else if let setting = try setting(key, value, origin: origin(of: name)) {
                 settings.append(setting)
             }
@@ -114,19 +101,18 @@ struct SettingsFile {
 
     /// - Returns: nil for a list whose items are all commented out, which keeps its default.
     private func setting(
-        _ key: String, _ node: Node, origin: String
+        _ key: String, _ node: YAMLNode, origin: String
     ) throws(SettingsError) -> GivenSetting? {
         let setting: Setting = try GivenSetting.setting(named: key, origin: origin)
         let kind: Setting.Kind = setting.kind
-        func text(_ node: Node) throws(SettingsError) -> String {
-            guard let scalar = node.scalar, !Self.isNull(node) else {
-                let found = Self.isNull(node) ? "empty" : node.mapping == nil ? "a list" : "a map"
+        func text(_ node: YAMLNode) throws(SettingsError) -> String {
+            guard let scalar = node.scalar, !node.isNull else {
+                let found = node.isNull ? "empty" : node.mapping == nil ? "a list" : "a map"
                 let expected = kind == .list ? "a list of texts" : kind.rawValue
                 throw SettingsError(
                     description: "\(origin): \(key) must be \(expected), not \(found)")
             }
-            let tag = scalar.tag.description
-            guard tag.isEmpty || tag.hasPrefix("tag:yaml.org,") else {
+            if let tag = scalar.tag, !tag.hasPrefix("tag:yaml.org,") {
                 throw error(
                     at: node, "\(key) has the unknown tag '\(tag)'; put the value in quotes")
             }
@@ -136,25 +122,18 @@ struct SettingsFile {
             guard !scalar.string.unicodeScalars.contains("\u{a0}") else {
                 throw error(at: node, "\(key) contains a no-break space; replace it with a space")
             }
-            let isQuoted = scalar.style == .singleQuoted || scalar.style == .doubleQuoted
-            return isQuoted
-                ? scalar.string : scalar.string.trimmingCharacters(in: .whitespacesAndNewlines)
+            return scalar.style == .quoted ? scalar.string : scalar.string.stripped
         }
-        if kind == .list, Self.isNull(node) { return nil }
+        if kind == .list, node.isNull { return nil }
         if kind == .list, let items = node.sequence {
             return try GivenSetting(setting, items: items.map(text), origin: origin)
         }
         return try GivenSetting(setting, text: text(node), origin: origin)
     }
 
-    private static func isNull(_ node: Node) -> Bool {
-        guard let scalar = node.scalar, scalar.style == .plain else { return false }
-        return ["", "~", "null", "Null", "NULL"].contains(scalar.string)
-    }
+    private func origin(of node: YAMLNode) -> String { "\(path):\(node.line)" }
 
-    private func origin(of node: Node) -> String { "\(path):\(node.mark?.line ?? 1)" }
-
-    private func error(at node: Node, _ reason: String) -> SettingsError {
+    private func error(at node: YAMLNode, _ reason: String) -> SettingsError {
         SettingsError(description: "\(origin(of: node)): \(reason)")
     }
 }

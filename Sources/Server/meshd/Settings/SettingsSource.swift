@@ -18,7 +18,7 @@ struct SettingsSource: Sendable {
         var environment: [String: String] = ProcessInfo.processInfo.environment
         environment["MESH_CONFIG"] = file
         for (key, value) in flags {
-            environment["MESH_" + key.uppercased().replacingOccurrences(of: ".", with: "_")] = value
+            environment["MESH_" + key.uppercased().replacing(".", with: "_")] = value
         }
         return environment
     }

@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 internal import Glibc
+internal import MeshBasics
 package import MeshStore
 
 /// The file operations that recovery needs besides SQLite's own. The simulator supplies its disks.
@@ -83,11 +84,10 @@ struct LocalDisk: DatabaseDisk {
 
     func restore(_ file: any RawFile) throws {
         try write([], to: file.path)
-        let copy = try FileHandle(forWritingTo: URL(filePath: file.path))
-        defer { try? copy.close() }
+        let copy = try SystemFile(file.path, for: .write)
         let (size, chunk) = (file.size, 1 << 20)
         for offset in stride(from: 0, to: size, by: chunk) {
-            try copy.write(contentsOf: file.read(min(chunk, size - offset), at: offset))
+            try copy.write(file.read(min(chunk, size - offset), at: offset))
         }
         try copy.synchronize()
     }

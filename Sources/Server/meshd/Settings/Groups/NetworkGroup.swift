@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Mesh
+import MeshBasics
 import MeshCore
 
 /// Links to peers, discovery, and the site's gateway and shared address.
@@ -18,7 +19,7 @@ enum NetworkGroup: SettingGroup {
             guard let colon = text.lastIndex(of: ":"),
                 let port = Int(text[text.index(after: colon)...]), (0...65_535).contains(port)
             else { throw SettingsError(description: "mesh.listen: '\(text)' is not HOST:PORT") }
-            settings.mesh.listenHost = text[..<colon].trimmingCharacters(in: ["[", "]"])
+            settings.mesh.listenHost = text[..<colon].unbracketed
             settings.mesh.listenPort = port
         },
         .list(
