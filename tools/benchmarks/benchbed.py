@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What the benchmarks share: their servers, CPU and memory from /proc, and third-party clients."""
+"""What the benchmarks share: their servers, CPU and memory from /proc, and their input."""
 
 import os
 import re
-import shutil
 import statistics
 import subprocess
 import sys
@@ -14,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from harness import TOP, Mesh, Sandbox, Server
-from harness.brokers import NATS_SERVER
+from load import Load
 
 BIN: Path = Path(os.environ.get("BENCH_BIN", TOP / ".build/release")).resolve()
 TICK: int = os.sysconf("SC_CLK_TCK")
@@ -42,10 +41,10 @@ def say(text: str) -> None:
 
 
 class Bed(Sandbox):
-    """A sandbox with a new mesh, for the programs in BENCH_BIN."""
+    """A sandbox with a new mesh, by default for the programs in BENCH_BIN."""
 
-    def __init__(self) -> None:
-        super().__init__(BIN)
+    def __init__(self, programs: Path = BIN) -> None:
+        super().__init__(programs)
         self.folder = self.path
         self.mesh = Mesh(self, "bench")
         self.servers: dict[str, Server] = {}
@@ -104,72 +103,18 @@ def wait_for(url: str, process: Process, log: Path) -> None:
     sys.exit(f"nothing answers at {url}")
 
 
-def wrk(url: str, connections: int, seconds: int, script: Path | None = None) -> tuple[float, int]:
-    """Requests a second by wrk, and how many there were."""
-    words = ["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", *(["-s", str(script)] if script else []), url]
-    text = subprocess.run(words, capture_output=True, text=True).stdout
-    if "Non-2xx" in text or "Requests/sec" not in text:
-        sys.exit(f"wrk {url}: {text}")
-    rate = float(re.findall(r"Requests/sec:\s+([\d.]+)", text)[0])
-    return rate, int(re.findall(r"(\d+) requests in", text)[0])
-
-
-PUTS = """
-local n = 0
-local turn = "ROUND"
-function request()
-  n = n + 1
-  return wrk.format("PUT", "/v1/records/rec/w" .. turn .. "-" .. n,
-    {["Content-Type"] = "text/plain"}, string.rep("x", 300))
-end
-"""
-
-
-INCREMENTS = """
-local n = 0
-local turn = "ROUND"
-function request()
-  n = n + 1
-  local head = {["Content-Type"] = "application/json", ["Idempotency-Key"] = turn .. "-" .. n}
-  return wrk.format("POST", "/v1/records/count/a" .. n % 500 .. "/increment", head, '{"by":-1}')
-end
-"""
-
-
-def increments(bed: Bed, server: Process, base: str, flight: int, seconds: int, mark: str) -> tuple[float, float]:
-    """Increments of 500 counters of the namespace 'count', each with a name: as puts."""
-    script = bed.folder / "increment.lua"
-    script.write_text(INCREMENTS.replace("ROUND", mark))
+def rate_and_cpu(load: Load, server: Process, port: int, connections: int, seconds: float) -> tuple[float, float]:
+    """Requests per second, and the server's CPU milliseconds for each."""
     before = cpu_seconds(server.pid)
-    rate, count = wrk(base, flight, seconds, script)
-    return rate, 1000 * (cpu_seconds(server.pid) - before) / count
+    result = load.run(port, connections, seconds=seconds)
+    return result.rate, 1000 * (cpu_seconds(server.pid) - before) / result.operations
 
 
-def puts(
-    bed: Bed, server: Process, base: str, flight: int, seconds: int, mark: str, again: bool = False
-) -> tuple[float, float]:
-    """Writes of 300 bytes to the namespace 'rec', so many in flight: how many a second, and CPU milliseconds of each.
-
-    With 'again' each has a name, and there are 500 keys: as increments are."""
-    text = PUTS.replace("ROUND", mark)
-    if again:
-        text = text.replace('rec/w" .. turn .. "-" .. n', 'rec/a" .. n % 500')
-        text = text.replace('{["Content-Type"]', '{["Idempotency-Key"] = "p" .. turn .. "-" .. n, ["Content-Type"]')
-    script = bed.folder / "put.lua"
-    script.write_text(text)
-    before = cpu_seconds(server.pid)
-    rate, count = wrk(base, flight, seconds, script)
-    return rate, 1000 * (cpu_seconds(server.pid) - before) / count
-
-
-def have(program: str) -> bool:
-    return shutil.which(program) is not None
-
-
-def nats_server() -> Path | None:
-    """A virtual environment with nats-py, the client for NATS_SERVER; None if either is missing."""
-    venv = TOP / ".build/bench-venv"
-    if not list(venv.glob("lib/*/site-packages/nats")):
-        subprocess.run([sys.executable, "-m", "venv", venv], check=False, capture_output=True)
-        subprocess.run([venv / "bin/pip", "install", "-q", "nats-py"], check=False, capture_output=True)
-    return venv if NATS_SERVER.exists() and list(venv.glob("lib/*/site-packages/nats")) else None
+def product_rows(folder: Path, count: int) -> Path:
+    """A CSV file with five columns, of which `sku` is the key."""
+    path = folder / "rows.csv"
+    with open(path, "w") as file:
+        file.write("sku,name,price,stock,text\n")
+        for n in range(count):
+            file.write(f'{n:08d},"Jeans, size {n % 60}",{n % 9000},{n % 50},{"long words about it " * 9}\n')
+    return path

@@ -4,13 +4,12 @@
 
 Three sites of three servers, each site's WAN 20 Mbit/s with 40 ms to the centre: 200 MB in 2,000 files, then 1 % of the bytes
 overwritten (512 times 4 KiB in 320 files). Then on loopback and one LAN: chunking against BLAKE2b alone, a transfer between two
-servers, and a file of 1 GB served to curl and wrk beside Debian's nginx. The last line is one JSON object. As root.
+servers, and a file of 1 GB served to curl and the load generator beside Debian's nginx. The last line is one JSON object. As root.
 """
 import json
 import os
 import pathlib
 import random
-import re
 import shutil
 import statistics
 import subprocess
@@ -20,6 +19,8 @@ import time
 
 from benchbed import BIN
 from harness import TOP, Lab
+from load import get
+from peers import event_loops
 
 STATE = TOP / ".build/bench-lab"
 PREFIX = "hfb"
@@ -150,8 +151,8 @@ def stamp(line):
 
 
 def serving(scratch):
-    """A file of 1 GB from meshd and from nginx, one after the other: by curl five times, by wrk with four connections
-    three times; then a file of 4 KB by wrk."""
+    """A file of 1 GB from meshd and from nginx, one after the other: by curl five times, under load with four connections
+    three times; then a file of 4 KB under load."""
     folder = scratch / "serve"
     folder.mkdir()
     with open(folder / "big.bin", "wb") as file:
@@ -162,10 +163,11 @@ def serving(scratch):
     time.sleep(2)
     lab.ctl("s1-1", "content", "publish", "serve", str(folder), "--keys", str(STATE / "keys"))
     time.sleep(1)
+    workers = event_loops(int((STATE / "s1-1.pid").read_text()))
     conf = scratch / "nginx.conf"
-    conf.write_text(f"""daemon on; pid {scratch}/nginx.pid; error_log {scratch}/error.log; worker_processes 1; user root;
+    conf.write_text(f"""daemon on; pid {scratch}/nginx.pid; error_log {scratch}/error.log; worker_processes {workers}; user root;
 events {{ worker_connections 64; }}
-http {{ access_log off; sendfile on; tcp_nopush on; server {{ listen 127.0.0.1:8088; root {folder}; }} }}
+http {{ access_log off; sendfile on; tcp_nopush on; keepalive_requests 1000000000; server {{ listen 127.0.0.1:8088 reuseport; root {folder}; }} }}
 """)
     subprocess.run(["ip", "netns", "exec", f"{PREFIX}-s1-1", "nginx", "-c", str(conf)], check=True)
     base = hwm("s1-1")
@@ -176,13 +178,12 @@ http {{ access_log off; sendfile on; tcp_nopush on; server {{ listen 127.0.0.1:8
             sys.exit(f"{url}: {out}")
         return float(out[0])
 
-    def pressed(url, what):
-        """What wrk says of `what` a second."""
-        text = lab.exec("s1-1", "wrk", "-t", "1", "-c", "4", "-d", "5s", url, check=False).stdout
-        match = re.search(rf"{what}/sec:\s*([\d.]+)([KMG]?)", text)
-        if not match:
-            sys.exit(f"{url}: {text}")
-        return float(match[1]) * {"": 1, "K": 2**10, "M": 2**20, "G": 2**30}[match[2]]
+    def pressed(name):
+        """The ratio of meshd's request rate to nginx's."""
+        length, host = (folder / name).stat().st_size, ["ip", "netns", "exec", f"{PREFIX}-s1-1"]
+        ours, theirs = (get(f"{prefix}/{name}", length=length).run(port, 4, seconds=5, wrapper=host).rate
+                        for port, prefix in ((7373, "/content/serve"), (8088, "")))
+        return ours / theirs
 
     mesh, nginx = "http://127.0.0.1:7373/content/serve", "http://127.0.0.1:8088"
     ours, theirs, press, small = [], [], [], []
@@ -190,8 +191,8 @@ http {{ access_log off; sendfile on; tcp_nopush on; server {{ listen 127.0.0.1:8
         ours.append(fetch(f"{mesh}/big.bin"))
         theirs.append(fetch(f"{nginx}/big.bin"))
     for _ in range(3):
-        press.append(pressed(f"{mesh}/big.bin", "Transfer") / pressed(f"{nginx}/big.bin", "Transfer"))
-        small.append(pressed(f"{mesh}/small.bin", "Requests") / pressed(f"{nginx}/small.bin", "Requests"))
+        press.append(pressed("big.bin"))
+        small.append(pressed("small.bin"))
     grown = hwm("s1-1") - base
     subprocess.run(["nginx", "-c", str(conf), "-s", "stop"])
     lab.down()

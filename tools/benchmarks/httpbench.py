@@ -4,7 +4,7 @@
 
 Durable writes of 300 bytes and increments of counters, one and 64 in flight, beside nats-server with an fsync for each write and without; reads beside nginx
 and beside our own /healthz; lists; the feed; 'meshctl import' beside SQLite's own. Each is measured five times, in turn, in the
-same run; the figures are medians. CPU is the server's own, from /proc. A peer that cannot be had is left out with a word. The
+same run; the figures are medians. CPU is the server's own, from /proc. One load generator drives every server. The
 last line is one JSON object.
 """
 import json
@@ -13,36 +13,15 @@ import subprocess
 import sys
 import time
 
-from benchbed import BIN, Bed, cpu_seconds, have, increments, median, memory_mib, nats_server, puts, say, wrk
-from harness.brokers import NATS_SERVER, nats_accepts
+from benchbed import BIN, Bed, median, memory_mib, product_rows, rate_and_cpu, say
+from load import INCREMENT, OVERWRITE, PUBLISH, PUT, get
+from peers import JetStream, Nginx, event_loops
 
 ROUNDS = int(os.environ.get("BENCH_ROUNDS", "5"))
 SECONDS = int(os.environ.get("BENCH_SECONDS", "3"))
 ROWS = int(os.environ.get("BENCH_ROWS", "300000"))
-HTTP, MESH, NGINX, NATS = 17473, 17474, 17480, 17422
+HTTP, MESH = 17473, 17474
 BASE = f"http://127.0.0.1:{HTTP}"
-
-# Runs apart, in the venv that has the client: durable publishes of 300 bytes, so many in flight.
-NATS_CLIENT = """
-import asyncio, sys, time, nats
-async def main(port, flight, seconds, turn):
-    nc = await nats.connect(f"nats://127.0.0.1:{port}")
-    js = nc.jetstream()
-    await js.add_stream(name="S", subjects=["s.>"], max_msgs_per_subject=1)
-    count, stop = 0, time.monotonic() + seconds
-    async def one(worker):
-        nonlocal count
-        number = 0
-        while time.monotonic() < stop:
-            await js.publish(f"s.{turn}.{worker}.{number}", b"x" * 300, timeout=20)
-            number += 1
-            count += 1
-    began = time.monotonic()
-    await asyncio.gather(*[one(worker) for worker in range(flight)])
-    print(count, time.monotonic() - began)
-    await nc.close()
-asyncio.run(main(*map(int, sys.argv[1:])))
-"""
 
 
 class Figures:
@@ -73,74 +52,29 @@ def curl(*words):
     return run.stdout
 
 
-def writes(bed, server, figures, turn):
+def writes(figures, name, load, server, port):
     for flight in (1, 64):
-        rate, cpu = puts(bed, server, BASE, flight, SECONDS, f"{turn}-{flight}")
-        figures.add(f"put_{flight}_per_s", rate)
-        figures.add(f"put_{flight}_cpu_ms", cpu)
-        rate, cpu = puts(bed, server, BASE, flight, SECONDS, f"{turn}-{flight}", again=True)
-        figures.add(f"put_again_{flight}_per_s", rate)
-        figures.add(f"put_again_{flight}_cpu_ms", cpu)
-        rate, cpu = increments(bed, server, BASE, flight, SECONDS, f"{turn}-{flight}")
-        figures.add(f"increment_{flight}_per_s", rate)
-        figures.add(f"increment_{flight}_cpu_ms", cpu)
+        rate, cpu = rate_and_cpu(load, server, port, flight, SECONDS)
+        figures.add(f"{name}_{flight}_per_s", rate)
+        figures.add(f"{name}_{flight}_cpu_ms", cpu)
 
 
-def nats(bed, venv, figures, turn, name, setting):
-    folder = bed.folder / f"nats-{name}-{turn}"
-    folder.mkdir()
-    conf = folder / "conf"
-    conf.write_text(f'listen: 127.0.0.1:{NATS}\njetstream {{ store_dir: "{folder}"\n{setting} }}\n')
-    client = bed.folder / "client.py"
-    client.write_text(NATS_CLIENT)
-    server = bed.start(NATS_SERVER, "-c", conf)
-    time.sleep(1)
-    for flight in (1, 64):
-        before = cpu_seconds(server.pid)
-        run = subprocess.run([venv / "bin/python", client, str(NATS), str(flight), str(SECONDS), str(flight)],
-                             capture_output=True, text=True)
-        if run.returncode != 0:
-            sys.exit(f"the client of NATS: {run.stderr}")
-        count, took = map(float, run.stdout.split())
-        figures.add(f"{name}_put_{flight}_per_s", count / took)
-        figures.add(f"{name}_put_{flight}_cpu_ms", 1000 * (cpu_seconds(server.pid) - before) / count)
-    bed.end(server)
-
-
-def nginx(bed):
-    if not have("nginx"):
-        return say("nginx is not here: left out")
-    (bed.folder / "www").mkdir()
-    (bed.folder / "www/one").write_text("x" * 300)
-    bed.folder.chmod(0o755)
-    conf = bed.folder / "nginx.conf"
-    conf.write_text(
-        f"user root; worker_processes 1; daemon off; pid {bed.folder}/npid; error_log {bed.folder}/nerr;"
-        f"events {{worker_connections 512;}} http {{ access_log off; server {{ listen 127.0.0.1:{NGINX};"
-        f" root {bed.folder}/www; }} }}")
-    return bed.start("nginx", "-c", conf)
+def nginx(bed, server):
+    other = Nginx(bed, event_loops(server.pid))
+    (other.folder / "one").write_text("x" * 300)
+    other.start()
+    return other
 
 
 def reads(server, other, figures):
-    before = cpu_seconds(server.pid)
-    rate, count = wrk(f"{BASE}/v1/records/few/k000", 16, SECONDS)
+    rate, cpu = rate_and_cpu(get("/v1/records/few/k000", "xxx", 300), server, HTTP, 16, SECONDS)
     figures.add("get_per_s", rate)
-    figures.add("get_cpu_ms", 1000 * (cpu_seconds(server.pid) - before) / count)
-    if other:
-        peer, _ = wrk(f"http://127.0.0.1:{NGINX}/one", 16, SECONDS)
-        figures.add("nginx_per_s", peer)
-        figures.add("get_to_nginx", rate / peer)
-    figures.add("healthz_per_s", wrk(f"{BASE}/healthz", 16, SECONDS)[0])
-    figures.add("list_100_per_s", wrk(f"{BASE}/v1/records/few?limit=100", 16, SECONDS)[0])
-
-
-def make_rows(bed):
-    path = bed.folder / "rows.csv"
-    with open(path, "w") as file:
-        file.write("sku,name,price,stock,text\n")
-        for n in range(ROWS):
-            file.write(f'{n:08d},"Jeans, size {n % 60}",{n % 9000},{n % 50},{"long words about it " * 9}\n')
-    return path
+    figures.add("get_cpu_ms", cpu)
+    peer = get("/one", "xxx", 300).run(other.port, 16, seconds=SECONDS).rate
+    figures.add("nginx_per_s", peer)
+    figures.add("get_to_nginx", rate / peer)
+    figures.add("healthz_per_s", get("/healthz").run(HTTP, 16, seconds=SECONDS).rate)
+    figures.add("list_100_per_s", get("/v1/records/few?limit=100", "k099").run(HTTP, 16, seconds=SECONDS).rate)
 
 
 def imports(bed, figures, rows, turn):
@@ -161,12 +95,11 @@ def imports(bed, figures, rows, turn):
     figures.add("import_rows_per_s", ROWS / took)
     figures.add("import_mb_per_s", size / took / 1e6)
     figures.add("import_rss_mib", most)
-    if have("sqlite3"):
-        began = time.monotonic()
-        path = bed.folder / f"rows{turn}.db"
-        subprocess.run(["sqlite3", path, ".mode csv", f".import {rows} rows"], check=True, capture_output=True)
-        figures.add("sqlite_import_rows_per_s", ROWS / (time.monotonic() - began))
-        path.unlink()
+    began = time.monotonic()
+    path = bed.folder / f"rows{turn}.db"
+    subprocess.run(["sqlite3", path, ".mode csv", f".import {rows} rows"], check=True, capture_output=True)
+    figures.add("sqlite_import_rows_per_s", ROWS / (time.monotonic() - began))
+    path.unlink()
 
 
 def feed(figures):
@@ -183,19 +116,15 @@ def main():
     figures = Figures()
     with Bed() as bed:
         server = start_server(bed)
-        other, venv = nginx(bed), nats_server()
-        if not venv:
-            say("nats-server is not to be had: left out")
-        rows = make_rows(bed)
+        other, rows = nginx(bed, server), product_rows(bed.folder, ROWS)
         for turn in range(ROUNDS):
             say(f"turn {turn + 1} of {ROUNDS}")
-            writes(bed, server, figures, turn)
-            if venv:
-                if nats_accepts("jetstream { sync_interval: always }"):
-                    nats(bed, venv, figures, turn, "nats_fsync", "sync_interval: always")
-                else:
-                    say("NATS with fsync is left out: it needs nats-server 2.10; set NATS_SERVER")
-                nats(bed, venv, figures, turn, "nats", "")
+            for name, request in (("put", PUT), ("put_again", OVERWRITE), ("increment", INCREMENT)):
+                writes(figures, name, request, server, HTTP)
+            for name, fsync in (("nats_fsync_put", True), ("nats_put", False)):
+                with Bed() as scratch:
+                    stream = JetStream(scratch, fsync=fsync)
+                    writes(figures, name, PUBLISH, stream.processes[0], stream.port)
             reads(server, other, figures)
             imports(bed, figures, rows, turn)
         feed(figures)

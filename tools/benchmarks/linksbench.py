@@ -14,7 +14,8 @@ import sys
 import time
 import urllib.request
 
-from benchbed import BIN, Bed, cpu_seconds, memory_mib, puts, say
+from benchbed import BIN, Bed, cpu_seconds, memory_mib, rate_and_cpu, say
+from load import PUT
 
 LINKS = int(os.environ.get("BENCH_LINKS", "2000"))
 SECONDS = int(os.environ.get("BENCH_SECONDS", "60"))
@@ -38,7 +39,7 @@ def main():
         alone = memory_mib(one.pid)
         bed.meshctl("namespace", "create", "rec", "--audience", "site", "--writers", "any", "--merge", "register",
                     "--keys", bed.folder / "keys", "--data", bed.folder / "one")
-        _, strange = puts(bed, one, "http://127.0.0.1:17473", 1, 5, "alone")
+        _, strange = rate_and_cpu(PUT, one, 17473, 1, 5)
         began = time.monotonic()
         crowd = bed.start(BIN / "meshbench", "crowd", bed.folder / "crowd", bed.folder / "keys", "17474", LINKS, log="crowd.log")
         while metric(17473, "mesh_links") < LINKS:
@@ -55,12 +56,11 @@ def main():
         before, began = cpu_seconds(one.pid), time.monotonic()
         listed = subprocess.run([str(BIN / "meshctl"), "peers", "-o", "json", "--data", str(bed.folder / "one")],
                                 capture_output=True, text=True)
-        peers = json.loads(listed.stdout) if listed.stdout else []
-        rows = peers if isinstance(peers, list) else next(value for value in peers.values() if isinstance(value, list))
+        rows = json.loads(listed.stdout)["peers"]
         listed_s, listed_cpu, rss = time.monotonic() - began, cpu_seconds(one.pid) - before, memory_mib(one.pid)
         bed.end(crowd)
         time.sleep(30)
-        _, known = puts(bed, one, "http://127.0.0.1:17473", 1, 5, "known")
+        _, known = rate_and_cpu(PUT, one, 17473, 1, 5)
         print(json.dumps({
             "links": LINKS, "load_before": load, "links_at_the_end": still, "linked_after_s": round(took, 1),
             "idle_core_percent": round(100 * idle, 2), "rss_mib": round(rss, 1),

@@ -9,8 +9,8 @@ from collections.abc import Callable
 from functools import partial
 
 from harness import Sandbox
-from harness.brokers import NATS_SERVER
 from harness.network.line import Line, Shape
+from peers import nats_program
 
 from . import cases
 from .holdfast import Holdfast
@@ -43,7 +43,7 @@ def run(options: argparse.Namespace, name: str) -> cases.Figures:
         if name == "tcp":
             figures = cases.tcp(line, options.seconds)
         elif name in NATS:
-            figures = NATS[name](Nats(sandbox, line, NATS_SERVER), options.seconds)
+            figures = NATS[name](Nats(sandbox, line, nats_program()), options.seconds)
         else:
             figures = HOLDFAST[name](Holdfast(sandbox, line), options.seconds)
     print(name, json.dumps(figures), file=sys.stderr)
@@ -63,6 +63,8 @@ def main() -> None:
         parser.error(f"unknown case: {', '.join(sorted(unknown))}")
     if not (options.kbit > 0 and options.rtt >= 0 and 0 <= options.loss < 1 and options.seconds >= 40):
         parser.error("expected --kbit > 0, --rtt >= 0, 0 <= --loss < 1 and --seconds >= 40")
+    if set(options.cases) & set(NATS):
+        nats_program()  # A case has no network for a download.
     with multiprocessing.get_context("fork").Pool(len(options.cases), maxtasksperchild=1) as pool:
         results = pool.map(partial(run, options), options.cases, chunksize=1)
     print(json.dumps(vars(options) | {"cases": results}))
