@@ -252,8 +252,8 @@ def main():
     load = os.getloadavg()[0]
     with Bed() as bed:
         bed.join("one", SHOPS[0], central=True)
+        bed.servers["one"].wrapper = ["taskset", "--cpu-list", "0"]
         server = bed.meshd("one", PORT, PORT + 1)
-        os.sched_setaffinity(server.pid, {0})
         local = ["--data", bed.folder / "one"]
         for name, audience in (("products", "all"), ("stock", "site"), ("orders", "site")):
             bed.meshctl("namespace", "create", name, "--audience", audience, "--writers", "any", "--merge", "register",
