@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Subjects with a fixed amount of work per round: an import, and filling a new server."""
+
+import os
+import signal
+import time
+
+from benchbed import Bed, product_rows
+from harness import Server, eventually
+from load import Result, get, write
+from orderbench import ORDERS, signature_seconds
+
+from .meters import AllocationCounter
+from .subjects import Site, Subject
+
+ROWS = int(os.environ.get("BENCH_ROWS", "100000"))
+LAST_ORDER = "/v1/records/orders/last"
+
+
+def require_records(server: Server, namespace: str, expected: int) -> None:
+    count = sum(digest["records"] for digest in server.http("GET", f"/v1/digest/{namespace}@all").json()["digests"])
+    if count != expected:
+        raise RuntimeError(f"{namespace} has {count} of {expected} records")
+
+
+class Job(Subject):
+    """Works in this process, or in commands that it starts."""
+
+    def pids(self) -> list[int]:
+        return [os.getpid()]
+
+    def warm_up(self) -> None:
+        """A user runs a job once, so it is measured cold."""
+
+
+class Import(Job):
+    def __init__(self, bed: Bed) -> None:
+        self.site, self.rows, self.round = Site(bed, get("/healthz")), product_rows(bed.folder, ROWS), 0
+
+    def pids(self) -> list[int]:
+        return super().pids() + self.site.pids()
+
+    def prepare(self) -> None:
+        self.round += 1
+        self.site.bed.mesh.namespace(self.site.first, f"rows{self.round}", "register")
+
+    def run(self, seconds: float) -> Result:
+        start = time.monotonic()
+        self.site.first.ctl("import", f"rows{self.round}", self.rows, "--key=sku")
+        return Result(ROWS, time.monotonic() - start)
+
+    def verify(self) -> None:
+        require_records(self.site.first, f"rows{self.round}", ROWS)
+
+    def count_allocations(self) -> AllocationCounter:
+        return self.site.count_allocations()
+
+
+class SQLiteImport(Job):
+    def __init__(self, bed: Bed) -> None:
+        self.bed, self.rows, self.database = bed, product_rows(bed.folder, ROWS), bed.folder / "rows.sqlite"
+
+    def prepare(self) -> None:
+        self.database.unlink(missing_ok=True)
+
+    def run(self, seconds: float) -> Result:
+        start = time.monotonic()
+        commands = [f".import --csv {self.rows} rows", "SELECT max(rowid) FROM rows"]
+        count = int(self.bed.run("/usr/bin/sqlite3", self.database, *commands).stdout)
+        return Result(count, time.monotonic() - start)
+
+
+class Fill(Job):
+    """Measures a new server. Its source is paused while it starts, so that the start is left out."""
+
+    def __init__(self, bed: Bed) -> None:
+        site = Site(bed, write("PUT", "/v1/records/orders/o{sequence}"))
+        site.load.run(site.first.http_port, requests=ORDERS - 1)
+        site.send("PUT", LAST_ORDER, "x" * 298)
+        self.bed, self.source = bed, site.first
+        self.filled: list[Server] = []
+
+    def pids(self) -> list[int]:
+        return [self.filled[-1].process.pid]
+
+    def prepare(self) -> None:
+        if self.filled:
+            self.filled[-1].stop()
+        self.filled.append(self.bed.mesh.join(f"new{len(self.filled)}"))
+        self.source.process.send_signal(signal.SIGSTOP)
+        self.filled[-1].start("--mesh-seeds", self.source.address)
+
+    def run(self, seconds: float) -> Result:
+        start = time.monotonic()
+        self.source.process.send_signal(signal.SIGCONT)
+        eventually(lambda: self.filled[-1].http("GET", LAST_ORDER).status == 200, "the last order", seconds=600)
+        return Result(ORDERS, time.monotonic() - start)
+
+    def verify(self) -> None:
+        require_records(self.filled[-1], "orders", ORDERS)
+
+    def count_allocations(self) -> AllocationCounter:
+        counter = AllocationCounter()
+        self.bed.env |= counter.environment
+        return counter
+
+
+class SignatureChecks(Job):
+    def run(self, seconds: float) -> Result:
+        return Result(ORDERS, signature_seconds())
