@@ -102,6 +102,7 @@ var targets: [Target] = [
     system.installed("CNATS", apt: "libnats-dev"),
     system.installed("CRabbitMQ", apt: "librabbitmq-dev"),
     system.installed("CRdKafka", apt: "librdkafka-dev"),
+    system.shim("CStatx"),
     system.shim("CRE2", links: ["re2"]),
     system.shim("CICU", links: ["icui18n", "icuuc"]),
     // It replaces a function of libc, so only programs may depend on it.
@@ -139,7 +140,7 @@ targets += [
     storage.library("MeshIdentity", list(trust, basics)),
     storage.library("MeshSetup", list(records, ["MeshIdentity"])),
     storage.library("MeshStore", list(rules, basics, ["MeshContent", "MeshIdentity"])),
-    storage.library("MeshSQLite", list(store, basics, ["MeshIdentity"], sqlite)),
+    storage.library("MeshSQLite", list(store, basics, ["CStatx", "MeshIdentity"], sqlite)),
     storage.library("MeshPostgres", list(store, basics, ["CLibPQ"])),
     storage.library("MeshIndex", list(store, ["CICU", "MeshQuery"], sqlite)),
     storage.library(

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
-internal import GRDBSQLite
+internal import CSQLite
+internal import MeshSQL
 package import MeshStore
-internal import Synchronization
 
 /// Local notes in an SQLite file of their own.
 package final class SQLiteNotes: NoteStore {
-    /// Nil once the room is closed: GRDB reads through a null pointer then.
-    private let queue: Mutex<DatabaseQueue?>
+    private let pool: DatabasePool
     /// Why a corrupt file could not be replaced.
     let replacementFailure: StoreError?
 
@@ -20,16 +18,16 @@ package final class SQLiteNotes: NoteStore {
     init(
         path: String, on disk: any DatabaseDisk, notify: (StorageEvent) -> Void = { _ in }
     ) throws(StoreError) {
-        let opened: (queue: DatabaseQueue, failure: StoreError?)
+        let opened: (pool: DatabasePool, failure: StoreError?)
         do { opened = try NotesFile(path: path, disk: disk).open(notify: notify) } catch {
             throw StoreError(translating: error)
         }
-        queue = Mutex(opened.queue)
+        pool = opened.pool
         replacementFailure = opened.failure
     }
 
     init(readOnly path: String, on disk: any DatabaseDisk) throws {
-        queue = Mutex(try NotesFile(path: path, disk: disk).openReadOnly())
+        pool = try NotesFile(path: path, disk: disk).openReadOnly()
         replacementFailure = nil
     }
 
@@ -48,8 +46,8 @@ package final class SQLiteNotes: NoteStore {
         _ kind: NoteKind, removing names: [[UInt8]],
         keeping notes: [(name: [UInt8], value: [UInt8])]
     ) throws {
-        try opened { queue in
-            try queue.write { db in
+        try opened { pool in
+            try pool.change { db in
                 for name in names {
                     try db.run(
                         "DELETE FROM note WHERE kind = ? AND name = ?", .text(kind.rawValue),
@@ -66,8 +64,8 @@ package final class SQLiteNotes: NoteStore {
 
     /// Keeps a note where there is none of that name.
     package func keepFirst(_ kind: NoteKind, _ name: [UInt8], value: [UInt8]) throws {
-        try opened { queue in
-            try queue.write { db in
+        try opened { pool in
+            try pool.change { db in
                 try db.run(
                     "INSERT OR IGNORE INTO note VALUES(?, ?, ?)", .text(kind.rawValue),
                     .bytes(name), .bytes(value))
@@ -77,8 +75,8 @@ package final class SQLiteNotes: NoteStore {
 
     /// The notes of a kind, by name.
     package func all(_ kind: NoteKind) throws -> [(name: [UInt8], value: [UInt8])] {
-        try opened { queue in
-            try queue.read { db in
+        try opened { pool in
+            try pool.look { db in
                 guard try db.tableExists("note") else { return [] }
                 return try db.rows(
                     "SELECT name, value FROM note WHERE kind = ? ORDER BY name",
@@ -92,8 +90,8 @@ package final class SQLiteNotes: NoteStore {
     package func all(
         _ kind: NoteKind, of prefix: [UInt8]
     ) throws -> [(name: [UInt8], value: [UInt8])] {
-        try opened { queue in
-            try queue.read { db in
+        try opened { pool in
+            try pool.look { db in
                 guard try db.tableExists("note") else { return [] }
                 return try db.rows(
                     """
@@ -109,8 +107,8 @@ package final class SQLiteNotes: NoteStore {
     package func all(_ kind: NoteKind, named names: [[UInt8]]) throws -> [(
         name: [UInt8], value: [UInt8]
     )] {
-        try opened { queue in
-            try queue.read { db in
+        try opened { pool in
+            try pool.look { db in
                 var found: [(name: [UInt8], value: [UInt8])] = []
                 guard try db.tableExists("note") else { return found }
                 for name in names {
@@ -127,8 +125,8 @@ package final class SQLiteNotes: NoteStore {
     package func page(_ kind: NoteKind, from first: [UInt8], limit: Int) throws -> [(
         name: [UInt8], value: [UInt8]
     )] {
-        try opened { queue in
-            try queue.read { db in
+        try opened { pool in
+            try pool.look { db in
                 guard try db.tableExists("note") else { return [] }
                 return try db.rows(
                     "SELECT name, value FROM note WHERE kind = ? AND name >= ? ORDER BY name LIMIT ?",
@@ -140,10 +138,10 @@ package final class SQLiteNotes: NoteStore {
 
     /// The bytes of the file.
     func serialized() throws -> [UInt8] {
-        try opened { queue in
-            try queue.inDatabase { db in
+        try opened { pool in
+            try pool.withWriter { db in
                 var size: sqlite3_int64 = 0
-                guard let bytes = sqlite3_serialize(db.sqliteConnection, "main", &size, 0) else {
+                guard let bytes = sqlite3_serialize(db.handle, "main", &size, 0) else {
                     if size == 0 { return [] }
                     throw StoreError.unusable("cannot copy the server's notes")
                 }
@@ -153,21 +151,13 @@ package final class SQLiteNotes: NoteStore {
         }
     }
 
-    private func opened<T>(_ body: (DatabaseQueue) throws -> T) throws -> T {
-        do {
-            return try queue.withLock { queue in
-                guard let queue else { throw StoreError.closed }
-                return try body(queue)
-            }
-        } catch { throw StoreError(translating: error) }
+    private func opened<T>(_ body: (DatabasePool) throws -> T) throws -> T {
+        do { return try body(pool) } catch {
+            throw (error as? SQLError) == .closed
+                ? StoreError.closed : StoreError(translating: error)
+        }
     }
 
     /// Closes the file.
-    package func close() {
-        queue.withLock { queue in
-            // Each note was committed when it was stored.
-            try? queue?.close()
-            queue = nil
-        }
-    }
+    package func close() { pool.close() }
 }

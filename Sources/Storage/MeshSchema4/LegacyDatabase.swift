@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
-internal import GRDB
+internal import CSQLite
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
+internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
@@ -15,19 +15,21 @@ struct LegacyDatabase {
         let scope: Int64
         let author: Int64
         let first: Int64
+
+        fileprivate var values: [SQLValue] { [.int(scope), .int(author), .int(first)] }
     }
 
-    private let queue: DatabaseQueue
+    private let pool: DatabasePool
     private let root: RootDocument
 
     init(path: String, root: RootDocument) throws {
         self.root = root
         do {
-            queue = try DatabaseQueue(path: path)
-        } catch let error as DatabaseError where error.resultCode == .SQLITE_CORRUPT {
+            pool = try DatabasePool(path: path)
+        } catch let error as SQLError where error.primaryCode == SQLITE_CORRUPT {
             throw StoreError.unusable(
                 """
-                \(path) is corrupt (\(error.message ?? "no details")). Starting release 2662e05 on schema 4 data \
+                \(path) is corrupt (\(error.message)). Starting release 2662e05 on schema 4 data \
                 causes this. Restore a backup, or move mesh.sqlite* away and let converted peers refill this server
                 """)
         }
@@ -35,24 +37,17 @@ struct LegacyDatabase {
 
     /// Merges the write-ahead log into the main file, which is then complete by itself.
     func close() throws {
-        try queue.inDatabase { _ = try $0.checkpoint(.truncate) }
-        try queue.close()
+        try pool.withWriter { try $0.checkpoint(.truncate) }
+        pool.close()
     }
 
     private func rows<T>(
-        _ sql: String, _ arguments: StatementArguments = [], map: (Row) throws -> T?
+        _ sql: String, _ arguments: [SQLValue] = [], map: (SQLRow) throws -> T?
     ) throws -> [T] {
-        try queue.inDatabase { db in
-            let cursor = try Row.fetchCursor(db.cachedStatement(sql: sql), arguments: arguments)
-            var result: [T] = []
-            while let row = try cursor.next() {
-                if let value = try map(row) { result.append(value) }
-            }
-            return result
-        }
+        try pool.withReader { try $0.rows(sql, list: arguments, map: map) }.compactMap { $0 }
     }
 
-    func version() throws -> Int64 { try rows("PRAGMA user_version") { $0.integer(0) }.first ?? 0 }
+    func version() throws -> Int64 { try rows("PRAGMA user_version") { $0.int(0) }.first ?? 0 }
 
     func owner() throws -> NodeID? {
         try rows("SELECT value FROM meta WHERE name = 'node'") { NodeID($0.bytes(0)) }.first
@@ -91,14 +86,14 @@ struct LegacyDatabase {
         try rows(
             "SELECT name, count(*) FROM record LEFT JOIN scope ON scope.id = scope GROUP BY name"
         ) {
-            (name: $0.text(0), records: Int(clamping: $0.integer(1)))
+            (name: $0.text(0), records: Int(clamping: $0.int(1)))
         }
     }
 
     /// The last known position of each log, including logs without live records.
     func logEnds(in scope: Scope) throws -> [Dot] {
         let sql = "SELECT header, signature FROM log JOIN scope ON id = scope WHERE name = ?"
-        return try rows(sql, [scope.description]) { row in
+        return try rows(sql, [.text(scope.description)]) { row in
             header(row, in: scope).map { dot(at: $0.count - 1, of: $0) }
         }
     }
@@ -109,8 +104,8 @@ struct LegacyDatabase {
             SELECT scope, author, first FROM batch JOIN scope ON id = scope WHERE name = ?
             ORDER BY author, first
             """
-        return try rows(sql, [scope.description]) {
-            CommitKey(scope: $0.integer(0), author: $0.integer(1), first: $0.integer(2))
+        return try rows(sql, [.text(scope.description)]) {
+            CommitKey(scope: $0.int(0), author: $0.int(1), first: $0.int(2))
         }
     }
 
@@ -118,14 +113,14 @@ struct LegacyDatabase {
     func records(of commit: CommitKey, in scope: Scope) throws -> [LegacyRecord] {
         let stored = try rows(
             "SELECT header, signature, proof FROM batch WHERE scope = ? AND author = ? AND first = ?",
-            [commit.scope, commit.author, commit.first]
+            commit.values
         ) { row in header(row, in: scope).map { ($0, row.bytes(2)) } }
         guard let (header, encodedProof) = stored.first else { return [] }
         let live = try rows(
             """
             SELECT id, bytes FROM record WHERE scope = ?1 AND author = ?2
                 AND sequence >= ?3 AND sequence < ?3 + ?4 ORDER BY sequence
-            """, [commit.scope, commit.author, commit.first, header.count]
+            """, commit.values + [.int(Int64(header.count))]
         ) { (id: Digest($0.bytes(0)) ?? Digest.zero, bytes: $0.bytes(1)) }
         var reader = WireReader(encodedProof)
         guard let proof = try? CommitProof(from: &reader, count: header.count),
@@ -139,7 +134,7 @@ struct LegacyDatabase {
         }
     }
 
-    private func header(_ row: Row, in scope: Scope) -> LegacyHeader? {
+    private func header(_ row: SQLRow, in scope: Scope) -> LegacyHeader? {
         guard let header = try? LegacyHeader(decoding: row.bytes(0)), header.log.scope == scope,
             let signature = Signature(row.bytes(1)),
             VerifyingKey(header.log.author.node)
@@ -151,24 +146,5 @@ struct LegacyDatabase {
     private func dot(at offset: Int, of header: LegacyHeader) -> Dot {
         // Bounded: a decoded sequence is at most 2^62.
         Dot(author: header.log.author, sequence: header.first + UInt64(offset))
-    }
-}
-
-/// GRDB's typed subscripts trap on a corrupt column. These return a value that fails verification.
-extension Row {
-    fileprivate func bytes(_ column: Int) -> [UInt8] {
-        switch (self[column] as DatabaseValue).storage {
-        case .blob(let data): Array(data)
-        case .string(let text): Array(text.utf8)
-        default: []
-        }
-    }
-
-    fileprivate func text(_ column: Int) -> String {
-        String(decoding: bytes(column), as: UTF8.self)
-    }
-
-    fileprivate func integer(_ column: Int) -> Int64 {
-        Int64.fromDatabaseValue(self[column] as DatabaseValue) ?? 0
     }
 }

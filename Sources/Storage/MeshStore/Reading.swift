@@ -142,8 +142,11 @@ package struct FeedNews: Sendable {
     package let after: FeedPosition
     /// The feed's end now.
     package let through: FeedPosition
+    /// Covers every entry between the two positions.
+    package let touched: TouchedKeys
+
     /// Whether anything of the mesh's own namespaces has changed.
-    package let touchesMesh: Bool
+    package var touchesMesh: Bool { touched.touchesMesh }
 }
 
 /// Read access to a store, for the parts that need nothing else of it.
@@ -186,9 +189,9 @@ extension Store: SnapshotSource {
         let name = KeyName(scope: scope, key: key)
         let (known, generation) = caches.keys.withLock { ($0[name], $0.generation) }
         if let known { return known }
-        let state = try read { try $0.state(of: name) }
-        // Every write asks for its namespace's schema, and most namespaces have none.
-        if state != nil || scope.isOfMesh {
+        let (state, isIntact) = try read { (try $0.state(of: name), $0.damage.isEmpty) }
+        // A key that corruption hides is read again, so that its scope counts as under repair.
+        if state != nil || isIntact {
             caches.keys.withLock { $0.note(state, of: name, read: generation) }
         }
         return state
@@ -286,16 +289,12 @@ extension Store: SnapshotSource {
         try read { try $0.liveCount(in: scope) }
     }
 
-    /// How many records of each scope are known, those that were superseded among them. Nothing is
-    /// read again where nothing has changed since.
+    /// How many records of each scope are known, those that were superseded among them.
     package func knownCounts() throws -> [Scope: UInt64] {
-        // A log can grow without news for the feed.
-        let written = writtenCount
-        if let known = caches.counts.withLock({ $0 }), known.written == written {
-            return known.counts
-        }
+        let cache: CountCache = caches.counts.withLock { $0 }
+        if let known = cache.counts { return known }
         let counts = try read { try $0.knownCounts() }
-        caches.counts.withLock { $0 = (written, counts) }
+        caches.counts.withLock { $0.store(counts, readSince: cache.generation) }
         return counts
     }
 

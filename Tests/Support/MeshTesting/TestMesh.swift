@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CSQLite
 internal import Foundation
-internal import GRDBSQLite
 package import MeshCore
 package import MeshCrypto
 package import MeshReplication

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
-import GRDB
 import MeshCore
 import MeshCrypto
 import MeshReplication
 import MeshRules
+import MeshSQL
 import MeshStore
 
 /// Bytes and round trips to find what differs between two stores of a million records of eight authors.
@@ -137,21 +137,19 @@ enum ReconcileBench {
 
     /// Spoils records on disk, under the store's nose.
     private static func rot(_ dots: [Dot], _ path: String) throws {
-        let database = try DatabaseQueue(path: path)
-        try database.write { db in
+        let database = try DatabasePool(path: path)
+        try database.change { db in
             for dot in dots {
-                try db.execute(
-                    sql: """
-                        UPDATE record SET bytes = x'00' WHERE sequence = ? AND author =
-                        (SELECT id FROM author WHERE node = ? AND life = ?)
-                        """,
-                    arguments: [
-                        Int64(dot.sequence), Data(dot.author.node.array),
-                        Int64(bitPattern: dot.author.life.value),
-                    ])
+                try db.run(
+                    """
+                    UPDATE record SET bytes = x'00' WHERE sequence = ? AND author =
+                    (SELECT id FROM author WHERE node = ? AND life = ?)
+                    """,
+                    .int(Int64(dot.sequence)), .bytes(dot.author.node.array),
+                    .int(Int64(bitPattern: dot.author.life.value)))
             }
         }
-        try database.close()
+        database.close()
     }
 
     /// Runs one session to its end and checks that exactly the differences were found.

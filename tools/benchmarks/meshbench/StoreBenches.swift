@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
-import GRDB
 import MeshCore
 import MeshCrypto
 import MeshReplication
 import MeshRules
+import MeshSQL
 import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -19,7 +19,7 @@ enum WriteBench {
         defer { bed.remove() }
         let store = try await store(bed, "a")
         let sealed = try await Self.store(bed, "b", seal: StorageSeal(Bed.key().seed))
-        let plain = try plainDatabase(bed)
+        let plain = try plawithWriter(bed)
         var figures: [String: [Double]] = [:]
         for run in 0..<runs {
             figures["durable_single_per_s", default: []].append(
@@ -109,9 +109,9 @@ enum WriteBench {
         }
     }
 
-    private static func plainDatabase(_ bed: Bed) throws -> DatabasePool {
-        let pool = try DatabasePool(path: "\(bed.directory)/plain")
-        try pool.writeWithoutTransaction { db in
+    private static func plawithWriter(_ bed: Bed) throws -> DatabasePool {
+        let pool = try DatabasePool(path: "\(bed.directory)/plain", readerCount: 1)
+        try pool.withWriter { db in
             try db.execute(sql: "PRAGMA synchronous = FULL")
             try db.execute(sql: "PRAGMA wal_autocheckpoint = 4000")
             try db.execute(sql: "CREATE TABLE plain(key TEXT PRIMARY KEY, type TEXT, value BLOB)")
@@ -120,12 +120,12 @@ enum WriteBench {
     }
 
     private static func insertPlain(_ pool: DatabasePool, _ run: String) throws {
-        let data = Data(body)
         for start in stride(from: 0, to: 20_000, by: 1000) {
-            try pool.write { db in
-                let statement = try db.cachedStatement(sql: "INSERT INTO plain VALUES(?, ?, ?)")
+            try pool.change { db in
                 for index in start..<start + 1000 {
-                    try statement.execute(arguments: [key(run, index), "text/plain", data])
+                    try db.run(
+                        "INSERT INTO plain VALUES(?, ?, ?)", .text(key(run, index)),
+                        .text("text/plain"), .bytes(body))
                 }
             }
         }

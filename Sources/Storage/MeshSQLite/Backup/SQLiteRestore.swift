@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshRules
+internal import MeshSQL
 package import MeshStore
 internal import MeshTrust
 
@@ -66,10 +66,10 @@ package enum SQLiteRestore {
     static func open<T>(_ path: String, _ body: (Database) throws -> T) throws -> T {
         do {
             return try PageLayer.withChecksums(path) {
-                let queue = try DatabaseQueue(path: path, configuration: Schema.configuration())
-                let result = try queue.write(body)
-                try queue.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) }
-                try queue.close()
+                let pool = try DatabasePool(path: path, options: Schema.options())
+                let result = try pool.change(body)
+                try pool.withWriter { try $0.checkpoint(.truncate) }
+                pool.close()
                 return result
             }
         } catch { throw StoreError(translating: error) }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import Glibc
+internal import MeshSQL
 internal import MeshStore
 
 /// A copy of the database made by SQLite's `.backup` or `VACUUM INTO`.
@@ -41,15 +41,10 @@ enum StockCopy {
         let result: String?
         do {
             // Immutable, so that SQLite creates no files beside it.
-            var configuration = Configuration()
-            configuration.readonly = true
             let escaped = path.utf8.map { "%" + ($0 < 16 ? "0" : "") + String($0, radix: 16) }
-            let queue = try DatabaseQueue(
-                path: "file:\(escaped.joined())?immutable=1", configuration: configuration)
-            defer { try? queue.close() }
-            result = try queue.inDatabase { db in
-                try db.first("PRAGMA integrity_check(1)") { $0.text(0) }
-            }
+            let db = try Database(
+                path: "file:\(escaped.joined())?immutable=1", options: .init(isReadOnly: true))
+            result = try db.first("PRAGMA integrity_check(1)") { $0.text(0) }
         } catch { throw StoreError(translating: error) }
         guard result == "ok" else {
             throw StoreError.unusable("it fails SQLite's integrity check: \(result ?? "")")

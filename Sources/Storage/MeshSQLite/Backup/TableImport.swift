@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshRules
+internal import MeshSQL
 package import MeshStore
 internal import MeshTrust
 

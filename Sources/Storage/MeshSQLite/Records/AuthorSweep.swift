@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
+internal import MeshSQL
 
 /// Deletes the rows of `author` that nothing refers to. Each reboot of any writer adds one.
 ///

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
 /// The keys that a transaction changes, for updating `TombstoneRuns` before it commits.

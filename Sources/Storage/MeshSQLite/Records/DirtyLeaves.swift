@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshReplication
+internal import MeshSQL
 internal import MeshStore
 
 /// The leaves of digest trees that changed since the trees were computed: in the table `dirty`, and

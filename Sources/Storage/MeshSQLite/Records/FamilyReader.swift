@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 
 /// Reads the logs of one node in one scope, and caches them.
 struct FamilyReader {

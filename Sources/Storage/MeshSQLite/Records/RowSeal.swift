@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshCrypto
+internal import MeshSQL
 internal import MeshStore
 
 /// How the bytes of records lie in their rows: as they are, or sealed under a key that is not on
@@ -18,17 +18,17 @@ struct RowSeal: Sendable {
     /// Refuses a database whose records lie under another key, or under none: all its rows would
     /// pass for rotten.
     func match(_ pool: DatabasePool, _ path: String) throws {
-        let known = try pool.read { try Meta.get($0, "seal") }
+        let known = try pool.look { try Meta.get($0, "seal") }
         if known == seal?.name.array { return }
         // Where that note has rotted rows tell.
-        let some = try pool.read {
+        let some = try pool.look {
             try $0.rows("SELECT bytes FROM record LIMIT 64") { $0.bytes(0) }
         }
         guard known == nil, let seal, some.isEmpty || some.contains(where: { seal.open($0) != nil })
         else {
             throw StoreError.unusable("the records in \(path) are encrypted with a different key")
         }
-        try pool.write { try Meta.set($0, "seal", value: seal.name.array) }
+        try pool.change { try Meta.set($0, "seal", value: seal.name.array) }
     }
 
     /// What is written for bytes of a record.

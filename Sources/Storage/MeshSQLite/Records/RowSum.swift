@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshSQL
 internal import MeshRules
 internal import MeshStore
 

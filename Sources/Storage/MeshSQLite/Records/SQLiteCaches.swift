@@ -1,32 +1,47 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
 /// Names and what was looked up by them: the writer's live as long as nothing is rolled back, a
-/// reader's as long as its snapshot.
+/// reader's as long as its snapshot, except for `Names`.
 final class SQLiteCaches {
-    private var scopes: [Scope: Int64] = [:]
-    private var scopeNames: [Int64: Scope] = [:]
+    /// What stays true once it is committed: no scope is deleted, and no number is assigned twice.
+    /// An author's number is not among it, because a deleted author may return under a new one.
+    private final class Names {
+        var scopeIDs: [Scope: Int64] = [:]
+        var scopes: [Int64: Scope] = [:]
+        var authors: [Int64: Author] = [:]
+
+        var isFull: Bool { max(scopes.count, authors.count) > StoreLimits.cached }
+    }
+
+    private var names: Names
     private var authors: [Author: Int64] = [:]
-    private var authorNames: [Int64: Author] = [:]
     var families = FamilyCache()
     /// How much is kept of each share of superseded records; nil as long as nobody has asked.
     var undoShares: [UndoShare: UndoUsage]?
 
+    init() { names = Names() }
+
+    /// Starts with the names that a reading connection saw in its earlier snapshots.
+    init(reader db: Database) {
+        names = (db.context as? Names).flatMap { $0.isFull ? nil : $0 } ?? Names()
+        db.context = names
+    }
+
     /// Forgets everything that a rollback may have undone.
     func forget() {
-        scopes = [:]
-        scopeNames = [:]
+        names = Names()
         forgetAuthors()
         families = FamilyCache()
         undoShares = nil
     }
 
-    func forgetAuthors() { (authors, authorNames) = ([:], [:]) }
+    func forgetAuthors() { (authors, names.authors) = ([:], [:]) }
 
     /// Keeps to the limits.
     func trim() {
@@ -35,22 +50,22 @@ final class SQLiteCaches {
     }
 
     func scopeID(_ db: Database, _ scope: Scope) throws -> Int64? {
-        if let id = scopes[scope] { return id }
+        if let id = names.scopeIDs[scope] { return id }
         let id = try db.first(
             "SELECT id FROM scope WHERE name = ?", .text(scope.description)
         ) { $0.int(0) }
         if let id {
-            scopes[scope] = id
-            scopeNames[id] = scope
+            names.scopeIDs[scope] = id
+            names.scopes[id] = scope
         }
         return id
     }
 
     func scope(_ db: Database, _ id: Int64) throws -> Scope? {
-        if let scope = scopeNames[id] { return scope }
+        if let scope = names.scopes[id] { return scope }
         let scope = try db.first("SELECT name FROM scope WHERE id = ?", .int(id)) { $0.text(0) }
             .flatMap { Scope($0) }
-        if let scope { scopeNames[id] = scope }
+        if let scope { names.scopes[id] = scope }
         return scope
     }
 
@@ -62,17 +77,17 @@ final class SQLiteCaches {
         ) { $0.int(0) }
         if let id {
             authors[author] = id
-            authorNames[id] = author
+            names.authors[id] = author
         }
         return id
     }
 
     func author(_ db: Database, _ id: Int64) throws -> Author? {
-        if let author = authorNames[id] { return author }
+        if let author = names.authors[id] { return author }
         let author = try db.first("SELECT node, life FROM author WHERE id = ?", .int(id)) { row in
             row.fixed(0).map { Author(node: $0, life: Life(row.bits(1))) }
         }.flatMap(\.self)
-        if let author { authorNames[id] = author }
+        if let author { names.authors[id] = author }
         return author
     }
 
@@ -91,8 +106,8 @@ final class SQLiteCaches {
         try db.run(
             "INSERT INTO scope VALUES(?, ?, ?)", .int(id), .text(name),
             .bits(Sums.name(id, name)))
-        scopes[scope] = id
-        scopeNames[id] = scope
+        names.scopeIDs[scope] = id
+        names.scopes[id] = scope
         return id
     }
 
@@ -103,7 +118,7 @@ final class SQLiteCaches {
             "INSERT INTO author VALUES(?, ?, ?, ?)", .int(id), .fixed(author.node),
             .bits(author.life.value), .bits(Self.sum(id, author)))
         authors[author] = id
-        authorNames[id] = author
+        names.authors[id] = author
         return id
     }
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
@@ -12,6 +12,12 @@ internal import MeshTrust
 /// marks of changed digest leaves, sums over rows, counts of what is kept.
 final class SQLiteChanges {
     let caches = SQLiteCaches()
+    var answers: IdempotencyTable = IdempotencyTable()
+    private(set) var verified: VerifiedRows = VerifiedRows()
+    /// The counts of live records that were saved last, by scope.
+    private var liveCounts: [Int64: Int64] = [:]
+    /// The bytes of the records that this transaction has inserted.
+    var insertedBytes: Int = 0
     let trust: TrustDirectory
     let seal: RowSeal
     /// What is saved with each change.
@@ -42,6 +48,8 @@ final class SQLiteChanges {
     /// Forgets what a rollback has undone, or what was mended beside it.
     func forget(_ counters: StoredCounters) {
         caches.forget()
+        answers.didRollBack()
+        (verified, liveCounts) = (VerifiedRows(), [:])
         trust.forgetRevocations()
         self.counters = counters
         dirty.forget()
@@ -59,11 +67,23 @@ final class SQLiteChanges {
 
     func apply(_ changes: [Change], _ db: Database) throws {
         var records: [NewRecord] = []
-        for change in changes {
-            if case .insert(let record) = change {
+        var rest: ArraySlice<Change> = changes[...]
+        while let change = rest.popFirst() {
+            switch change {
+            case .insert(let record):
                 records.append(record)
                 if records.count == Self.rowsAtOnce { try insert(&records, db) }
-            } else {
+            // An answer touches no record, so the inserts around it can share a statement.
+            case .answer: try apply(change, db)
+            case .remove(let log, let first):
+                try insert(&records, db)
+                var last: UInt64 = first
+                while last < .max, case .remove(log, last + 1)? = rest.first {
+                    last += 1
+                    rest.removeFirst()
+                }
+                try remove(log, from: first, through: last, db: db)
+            default:
                 try insert(&records, db)
                 try apply(change, db)
             }
@@ -78,7 +98,7 @@ final class SQLiteChanges {
 
     /// Writes what a transaction has counted.
     func save(_ db: Database) throws {
-        try tally.save(db)
+        try tally.save(db, known: &liveCounts)
         try counters.save(db)
     }
 
@@ -92,13 +112,11 @@ final class SQLiteChanges {
 
     private func apply(_ change: Change, _ db: Database) throws {
         switch change {
-        case .insert: preconditionFailure("new records are inserted together")
+        case .insert, .remove: preconditionFailure("these changes are applied in runs")
         case .supersede(let log, let sequence, let by, let undo),
             .rekey(let log, let sequence, let by, let undo):
             try supersede(log, sequence, by: by, undo: undo, db: db)
         case .revive(let log, let sequence): try revive(log, sequence, db: db)
-        case .remove(let log, let sequence):
-            try remove(log, from: sequence, through: sequence, db: db)
         case .removePast(let log, let first): try removePast(log, first, db: db)
         case .commit(let header, let signature, let proof, let parity):
             let key = try caches.makeKey(db, header.log)
@@ -143,7 +161,7 @@ final class SQLiteChanges {
                 "INSERT OR REPLACE INTO revocation VALUES(?, ?)",
                 .fixed(Blake2b.hash(revocation.encoded)), .bytes(revocation.encoded))
             trust.add(revocation)
-        case .answer(let name, let answer): try remember(name, answer, db: db)
+        case .answer(let name, let answer): try answers.store(answer, named: name, db)
         case .life(let life):
             var writer = WireWriter()
             writer.u64(life.value)
@@ -215,7 +233,8 @@ final class SQLiteChanges {
     ) throws {
         let key = try caches.makeKey(db, log)
         guard let row = try one(key, sequence, db: db) else { return }
-        let successor = try self.key(of: by, in: log.scope, db)
+        let successor = try by.author == log.author ? key : self.key(of: by, in: log.scope, db)
+        verified.remove(row.arrival)
         counters.advance(at: wall)
         if let old = row.undo { count(old, rows: -1, bytes: -row.byteCount) }
         count(undo, rows: 1, bytes: row.byteCount)
@@ -282,6 +301,7 @@ final class SQLiteChanges {
 
     /// Tells followers of the feed that a key changed, and marks the leaf.
     private func noteGone(_ row: Row, _ db: Database) throws {
+        verified.remove(row.arrival)
         if let undo = row.undo { return count(undo, rows: -1, bytes: -row.byteCount) }
         tally.remove(row.scope)
         try keys.note(.other, key: row.key, in: row.scope, db)
@@ -309,6 +329,7 @@ final class SQLiteChanges {
 
     private func mend(_ log: LogName, _ sequence: UInt64, id: Digest, db: Database) throws {
         let key = try caches.makeKey(db, log)
+        verified = VerifiedRows()  // The row gets another position.
         let found = try db.first(
             """
             SELECT \(SQLiteSnapshot.recordColumns) FROM record

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
@@ -12,9 +12,17 @@ internal import MeshTrust
 /// costs nothing and a set is a loop.
 struct SQLiteFacts {
     private let snapshot: SQLiteSnapshot
+    private let answers: IdempotencyTable
+    private let rows: VerifiedRows
     private var db: Database { snapshot.db }
 
-    init(_ snapshot: SQLiteSnapshot) { self.snapshot = snapshot }
+    /// The writer passes the `answers` and `rows` that it keeps between transactions.
+    init(
+        _ snapshot: SQLiteSnapshot, answers: IdempotencyTable = IdempotencyTable(),
+        rows: VerifiedRows = VerifiedRows()
+    ) {
+        (self.snapshot, self.answers, self.rows) = (snapshot, answers, rows)
+    }
 
     func facts(_ needs: Needs) throws -> Facts {
         var facts = Facts()
@@ -38,9 +46,11 @@ struct SQLiteFacts {
             facts.oldest += try oldest(share, count)
         }
         if needs.unproven > 0 { facts.unproven = try unproven(needs.unproven) }
-        for name in needs.idempotency { facts.idempotency[name] = try answer(name) }
+        for name in needs.idempotency {
+            if let answer = try answers.answer(named: name, db) { facts.idempotency[name] = answer }
+        }
         for name in needs.marks { facts.marks[name] = try snapshot.mark(name) }
-        if needs.oldestAnswer { facts.oldestAnswer = try oldestAnswer() }
+        if needs.oldestAnswer { facts.oldestAnswer = try answers.oldestAnswer(db) }
         for name in needs.losers {
             let loser = try SQLiteChanges.loser(name, snapshot.seal, db: db)
             if loser.isKnown { facts.losers[name] = loser.message?.presentOffsets ?? [] }
@@ -65,13 +75,16 @@ struct SQLiteFacts {
 
     private func addVersions(of names: ArraySlice<KeyName>, _ facts: inout Facts) throws {
         for name in names {
-            let versions = try snapshot.versions(of: name).map(\.held)
+            let versions: [HeldVersion] = try rows.versions(of: name, in: snapshot)
             facts.keys[name] = versions
+            var last: NodeID?
+            func add(_ node: NodeID) throws {
+                if node != last { try addFamily(name.scope, node, facts: &facts) }
+                last = node
+            }
             for version in versions {
-                try addFamily(name.scope, version.dot.author.node, facts: &facts)
-                for dot in version.record.context.dots {
-                    try addFamily(name.scope, dot.author.node, facts: &facts)
-                }
+                try add(version.dot.author.node)
+                for dot in version.record.context.dots { try add(dot.author.node) }
             }
         }
     }
@@ -180,7 +193,7 @@ struct SQLiteFacts {
 
     private func kept(of name: FamilyName) throws -> [KeptVersion] {
         var all: [KeptVersion] = []
-        for life in try snapshot.family(name).heads.keys.sorted() {
+        for life in try snapshot.family(name).heads.all.keys.sorted() {
             let log = LogName(scope: name.scope, author: Author(node: name.node, life: life))
             guard let key = try snapshot.caches.key(db, log) else { continue }
             all += try snapshot.records(
@@ -238,25 +251,5 @@ struct SQLiteFacts {
                 (SELECT scope, author, sequence FROM damage) LIMIT ?
             """, .int(Int64(MergeKind.counter.rawValue)), .int(Int64(limit))
         ).map { KeptVersion(scope: $0.log.scope, held: $0.held) }
-    }
-
-    /// An answer that cannot be read any more is none.
-    private func answer(_ name: String) throws -> StoredAnswer? {
-        let row = try db.first(
-            "SELECT request, receipt FROM idempotency WHERE name = ?", .text(name)
-        ) { (Digest($0.bytes(0)), $0.bytes(1)) }
-        guard let (request, bytes) = row, let request else { return nil }
-        return (try? StoredReceipts.decode(bytes)).map {
-            StoredAnswer(request: request, receipts: $0.receipts, trace: $0.trace)
-        }
-    }
-
-    private func oldestAnswer() throws -> StoredAnswer? {
-        let newest = try db.first("SELECT coalesce(max(number), 0) FROM idempotency") { $0.int(0) }
-        guard newest ?? 0 > StoreLimits.idempotencyKeys else { return nil }
-        let name = try db.first(
-            "SELECT name FROM idempotency WHERE number > 0 ORDER BY number LIMIT 1"
-        ) { $0.text(0) }
-        return try name.flatMap(answer)
     }
 }

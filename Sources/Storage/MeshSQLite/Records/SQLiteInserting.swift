@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
-internal import GRDBSQLite
+internal import CSQLite
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
 /// New rows of records. A statement opens the table and its four indexes, so rows share one.
@@ -36,7 +36,8 @@ extension SQLiteChanges {
         let isMany = records.count == Self.rowsAtOnce
         if isMany, try write(Self.insertMany, values, db: db) == records.count { return }
         for (index, record) in records.enumerated() {
-            let row = Array(values.dropFirst(index * Self.columnCount).prefix(Self.columnCount))
+            let columns: Range<Int> = index * Self.columnCount..<(index + 1) * Self.columnCount
+            let row: [SQLValue] = records.count == 1 ? values : Array(values[columns])
             if try write(Self.insertOne, row, db: db) == 1 { continue }
             if isMany, try holds(record, at: arrivals[index], db) { continue }
             // A row that has rotted claims the place, or the number.
@@ -73,6 +74,7 @@ extension SQLiteChanges {
             log: log, sequence: record.sequence, id: record.id, merge: record.merge.rawValue,
             gone: nil)
         let bytes = seal.stored(record.bytes)
+        insertedBytes &+= bytes.count
         if let (by, undo) = record.superseded {
             let successor = try key(of: by, in: record.log.scope, db)
             place.gone = (counters.arrival, undo, successor, by.sequence)

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
 /// Looks whether what the database derives from its records still agrees with them: its indexes,
@@ -270,17 +270,17 @@ struct SQLiteInspection {
     /// and the levels below lead to.
     private static func isDigested(_ part: Part, _ db: Database) throws -> Bool {
         let log = part.key
-        let isDirty = try db.first(
-            "SELECT 1 FROM dirty WHERE scope = ? AND author = ? LIMIT 1", part.place[0],
-            part.place[1]
-        ) { _ in true }
-        // What changed is computed anew anyway.
-        guard isDirty == nil else { return true }
+        // A changed leaf, its ancestors and the leftmost node of each level are computed anew.
+        var dirty = Set<UInt64>(
+            try db.rows("SELECT leaf FROM dirty WHERE scope = ? AND author = ?", list: part.place) {
+                $0.sequence(0)
+            })
         let leaves =
             DigestTree.leaf(of: part.range.lowerBound)...DigestTree.leaf(of: part.range.upperBound)
         for leaf in leaves
-        where try subtree(log, 0, index: leaf, db: db)
-            != DigestRefresh.leafHash(db, log, leaf: leaf)
+        where try !dirty.contains(leaf)
+            && subtree(log, 0, index: leaf, db: db)
+                != DigestRefresh.leafHash(db, log, leaf: leaf)
         {
             return false
         }
@@ -294,7 +294,8 @@ struct SQLiteInspection {
         {
             indices =
                 indices.lowerBound / DigestTree.fanOut...indices.upperBound / DigestTree.fanOut
-            for index in indices {
+            if !dirty.isEmpty { dirty = Set(dirty.map { $0 / DigestTree.fanOut } + [0]) }
+            for index in indices where !dirty.contains(index) {
                 let children = try DigestRefresh().children(db, log, level: level, index: index)
                 let hash = DigestTree.hash(index: index, children: children)
                 if try subtree(log, level, index: index, db: db) != hash { return false }

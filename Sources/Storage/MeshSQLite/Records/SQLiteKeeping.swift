@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 
-/// What is kept beside records: evidence of forks, answers to requests with a name.
+/// What is kept beside records: evidence of forks, and the commits that lost them.
 extension SQLiteChanges {
     /// Keeps headers as evidence; the rules say which go for them.
     func keepEvidence(_ log: LogName, _ headers: [SignedHeader], db: Database) throws {
@@ -69,27 +69,5 @@ extension SQLiteChanges {
         }
         guard let row else { return (false, nil) }
         return (true, row.flatMap { try? CommitsMessage(decoding: seal.opened($0)) })
-    }
-
-    func remember(_ name: String, _ answer: StoredAnswer, db: Database) throws {
-        // Neighbours' names count down from zero, so that many of them push out none of this
-        // server's own. The oldest goes for each new one: no number is given again.
-        let isNeighbours = name.hasPrefix(StoredAnswer.neighboursMark)
-        try db.run(
-            isNeighbours
-                ? """
-                INSERT OR REPLACE INTO idempotency
-                VALUES((SELECT min(0, coalesce(min(number), 0)) FROM idempotency) - 1, ?, ?, ?)
-                """
-                : """
-                INSERT OR REPLACE INTO idempotency
-                VALUES((SELECT max(0, coalesce(max(number), 0)) FROM idempotency) + 1, ?, ?, ?)
-                """, .text(name), .fixed(answer.request),
-            .bytes(StoredReceipts.encode(answer.receipts, trace: answer.trace)))
-        try db.run(
-            isNeighbours
-                ? "DELETE FROM idempotency WHERE number >= (SELECT min(number) FROM idempotency) + ? AND number < 0"
-                : "DELETE FROM idempotency WHERE number <= (SELECT max(number) FROM idempotency) - ? AND number > 0",
-            .int(Int64(StoreLimits.idempotencyKeys)))
     }
 }

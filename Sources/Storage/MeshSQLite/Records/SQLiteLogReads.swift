@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
 /// Reads of single logs, whose cost does not depend on how many logs a scope has.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshReplication
+internal import MeshSQL
 internal import MeshStore
 
 /// What is read to tell which logs are spent.

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Dispatch
-internal import GRDB
-internal import Glibc
 internal import MeshCore
 package import MeshCrypto
 package import MeshReplication
 package import MeshRules
+internal import MeshSQL
 package import MeshStore
 package import MeshTrust
 internal import Synchronization
@@ -33,6 +32,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         /// The start that is still to be written, because the disk was full when it was made.
         var unsaved: WriterLease?
         var reserve: SpaceReserve?
+        /// The number of the current lease. No other process can take it.
+        var lease: UInt64?
     }
 
     /// Opens or creates the database.
@@ -53,9 +54,10 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             watch = try PageLayer.watch(path)
             let hasLog: Bool = isReadOnly && LocalDisk().size(of: path + "-wal") ?? 0 > 0
             watch.medium = isReadOnly ? .readOnly(hasLog: hasLog) : .writable
-            let configuration: Configuration = Schema.configuration(isReadOnly: isReadOnly)
             pool = try ballast.opening {
-                try DatabasePool(path: path, configuration: configuration)
+                // Four readers serve tasks, four long reads of the API, four lanes and event loops.
+                try DatabasePool(
+                    path: path, readerCount: 12, options: Schema.options(isReadOnly: isReadOnly))
             }
             try Schema.prepare(pool, history)
             try self.seal.match(pool, path)
@@ -64,6 +66,9 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             writer = Mutex(Writer())
         } catch { throw StoreError(translating: error) }
     }
+
+    /// Makes the next transaction measure the free space.
+    func forgetFreeSpace() { writer.withLock { $0.reserve?.invalidate() } }
 
     func attach(_ observer: CorruptionGuard, reserve: SpaceReserve) throws {
         writer.withLock { $0.reserve = reserve }
@@ -90,12 +95,13 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                     if try !Tally.isKept(db) { try Tally.recount(db) }
                     let lease = try SQLiteStart.judge(db, start)
                     try SQLiteStart.save(lease, db)
+                    _ = try SQLiteStart.hashCounterKeys(db)
                     return lease
                 }
             } catch {
                 // A full disk is no error of the disk: what is there is read and told to others.
                 let failure = StoreError(translating: error)
-                let isExpected: Bool = pool.configuration.readonly && failure.isWriteRefusal
+                let isExpected: Bool = pool.isReadOnly && failure.isWriteRefusal
                 guard failure == .diskFull || isExpected else { throw failure }
                 lease = try pool.look { try SQLiteStart.judge($0, start) }
                 writer.unsaved = lease
@@ -106,6 +112,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                     dirty: try db.first("SELECT count(*) FROM dirty") { Int($0.int(0)) } ?? 0,
                     trust: trust, seal: seal, keepsTombstoneRuns: true)
             }
+            writer.lease = lease.number
+            try pool.look { try writer.changes?.answers.load($0) }
             return lease
         }
     }
@@ -134,20 +142,27 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     private func perform(
         _ transaction: RecordTransaction, _ lease: WriterLease
     ) throws -> Committed {
-        let reserve = writer.withLock { $0.reserve?.isScarce == true ? $0.reserve : nil }
+        let reserve = writer.withLock {
+            $0.reserve?.isScarceForTransaction() == true ? $0.reserve : nil
+        }
         if reserve?.isLogTooLong == true { checkpointIfPossible() }
         return try writer.withLock { writer in
             guard let changes = writer.changes else { throw StoreError.closed }
             if watch.isFenced, let found = corruptionGuard.load()?.corruption { throw found.error }
+            guard writer.lease == lease.number else { throw StoreError.leaseLost }
+            defer { writer.reserve?.noteWritten(exchange(&changes.insertedBytes, with: 0)) }
             let before = changes.counters
             do {
                 let committed = try pool.change { db in
-                    if let unsaved = writer.unsaved { try SQLiteStart.save(unsaved, db) }
-                    guard try SQLiteStart.holds(lease, db) else { throw StoreError.leaseLost }
+                    if let unsaved = writer.unsaved {
+                        try SQLiteStart.save(unsaved, db)
+                        if try SQLiteStart.hashCounterKeys(db) { changes.answers = .init() }
+                    }
                     let committed = try run(transaction, changes, db: db)
                     if changes.hasApplicationRecords { try reserve?.check(db) }
                     return committed
                 }
+                changes.answers.didCommit()
                 try corruptionGuard.load()?.checkPaths()
                 corruptionGuard.load()?.markLog()
                 writer.unsaved = nil
@@ -171,7 +186,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         try trust.prepareForWriting(db)
         while true {
             let snapshot = SQLiteSnapshot(db, caches: changes.caches, trust: trust, seal: seal)
-            var facts = try snapshot.facts(needs)
+            var facts = try SQLiteFacts(snapshot, answers: changes.answers, rows: changes.verified)
+                .facts(needs)
             if let missed = snapshot.missed { try StructureCheck.checkAbsent(missed, db) }
             facts.undoUsage = changes.counters.undo
             damage.formUnion(facts.damage)
@@ -182,6 +198,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             case .done(let list, var conclusion):
                 try changes.apply(list, db)
                 try changes.updateTombstoneRuns(db)
+                try changes.answers.trim(db)
                 conclusion.counts.recordsRevoked = changes.takeCutCount()
                 conclusion.counts.losersDropped = changes.takeLosersDropped()
                 changes.note(stamp: conclusion.stamp)
@@ -218,7 +235,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     /// Forgets pages that were read and are not in use; nobody waits for it.
-    package func forgetPages() { pool.releaseMemoryEventually() }
+    package func forgetPages() { pool.releaseMemory() }
 
     /// How many pages were met that are not what was written there.
     package var rottenPageCount: Int { watch.failureCount }
@@ -263,56 +280,53 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
     }
 
-    func checkpoint(timeoutMilliseconds: Int32 = 0) throws {
+    func checkpoint(_ kind: LogCheckpoint, timeoutMilliseconds: Int32 = 0) throws {
         try writer.withLock { _ in
             defer { corruptionGuard.load()?.markLog() }
-            try corruptionGuard.load()?.unmarkLog()
+            if kind == .truncate { try corruptionGuard.load()?.unmarkLog() }
             try guarded {
-                try pool.writeWithoutTransaction {
-                    try $0.checkpoint(.truncate, timeoutMilliseconds: timeoutMilliseconds)
+                try pool.withWriter {
+                    try kind.run(on: $0, timeoutMilliseconds: timeoutMilliseconds)
                 }
             }
         }
     }
 
     /// A busy reader or a full disk only postpones it, and corruption shows in the guard.
-    func checkpointIfPossible() {
+    func checkpointIfPossible(_ kind: LogCheckpoint = .truncate) {
         guard let reserve = writer.withLock({ $0.reserve }),
             !reserve.isScarce || (try? guarded { try pool.look(reserve.allowsCheckpoint) }) == true
         else { return }
-        try? checkpoint()
+        try? checkpoint(kind)
     }
 
     /// Lends the writing connection, outside any transaction, while all other writes wait.
     func withWriter<T: Sendable>(_ body: (Database, PageWatch) throws -> T) throws -> T {
         try writer.withLock { _ in
-            try guarded { try pool.writeWithoutTransaction { try body($0, watch) } }
+            try guarded { try pool.withWriter { try body($0, watch) } }
         }
     }
 
     /// Lends a reading connection without opening a snapshot.
     func withReader(_ body: (Database) throws -> Void) throws {
-        try guarded { try pool.unsafeRead(body) }
+        try guarded { try pool.withReader(body) }
     }
 
     /// Runs `body` between transactions, while the main file holds every commit.
     ///
     /// - Returns: nil if a long read keeps the checkpoint from completing.
     func afterFullCheckpoint<T>(_ body: () throws -> T) throws -> T? {
-        try writer.withLock { _ in
-            // Reads that start now see the latest commit, so only those under way can block it.
-            for _ in 0..<10 {
-                let isComplete = try guarded {
-                    try pool.writeWithoutTransaction { db in
-                        try db.first("PRAGMA wal_checkpoint(PASSIVE)") {
-                            $0.int(0) == 0 && $0.int(1) == $0.int(2)
-                        }
+        // Frames that stayed in the log after their copy could still cause a rebuild.
+        checkpointIfPossible()
+        return try writer.withLock { _ in
+            do {
+                try guarded {
+                    try pool.withWriter {
+                        try LogCheckpoint.copy.run(on: $0, timeoutMilliseconds: 20)
                     }
                 }
-                if isComplete == true { return try body() }
-                usleep(2000)
-            }
-            return nil
+            } catch let error as StoreError where error.isBusy { return nil }
+            return try body()
         }
     }
 
@@ -322,11 +336,10 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         // The guard records a failure, and `detach` acts on it.
         try? corruptionGuard.load()?.checkPaths()
         // Every commit is durable in the log, which the next start replays.
-        try? checkpoint()
+        try? checkpoint(.truncate)
         // A marker that stays without its log makes the next start rebuild, which loses nothing.
         try? corruptionGuard.load()?.unmarkLog()
-        // Closing fails only while a statement is open, and writes nothing that is not in the log.
-        try? pool.close()
+        pool.close()
         corruptionGuard.load()?.detach()
         // The log and its index are gone, and the next start needs their room.
         ballast.keep()
@@ -337,7 +350,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         try guarded {
             try pool.look { db in
-                try body(SQLiteSnapshot(db, caches: SQLiteCaches(), trust: trust, seal: seal))
+                try body(
+                    SQLiteSnapshot(db, caches: SQLiteCaches(reader: db), trust: trust, seal: seal))
             }
         }
     }
@@ -348,7 +362,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
             return try pool.look { db in
                 try body(
                     SQLiteSnapshot(
-                        db, caches: SQLiteCaches(), trust: trust, seal: seal, digests: digests))
+                        db, caches: SQLiteCaches(reader: db), trust: trust, seal: seal,
+                        digests: digests))
             }
         }
     }
@@ -358,23 +373,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         try writer.withLock { writer in
             let dirtyCount = writer.changes?.dirty.count ?? 1
             return try digests.withLock { digests in
-                if !digests.areBuilt { try pool.look { try digests.build($0) } }
-                guard dirtyCount > 0 else { return digests }
-                do {
-                    let refresh = try pool.change { db in
-                        let refresh = try DigestRefresh(db)
-                        try refresh.persist(db)
-                        return refresh
-                    }
-                    digests.unsaved = DigestRefresh()
-                    try pool.look { try digests.note(refresh, $0) }
+                if try digests.update(in: pool, dirtyCount: dirtyCount) {
                     writer.changes?.forgetDirty()
-                } catch {
-                    guard StoreError(translating: error).isWriteRefusal else { throw error }
-                    try pool.look { db in
-                        digests.unsaved = try DigestRefresh(db)
-                        try digests.note(digests.unsaved, db)
-                    }
                 }
                 return digests
             }

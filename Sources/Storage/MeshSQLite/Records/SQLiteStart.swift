@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
 /// How a process takes the database over.
@@ -62,7 +62,6 @@ enum SQLiteStart {
         }
         try backfill.save(db)
         try Meta.set(db, "epoch", value: lease.start.epoch)
-        try hashCounterKeys(db)
         // Whoever follows since so many starts begins anew.
         try db.run(
             """
@@ -77,7 +76,9 @@ enum SQLiteStart {
     }
 
     /// Release 2662e05 names the idempotency entry of an increment `NAME SCOPE KEY`.
-    private static func hashCounterKeys(_ db: Database) throws {
+    ///
+    /// - Returns: Whether there were any.
+    static func hashCounterKeys(_ db: Database) throws -> Bool {
         let space = UInt8(ascii: " ")
         let rows = try db.rows("SELECT number, name FROM idempotency WHERE name GLOB '[~+]* * *'") {
             (number: $0.int(0), name: $0.bytes(1))
@@ -91,9 +92,6 @@ enum SQLiteStart {
                 "UPDATE OR REPLACE idempotency SET name = ? WHERE number = ?",
                 .text(head + Array(suffix.utf8)), .int(number))
         }
-    }
-
-    static func holds(_ lease: WriterLease, _ db: Database) throws -> Bool {
-        try Meta.get(db, "lease").map(number) == lease.number
+        return !rows.isEmpty
     }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
+internal import MeshSQL
 internal import MeshStore
 
 extension Database: TrustRows {

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
-internal import GRDBSQLite
-internal import MeshReplication
+internal import MeshSQL
 internal import MeshStore
 
 /// The tables, and the settings under which SQLite keeps its promises.
@@ -66,54 +64,46 @@ enum Schema {
         """
 
     /// What every connection is set to before it is used.
-    static func configuration(isReadOnly: Bool = false) -> Configuration {
-        var configuration = Configuration()
-        configuration.readonly = isReadOnly
-        configuration.persistentReadOnlyConnections = true
-        // Four for tasks, four for long reads of the API, four for lanes and event loops.
-        configuration.maximumReaderCount = 12
-        configuration.prepareDatabase { db in
-            PageLayer.reserve(db.sqliteConnection)
+    static func options(isReadOnly: Bool = false) -> Database.Options {
+        var options = Database.Options(isReadOnly: isReadOnly) { db in
+            PageLayer.reserve(db.handle)
             try db.execute(sql: "PRAGMA page_size = \(PageSum.pageByteCount)")
             // What a transaction changes is to fit, or its pages are written more than once.
-            let kibibytes = db.configuration.readonly ? 2048 : 12_288
+            let kibibytes = db.options.isReadOnly ? 2048 : 12_288
             try db.execute(sql: "PRAGMA cache_size = -\(kibibytes)")
             try db.execute(sql: "PRAGMA mmap_size = 0")
             // Erasure relies on freed cells and pages being zeroed, whenever they were freed.
             try db.execute(sql: "PRAGMA secure_delete = ON")
-            if !db.configuration.readonly {
+            if !db.options.isReadOnly {
                 // To set it again would be a write, which a full disk refuses.
-                if try Int.fetchOne(db, sql: "PRAGMA auto_vacuum") != 2 {
+                if try db.integer("PRAGMA auto_vacuum") != 2 {
                     try db.execute(sql: "PRAGMA auto_vacuum = incremental")
                 }
             }
         }
-        return configuration
+        options.mapError = { StoreError(translating: $0) }
+        return options
     }
 
     /// Makes commits durable and brings the schema up to date.
     static func prepare(_ pool: DatabasePool, _ history: SchemaHistory) throws {
-        let found = try pool.read { try Int.fetchOne($0, sql: "PRAGMA user_version") ?? 0 }
+        let found = try pool.look { try $0.integer("PRAGMA user_version") }
         try history.check(found)
-        if pool.configuration.readonly {
-            if found == history.latest { return }
+        if pool.isReadOnly {
+            if history.isUsable(found) { return }
             throw StoreError.unusable("the database needs an upgrade, but its disk is read-only")
         }
-        // GRDB sets NORMAL after its preparation hook, so FULL is set here and read back.
-        try pool.writeWithoutTransaction { db in
+        try pool.withWriter { db in
             try db.execute(sql: "PRAGMA synchronous = FULL")
             try db.execute(sql: "PRAGMA wal_autocheckpoint = 4000")
             try db.execute(sql: "PRAGMA journal_size_limit = 67108864")
-            guard try Int.fetchOne(db, sql: "PRAGMA synchronous") == 2 else {
+            guard try db.integer("PRAGMA synchronous") == 2 else {
                 throw StoreError.unusable("SQLite rejected synchronous=FULL")
             }
-            guard PageLayer.hasRoom(db.sqliteConnection) else {
+            guard PageLayer.hasRoom(db.handle) else {
                 throw StoreError.unusable("the first page of the database is corrupt")
             }
         }
         try history.migrate(pool, from: found)
     }
 }
-
-/// GRDB has a class of this name too.
-typealias Record = MeshReplication.Record

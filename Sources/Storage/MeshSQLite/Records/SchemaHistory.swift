@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
+internal import MeshSQL
 internal import MeshStore
 
 /// One step from a schema version to the next.
@@ -15,6 +15,10 @@ package struct SchemaMigration: Sendable {
 
     let sql: String
     let convertRows: @Sendable (Transaction) throws -> Void
+    /// The statements that undo the step, if it can be undone.
+    var undo: String?
+    /// Whether the code also works without the step, as it must on a full or read-only disk.
+    var isDeferrable: Bool = false
 
     /// Describes a step.
     ///
@@ -29,15 +33,51 @@ package struct SchemaMigration: Sendable {
     }
 }
 
+extension SchemaMigration {
+    /// Version 13 drops the index of idempotency names, which `IdempotencyTable` replaces.
+    ///
+    /// SQLite cannot drop the index of a constraint, and a copy of the table could take 100 MB. So
+    /// the schema first declares the same B-tree as an ordinary index.
+    fileprivate static var unindexedIdempotency: SchemaMigration {
+        let index: String = "CREATE UNIQUE INDEX idempotency_name ON idempotency(name)"
+        var step = SchemaMigration(
+            sql: """
+                PRAGMA writable_schema = ON;
+                UPDATE sqlite_schema SET sql = replace(sql, ' UNIQUE', '')
+                    WHERE name = 'idempotency';
+                UPDATE sqlite_schema SET name = 'idempotency_name', sql = '\(index)'
+                    WHERE name = 'sqlite_autoindex_idempotency_1';
+                PRAGMA writable_schema = RESET;
+                DROP INDEX idempotency_name;
+                """)
+        step.undo = """
+            DELETE FROM idempotency WHERE number NOT IN
+                (SELECT iif(max(number) > 0, max(number), min(number)) FROM idempotency GROUP BY name);
+            \(index);
+            """
+        step.isDeferrable = true
+        return step
+    }
+}
+
 /// The baseline schema and the ordered migrations that follow it.
 package struct SchemaHistory: Sendable {
     /// The history that servers use. Append only; see `Documentation/Internals/Storage.md`.
-    package static let released = SchemaHistory([])
+    package static let released = SchemaHistory([.unindexedIdempotency])
 
     private let migrations: [SchemaMigration]
 
     /// Each migration raises the version by one.
     package init(_ migrations: [SchemaMigration]) { self.migrations = migrations }
+
+    /// This history with further steps.
+    package func appending(_ steps: [SchemaMigration]) -> Self { Self(migrations + steps) }
+
+    /// Whether a database of a supported version can be used as it is.
+    func isUsable(_ version: Int) -> Bool {
+        supported.contains(version)
+            && migrations.dropFirst(version - Schema.baseline).allSatisfy(\.isDeferrable)
+    }
 
     var latest: Int { Schema.baseline + migrations.count }
     var supported: ClosedRange<Int> { Schema.baseline...latest }
@@ -60,15 +100,43 @@ package struct SchemaHistory: Sendable {
     /// Applies the pending steps. Each commits together with its version number, so an
     /// interrupted upgrade resumes at the first step that did not commit.
     func migrate(_ pool: DatabasePool, from found: Int) throws {
-        if found == 0 { try pool.write { try create(version: Schema.baseline, in: $0) } }
+        if found == latest { return }
+        if found == 0 { try pool.change { try create(version: Schema.baseline, in: $0) } }
+        // Dropping a B-tree that has a stale page could free the pages of another.
+        if found != 0 { try pool.look(StructureCheck.atStart) }
         for (version, step) in zip(supported.dropFirst(), migrations) where version > found {
-            try pool.write { db in
-                try db.execute(sql: step.sql)
-                try step.convertRows(SchemaMigration.Transaction(db: db))
-                try db.execute(sql: "PRAGMA user_version = \(version)")
-                // A second copy identifies the schema if the file header is destroyed.
-                try Meta.set(db, "schema", value: Array(String(version).utf8))
+            do {
+                try pool.change { db in
+                    try db.execute(sql: step.sql)
+                    try step.convertRows(SchemaMigration.Transaction(db: db))
+                    try Self.setVersion(version, in: db)
+                }
+            } catch StoreError.diskFull where isUsable(version - 1) {
+                return try pool.withWriter { try $0.execute(sql: "PRAGMA writable_schema = RESET") }
             }
         }
+    }
+
+    /// Undoes every step, in the caller's transaction.
+    ///
+    /// - Returns: The version that the database had.
+    func revertToBaseline(_ db: Database) throws -> Int {
+        let found: Int = try db.integer("PRAGMA user_version")
+        try check(found)
+        for (version, step) in zip(supported.dropFirst(), migrations).reversed()
+        where version <= found {
+            guard let undo = step.undo else {
+                throw StoreError.unusable("the upgrade to schema \(version) cannot be undone")
+            }
+            try db.execute(sql: undo)
+            try Self.setVersion(version - 1, in: db)
+        }
+        return found
+    }
+
+    private static func setVersion(_ version: Int, in db: Database) throws {
+        try db.execute(sql: "PRAGMA user_version = \(version)")
+        // A second copy identifies the schema if the file header is destroyed.
+        try Meta.set(db, "schema", value: Array(String(version).utf8))
     }
 }

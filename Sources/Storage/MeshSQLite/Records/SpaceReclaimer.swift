@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
+internal import MeshSQL
 
 /// Returns free pages to the file system by an incremental vacuum, in bounded steps.
 struct SpaceReclaimer {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
+internal import MeshSQL
 internal import MeshStore
 
 /// Keeps the last megabytes of the disk free of application records.
@@ -14,7 +14,30 @@ struct SpaceReserve {
     /// How long the write-ahead log may grow while space is scarce.
     private static let logBytesMax = 1 << 20
 
+    /// With this much free space, the writer asks again only after `uncheckedBytes`.
+    private static let plentifulSpace = 1 << 30
+    private static let uncheckedBytes = 4 << 20
+    /// What a transaction is assumed to write besides its records.
+    private static let transactionBytes = 64 << 10
+
     let files: DatabaseFiles
+    private var allowance: Int = 0
+
+    init(files: DatabaseFiles) { self.files = files }
+
+    /// Like `isScarce`, but mostly without a system call. Call it once before each transaction.
+    mutating func isScarceForTransaction() -> Bool {
+        allowance -= Self.transactionBytes
+        if allowance > 0 { return false }
+        let free: Int = files.freeSpace
+        allowance = free >= Self.plentifulSpace ? Self.uncheckedBytes : 0
+        return free < Self.ampleSpace
+    }
+
+    mutating func noteWritten(_ byteCount: Int) { allowance -= byteCount }
+
+    /// Makes the next transaction ask, because other programs fill the disk too.
+    mutating func invalidate() { allowance = 0 }
 
     var isScarce: Bool { files.freeSpace < Self.ampleSpace }
     var isLogTooLong: Bool { files.logSize > Self.logBytesMax }

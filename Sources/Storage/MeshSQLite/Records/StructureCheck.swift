@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshReplication
+internal import MeshSQL
 internal import MeshStore
 
 /// Finds structural damage that page checksums miss, such as a page that the disk never updated.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
+internal import MeshSQL
 internal import MeshStore
 
 /// How many records live in each scope, kept with the records themselves: whoever asks for the
@@ -21,13 +21,16 @@ enum Tally {
         mutating func remove(_ scope: Int64) { live[scope, default: 0] &-= 1 }
 
         /// Writes what changed, after the records were.
-        mutating func save(_ db: Database) throws {
+        ///
+        /// - Parameter known: The counts that earlier transactions have saved.
+        mutating func save(_ db: Database, known: inout [Int64: Int64]) throws {
             for (scope, change) in live where change != 0 {
-                if let known = try Tally.stored(scope, db), known &+ change >= 0 {
-                    try Tally.write(scope, known &+ change, db: db)
-                } else {
-                    try Tally.write(scope, try Tally.counted(scope, db), db: db)
-                }
+                var count: Int64 =
+                    try (known[scope] ?? Tally.stored(scope, db)).map { $0 &+ change } ?? -1
+                if count < 0 { count = try Tally.counted(scope, db) }
+                try Tally.write(scope, count, db: db)
+                if known.count >= StoreLimits.cached { known = [:] }
+                known[scope] = count
             }
             live = [:]
         }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDBSQLite
+internal import CSQLite
 internal import MeshStore
 
 extension Corruption {

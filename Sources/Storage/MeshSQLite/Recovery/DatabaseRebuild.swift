@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -136,10 +136,10 @@ struct DatabaseRebuild {
     /// One transaction that ends with everything in the main file, which alone is renamed later.
     private func write<T>(_ body: (Database) throws -> T) throws -> T {
         do {
-            let queue = try DatabaseQueue(path: target, configuration: Schema.configuration())
-            defer { try? queue.close() }
-            let result = try queue.write(body)
-            try queue.writeWithoutTransaction { _ = try $0.checkpoint(.truncate) }
+            let pool = try DatabasePool(path: target, options: Schema.options())
+            defer { pool.close() }
+            let result = try pool.change(body)
+            try pool.withWriter { try $0.checkpoint(.truncate) }
             return result
         } catch { throw StoreError(translating: error) }
     }

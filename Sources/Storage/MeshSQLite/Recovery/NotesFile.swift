@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
-internal import GRDBSQLite
+internal import CSQLite
 internal import Glibc
+internal import MeshSQL
 internal import MeshStore
 
 /// Opens the SQLite file of the notes, and replaces it if it is corrupt.
@@ -15,15 +15,15 @@ struct NotesFile {
     /// A corrupt file that cannot be replaced, as on a full disk, does not prevent the start.
     ///
     /// - Returns: the file, and the error if a corrupt one could not be replaced.
-    func open(notify: (StorageEvent) -> Void) throws -> (DatabaseQueue, failure: StoreError?) {
+    func open(notify: (StorageEvent) -> Void) throws -> (DatabasePool, failure: StoreError?) {
         // A power cut may have come between the two renames of `replace`.
         if disk.size(of: path) == nil, disk.size(of: draft) != nil {
             try disk.move(draft, to: path)
         }
         do {
-            let queue: DatabaseQueue = try Self.connect(to: path)
-            try Self.verify(queue)
-            return (queue, nil)
+            let pool: DatabasePool = try Self.connect(to: path)
+            try Self.verify(pool)
+            return (pool, nil)
         } catch  where isCorruption(error) {
             let keptRows: Result<Int, StoreError> = Result { try replace() }
                 .mapError(StoreError.init(translating:))
@@ -34,23 +34,19 @@ struct NotesFile {
     }
 
     /// Opens the file on a read-only disk. If it cannot be read there, every note is absent.
-    func openReadOnly() throws -> DatabaseQueue {
+    func openReadOnly() throws -> DatabasePool {
         // The server must start and serve its records without the notes.
-        let file: DatabaseQueue? = try? DatabaseQueue(path: path, configuration: Self.readOnly)
-        return try file ?? DatabaseQueue(configuration: Self.readOnly)
+        let file: DatabasePool? = try? DatabasePool(path: path, options: Self.readOnly)
+        return try file ?? DatabasePool(path: Database.inMemory, options: Self.readOnly)
     }
 
-    private static var readOnly: Configuration {
-        var configuration = Configuration()
-        configuration.readonly = true
-        return configuration
-    }
+    private static let readOnly = Database.Options(isReadOnly: true)
 
     /// Returns the corrupt file if it opens. Otherwise every note is absent, and writes fail.
-    private func unreplaced() throws -> DatabaseQueue {
+    private func unreplaced() throws -> DatabasePool {
         // The failure has been reported, and the server must serve its records without the notes.
-        if disk.size(of: path) != nil, let queue = try? Self.connect(to: path) { return queue }
-        return try DatabaseQueue(configuration: Self.readOnly)
+        if disk.size(of: path) != nil, let pool = try? Self.connect(to: path) { return pool }
+        return try DatabasePool(path: Database.inMemory, options: Self.readOnly)
     }
 
     /// Corruption of the header or of the table's definition looks like other errors.
@@ -68,15 +64,15 @@ struct NotesFile {
         let rows: [[SQLValue]] = try readableRows()
         try disk.remove(draft + "-journal")
         try disk.remove(draft)
-        let queue = try DatabaseQueue(path: draft)
-        let count: Int = try queue.write { db in
+        let pool = try DatabasePool(path: draft)
+        let count: Int = try pool.change { db in
             try Self.createTable(in: db)
             for row in rows {
                 try db.each("INSERT OR IGNORE INTO note VALUES(?, ?, ?)", list: row) { _ in false }
             }
             return db.totalChangesCount
         }
-        try queue.close()
+        pool.close()
         try disk.move(path, to: path + "-damaged")
         try disk.move(draft, to: path)
         return count
@@ -87,8 +83,8 @@ struct NotesFile {
     /// Rows may repeat. Any error but corruption is thrown, because a later try may read more.
     /// SQLite reports an unreadable sector as corruption.
     func readableRows() throws -> [[SQLValue]] {
-        let queue: DatabaseQueue
-        do { queue = try DatabaseQueue(path: path) } catch  where isCorruption(error) { return [] }
+        let pool: DatabasePool
+        do { pool = try DatabasePool(path: path) } catch  where isCorruption(error) { return [] }
         // Expiry rebuilds its timers only if all are gone, and would not miss a few.
         let filters: [String] =
             ["WHERE kind <> '\(NoteKind.expiry.rawValue)'"]
@@ -97,7 +93,7 @@ struct NotesFile {
         for filter in filters {
             for order in ["kind, name", "kind DESC, name DESC"] {
                 do {
-                    try queue.inDatabase { db in
+                    try pool.withWriter { db in
                         try db.each("SELECT * FROM note \(filter) ORDER BY \(order)") { row in
                             rows.append((0..<3).map(row.value))
                             return true
@@ -110,19 +106,20 @@ struct NotesFile {
     }
 
     /// Reads every page, because `connect` reads only the schema.
-    private static func verify(_ queue: DatabaseQueue) throws {
-        let finding: String? = try queue.inDatabase {
-            try String.fetchOne($0, sql: "PRAGMA quick_check(1)")
+    private static func verify(_ pool: DatabasePool) throws {
+        let finding: String? = try pool.withWriter {
+            try $0.first("PRAGMA quick_check(1)") { $0.text(0) }
         }
-        if finding != "ok" { throw DatabaseError(resultCode: .SQLITE_CORRUPT, message: finding) }
+        if finding != "ok" {
+            throw StoreError.database(code: SQLITE_CORRUPT, message: finding ?? "")
+        }
     }
 
-    private static func connect(to path: String) throws -> DatabaseQueue {
-        var configuration = Configuration()
-        configuration.prepareDatabase { try $0.execute(sql: "PRAGMA cache_size = -256") }
-        let queue = try DatabaseQueue(path: path, configuration: configuration)
+    private static func connect(to path: String) throws -> DatabasePool {
+        let options = Database.Options { try $0.execute(sql: "PRAGMA cache_size = -256") }
+        let pool = try DatabasePool(path: path, options: options)
         do {
-            try queue.write { db in
+            try pool.change { db in
                 try createTable(in: db)
                 // This changes nothing, but fails if the table cannot be written as it is defined.
                 try db.execute(sql: "INSERT INTO note SELECT kind, name, value FROM note WHERE 0")
@@ -130,7 +127,7 @@ struct NotesFile {
         } catch  where StoreError(translating: error) == .diskFull {
             // Existing notes stay readable on a full disk.
         }
-        return queue
+        return pool
     }
 
     private static func createTable(in db: Database) throws {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshSQL
+
 /// A row or index entry decoded from a B-tree page, without knowing which tree it belongs to.
 ///
 /// See "Database File Format", sections 1.6 and 2.1, at sqlite.org.

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
 /// Restores the invariants between tables after `RowSalvage` has copied rows one by one.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
-internal import GRDBSQLite
+internal import CSQLite
+internal import MeshSQL
 internal import MeshStore
 
 /// Zeroes the gaps of B-tree pages in place, below SQLite, which has no statement for it.
@@ -14,7 +14,7 @@ struct PageSweep {
     private let file: PageFile
 
     init(_ db: Database) throws(StoreError) {
-        guard let file = PageLayer.databaseFile(of: db.sqliteConnection) else { throw .closed }
+        guard let file = PageLayer.databaseFile(of: db.handle) else { throw .closed }
         self.file = file
     }
 

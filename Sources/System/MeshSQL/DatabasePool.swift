@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// One writing connection and a limited number of reading ones, used on the caller's thread.
+///
+/// A call waits until a connection is free, so a closure must not ask for another of its own kind.
+public final class DatabasePool: Sendable {
+    /// A reader is locked out only while another connection recovers or removes the log.
+    private static let readerTimeoutMilliseconds: Int32 = 10_000
+
+    /// Whether the writing connection is read-only too.
+    public let isReadOnly: Bool
+    private let writer: ConnectionSet
+    private let readers: ConnectionSet
+
+    /// Opens the writer, and switches the file to a write-ahead log if there are readers.
+    ///
+    /// Without readers, all calls take turns on one connection, as `Database.inMemory` requires.
+    public init(path: String, readerCount: Int = 0, options: Database.Options = .init()) throws {
+        var reading: Database.Options = options
+        reading.isReadOnly = true
+        reading.busyTimeoutMilliseconds = Self.readerTimeoutMilliseconds
+        isReadOnly = options.isReadOnly
+        writer = ConnectionSet(path: path, options: options, limit: 1)
+        readers =
+            readerCount > 0
+            ? ConnectionSet(path: path, options: reading, limit: readerCount) : writer
+        try writer.lend { if readerCount > 0, !options.isReadOnly { try $0.enableWriteAheadLog() } }
+    }
+
+    /// The writer closes last here, so SQLite checkpoints the log and removes it.
+    deinit { for database in readers.drain() + writer.drain() { database.close() } }
+
+    /// Opens every reader now. Later, that could block on a frozen file system or fail for lack of
+    /// descriptors.
+    public func openReaders() throws { try readers.openAll() }
+
+    /// Lends a reading connection outside any transaction.
+    public func withReader<T>(_ body: (Database) throws -> T) throws -> T { try readers.lend(body) }
+
+    /// Lends the writing connection outside any transaction.
+    public func withWriter<T>(_ body: (Database) throws -> T) throws -> T { try writer.lend(body) }
+
+    /// Reads one state of the database.
+    @inlinable public func look<T>(_ body: (Database) throws -> T) throws -> T {
+        try withReader { db in try db.transaction("BEGIN DEFERRED") { try body(db) } }
+    }
+
+    /// Makes changes together or not at all.
+    @inlinable public func change<T>(_ body: (Database) throws -> T) throws -> T {
+        try withWriter { db in try db.transaction("BEGIN IMMEDIATE") { try body(db) } }
+    }
+
+    /// Makes the running statements fail with `SQLITE_INTERRUPT`. Any thread may call it.
+    public func interrupt() { for set in [writer, readers] { set.interrupt() } }
+
+    /// Drops cached pages without waiting: a connection in use drops them when it returns.
+    public func releaseMemory() { for set in [writer, readers] { set.releaseMemory() } }
+
+    /// Waits for the current calls. Later ones throw `SQLError.closed`.
+    ///
+    /// The writer closes first. While a reader is open, that leaves the files as they are.
+    public func close() {
+        let reading: [Database] = readers.drain()
+        for database in writer.drain() + reading { database.close() }
+    }
+}
