@@ -58,6 +58,20 @@ import Testing
         #expect(ledger.isEmpty && unsaved == [write.log: 18])
     }
 
+    @Test func `are saved rarely while confirmations flow, and promptly when they stop`() {
+        var tracker = DeliveryTracker()
+        func saved(after second: Int, isConfirmed: Bool = true, isStopping: Bool = false) -> UInt64?
+        {
+            tracker.extend(
+                write.log, to: UInt64(second), isFromCentre: isConfirmed, own: own, now: at(second))
+            return tracker.takeUnsaved(now: at(second + 4), isStopping: isStopping)[write.log]
+        }
+        let flowing: [UInt64] = stride(from: 5, through: 400, by: 5).compactMap { saved(after: $0) }
+        let stalled: UInt64? = saved(after: 405, isConfirmed: false)
+        let stopping: UInt64? = saved(after: 410, isStopping: true)
+        #expect(flowing == [5, 305] && stalled == 400 && stopping == 410)
+    }
+
     @Test func `are counted exactly and never seem younger after a long outage`() throws {
         var ledger = DeliveryLedger()
         for second in 1...5000 { ledger.extend(write.log, to: UInt64(second), now: at(second)) }
@@ -77,6 +91,20 @@ import Testing
         #expect(count(bench) == 0)
         #expect(positions(bench.give(.message(near, delivered(0))), to: near) == [1])
         #expect(positions(bench.wait(2), to: far).isEmpty)
+    }
+
+    @Test func `are asked about at other neighbours than the gateway only when late`() throws {
+        var bench = Bench(own)
+        let others: [Certificate] = [neighbour, mesh.identity("c", site: "s1").certificate]
+        let links = others.map { ($0.node, bench.link($0, dialled: true, wireVersion: 2).0) }
+        _ = bench.give(.committed([write]))
+        let early: [Effect] = bench.wait(1)
+        let gateway: NodeID = bench.engine.membership.gateway
+        let late: [Effect] = bench.wait(1.4)
+        for (node, id) in links {
+            #expect(positions(early, to: id).isEmpty == (node != gateway))
+            #expect(!positions(late, to: id).isEmpty)
+        }
     }
 
     @Test func `are not confirmed by a server of another site`() {

@@ -101,6 +101,20 @@ import Testing
         #expect(try fileSize(server) < Self.mebibyte)
     }
 
+    @Test(arguments: [1, 200]) func `an absent key is cached until it is written`(batch: Int)
+        async throws
+    {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        func isAbsent() throws -> Bool {
+            try server.store.text(server.scope, MenuServer.key(batch)) == nil
+        }
+        #expect(try isAbsent())
+        #expect(try CacheOnly.attempt { try isAbsent() } == true)
+        try await server.write(.put, 1...batch)
+        #expect(try !isAbsent())
+    }
+
     @Test func `bulk changes keep the caches of other scopes`() async throws {
         let server = try await MenuServer()
         defer { server.store.close() }

@@ -60,7 +60,7 @@ import Testing
             try log.seek(toOffset: UInt64(key.lowerBound))
             try log.write(contentsOf: [UInt8(ascii: "j")])
         }
-        try storage.maintain(isIdle: true)
+        try storage.idle(seconds: 60)
         #expect(storage.needsRestart)
         storage.store.close()
         let rebuilt = try mesh.recovering(identity)

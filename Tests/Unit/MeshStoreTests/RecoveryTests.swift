@@ -123,7 +123,7 @@ import Testing
         defer { running.store.close() }
         try await running.store.put(menu, "last", "order")
         running.store.settle()
-        try running.maintain(isIdle: isCheckpointed)
+        try running.idle(seconds: isCheckpointed ? 900 : 1)
         // The files after a power cut, without the log and its index.
         let (source, copy) = (mesh.path(identity), mesh.directory + "/copy.sqlite")
         for suffix in ["", "-uncheckpointed"]

@@ -14,6 +14,8 @@ struct Housekeeper: Sendable {
     /// of one record each take two days.
     private static let scrubTimePerInterval: Duration = .milliseconds(5)
     private static let pauseBetweenScrubs: Duration = .seconds(600)
+    /// Saving the cursor costs four syncs, and a crash only repeats that much of the scrub.
+    private static let cursorSaveInterval: Duration = .seconds(600)
 
     let store: Store
     let directory: String
@@ -23,6 +25,13 @@ struct Housekeeper: Sendable {
     /// Runs until the task is cancelled. A scrub resumes where the last process stopped.
     func run() async {
         var cursor: ScrubCursor = store.scrubber.savedCursor
+        var saved: (cursor: ScrubCursor, at: ContinuousClock.Instant) = (cursor, .now)
+        func saveCursor() {
+            guard cursor != saved.cursor, store.suspension == nil else { return }
+            store.scrubber.save(cursor)
+            saved = (cursor, .now)
+        }
+        defer { saveCursor() }
         var scrubDue: ContinuousClock.Instant = .now
         var memory = MemoryRelease(transactions: store.writtenCount)
         while !Task.isCancelled {
@@ -32,10 +41,10 @@ struct Housekeeper: Sendable {
             if Task.isCancelled { return }
             if scrubDue <= .now, store.suspension == nil {
                 let (next, isComplete) = scrub(from: cursor)
-                if next != cursor { store.scrubber.save(next) }
                 cursor = next
                 if isComplete { scrubDue = .now + Self.pauseBetweenScrubs }
             }
+            if saved.at + Self.cursorSaveInterval <= .now { saveCursor() }
             switch memory.step(transactions: store.writtenCount) {
             case .dropPageCache: store.forgetPages()
             case .returnToSystem: Allocator.giveBack()

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDBSQLite
+internal import CSQLite
 
 /// The sums that SQLite puts into its write-ahead log, as one opening of the log sees them.
 ///
@@ -10,13 +10,11 @@ internal import GRDBSQLite
 /// Source: sqlite.org, "Database File Format", §4.1–4.3 (frames, checksums).
 final class LogFrames {
     private static let headerByteCount = 32
-    private static let frameHeaderByteCount = 24
-    private static let frameByteCount = frameHeaderByteCount + PageSum.pageByteCount
-    /// What the first four bytes of a log say if its sums are over little-endian words; one more
-    /// if they are over big-endian ones.
-    private static let magic: UInt32 = 0x377f_0682
+    static let frameHeaderByteCount = 24
+    static let frameByteCount = frameHeaderByteCount + PageSum.pageByteCount
 
     let watch: PageWatch
+    var buffer = FrameBuffer()
     /// Where the last header of a frame was written.
     private var lastHeader: Int64 = -1
     /// Pages that were written again, in a transaction that goes on: their sums come as it ends.
@@ -38,36 +36,59 @@ final class LogFrames {
         }
     }
 
-    /// Whether a page of the log is what was written there.
-    func isIntact(_ page: UnsafeRawBufferPointer, at offset: Int64, in file: PageFile) -> Bool {
-        let header = offset - Int64(Self.frameHeaderByteCount)
-        let place = header - Int64(Self.headerByteCount)
-        guard place >= 0, place % Int64(Self.frameByteCount) == 0, !isWithoutSum.contains(header)
-        else { return true }
-        // The sum goes on from that of the frame before, or of the log's own header.
-        let before = place == 0 ? 24 : header - Int64(Self.frameByteCount) + 16
-        guard let start = bytes(8, at: before, file), let frame = bytes(24, at: header, file),
-            let kind = bytes(4, at: 0, file).map({ Self.word($0, 0) })
-        else { return true }
+    static func isFrameStart(_ offset: Int64) -> Bool {
+        Int(offset) % frameByteCount == headerByteCount
+    }
+
+    /// Reads the page of a frame, and verifies it.
+    ///
+    /// Its checksum continues that of the previous frame or of the log's header, so one read
+    /// covers everything from there on.
+    func readPage(
+        _ target: UnsafeMutableRawBufferPointer, at offset: Int64, from file: PageFile
+    ) -> Int32 {
+        let header: Int64 = offset - Int64(Self.frameHeaderByteCount)
+        guard Self.isFrameStart(header), !isWithoutSum.contains(header) else {
+            return file.rawRead(target, offset)
+        }
+        let lead: Int = header == Self.headerByteCount ? 8 : 8 + PageSum.pageByteCount
+        let count: Int = lead + Self.frameByteCount
+        return withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { memory in
+            let code: Int32 = file.rawRead(memory, header - Int64(lead))
+            let frame = UnsafeRawBufferPointer(rebasing: memory[lead...])
+            target.copyMemory(from: Self.page(of: frame))
+            let previous = Self.checksum(in: UnsafeRawBufferPointer(memory), at: 0)
+            if code != SQLITE_OK || Self.isIntact(frame, after: previous) { return code }
+            watch.noteFailure()
+            return SQLITE_CORRUPT
+        }
+    }
+
+    private static func isIntact(
+        _ frame: UnsafeRawBufferPointer, after previous: (UInt32, UInt32)
+    ) -> Bool {
+        func matches(isBig: Bool) -> Bool {
+            var sum: (UInt32, UInt32) = previous
+            add(UnsafeRawBufferPointer(rebasing: frame[..<8]), to: &sum, isBig: isBig)
+            add(page(of: frame), to: &sum, isBig: isBig)
+            return sum == checksum(in: frame, at: 16)
+        }
+        guard frame.loadUnaligned(as: UInt32.self) != 0 else { return false }
         // SQLite leaves salt and sum empty where an earlier frame is without a sum.
-        let number = Self.word(frame, 0)
-        if number != 0, frame[8...].allSatisfy({ $0 == 0 }) { return true }
-        var sum = (Self.word(start, 0), Self.word(start, 4))
-        let isBig = kind == Self.magic + 1
-        frame.prefix(8).withUnsafeBytes { Self.add($0, to: &sum, isBig: isBig) }
-        Self.add(page, to: &sum, isBig: isBig)
-        return number != 0 && sum == (Self.word(frame, 16), Self.word(frame, 20))
+        if frame[8..<frameHeaderByteCount].allSatisfy({ $0 == 0 }) { return true }
+        // The words have the byte order of the machine that began the log.
+        return matches(isBig: false) || matches(isBig: true)
     }
 
-    private func bytes(_ count: Int, at offset: Int64, _ file: PageFile) -> [UInt8]? {
-        var bytes = [UInt8](repeating: 0, count: count)
-        let code = bytes.withUnsafeMutableBytes { file.rawRead($0, offset) }
-        return code == SQLITE_OK ? bytes : nil
+    private static func page(of frame: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(rebasing: frame[frameHeaderByteCount...])
     }
 
-    /// A big-endian number, as all are in headers.
-    private static func word(_ bytes: [UInt8], _ offset: Int) -> UInt32 {
-        bytes[offset..<offset + 4].reduce(0) { $0 << 8 | UInt32($1) }
+    private static func checksum(
+        in bytes: UnsafeRawBufferPointer, at offset: Int
+    ) -> (UInt32, UInt32) {
+        let words = bytes.loadUnaligned(fromByteOffset: offset, as: (UInt32, UInt32).self)
+        return (UInt32(bigEndian: words.0), UInt32(bigEndian: words.1))
     }
 
     /// Continues SQLite's log checksum over `bytes`.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDBSQLite
+internal import CSQLite
 internal import MeshStore
 
 /// One opening of a file, with the file of the layer below.
@@ -63,20 +63,17 @@ final class PageFile {
         if case .pages = kind, target.count < PageSum.pageByteCount, Self.number(offset) > 1 {
             return readPart(target, offset)
         }
+        guard target.count == PageSum.pageByteCount else { return rawRead(target, offset) }
+        if case .log(let frames) = kind { return frames.readPage(target, at: offset, from: self) }
         let code = rawRead(target, offset)
-        guard code == SQLITE_OK, target.count == PageSum.pageByteCount else { return code }
         let page = UnsafeRawBufferPointer(target)
-        switch kind {
-        case .pages(let watch) where !Self.isIntact(page, at: offset):
-            let wasTorn = watch.retryingBetweenRewrites {
-                rawRead(target, offset) == SQLITE_OK && Self.isIntact(page, at: offset)
-            }
-            if wasTorn { return SQLITE_OK }
-            watch.noteFailure()
-        case .log(let frames) where !frames.isIntact(page, at: offset, in: self):
-            frames.watch.noteFailure()
-        default: return code
+        guard code == SQLITE_OK, case .pages(let watch) = kind, !Self.isIntact(page, at: offset)
+        else { return code }
+        let wasTorn = watch.retryingBetweenRewrites {
+            rawRead(target, offset) == SQLITE_OK && Self.isIntact(page, at: offset)
         }
+        if wasTorn { return SQLITE_OK }
+        watch.noteFailure()
         return SQLITE_CORRUPT
     }
 
@@ -104,7 +101,7 @@ final class PageFile {
                 return rawWrite(UnsafeRawBufferPointer(page), offset)
             }
         case .log(let frames):
-            let code = rawWrite(source, offset)
+            let code = frames.buffer.write(source, at: offset) { rawWrite($0, $1) }
             if code == SQLITE_OK { frames.note(source.count, at: offset) }
             return code
         case .pages, .other: return rawWrite(source, offset)
@@ -113,11 +110,25 @@ final class PageFile {
 
     func truncate(to size: Int64) -> Int32 {
         willChange(Int(size)..<Int.max)
-        return writing { $0.xTruncate?($1, size) }
+        let code: Int32 = flush()
+        if case .log(let frames) = kind { frames.buffer.noteTruncation(to: size) }
+        return code == SQLITE_OK ? writing({ $0.xTruncate?($1, size) }) : code
+    }
+
+    func sync(flags: Int32) -> Int32 {
+        let code: Int32 = flush()
+        return code == SQLITE_OK ? writing({ $0.xSync?($1, flags) }) : code
+    }
+
+    private func flush(_ range: Range<Int64> = 0..<Int64.max) -> Int32 {
+        guard case .log(let frames) = kind else { return SQLITE_OK }
+        return frames.buffer.flush(range) {
+            frames.watch.isFenced ? SQLITE_IOERR : rawWrite($0, $1)
+        }
     }
 
     /// Makes a call that changes or syncs the file.
-    func writing(
+    private func writing(
         _ call: (sqlite3_io_methods, UnsafeMutablePointer<sqlite3_file>) -> Int32?
     ) -> Int32 {
         guard let calls else { return below(call) ?? SQLITE_IOERR }
@@ -132,6 +143,8 @@ final class PageFile {
         func call() -> Int32 {
             below { $0.xRead?($1, target.baseAddress, Int32(target.count), offset) } ?? SQLITE_IOERR
         }
+        let code: Int32 = flush(offset..<offset + Int64(target.count))
+        if code != SQLITE_OK { return code }
         return calls?.reading(call) ?? call()
     }
 

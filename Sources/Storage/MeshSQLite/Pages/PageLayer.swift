@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDBSQLite
+internal import CSQLite
 internal import Glibc
 internal import MeshStore
 internal import Synchronization
@@ -142,7 +142,10 @@ private func kind(_ name: UnsafePointer<CChar>?, _ flags: Int32) -> PageFile.Kin
     guard let name, flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL) != 0,
         let watch = PageWatch.ofFile(String(cString: sqlite3_filename_database(name)))
     else { return .other }
-    return flags & SQLITE_OPEN_MAIN_DB != 0 ? .pages(watch) : .log(LogFrames(watch))
+    if flags & SQLITE_OPEN_MAIN_DB != 0 { return .pages(watch) }
+    let frames = LogFrames(watch)
+    handle(sqlite3_database_file_object(name))?.index.log = frames
+    return .log(frames)
 }
 
 private func setPathMethods(_ layer: UnsafeMutablePointer<sqlite3_vfs>) {
@@ -192,7 +195,7 @@ private func setFileMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
         handle(file)?.truncate(to: size) ?? SQLITE_IOERR
     }
     methods.pointee.xSync = { file, flags in
-        handle(file)?.writing { $0.xSync?($1, flags) } ?? SQLITE_IOERR
+        handle(file)?.sync(flags: flags) ?? SQLITE_IOERR
     }
     methods.pointee.xFileSize = { file, size in
         handle(file)?.below { $0.xFileSize?($1, size) } ?? SQLITE_IOERR

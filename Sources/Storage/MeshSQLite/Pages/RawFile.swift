@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CStatx
 internal import Glibc
 package import MeshStore
 
@@ -47,6 +48,9 @@ final class LocalFile: RawFile {
     var size: Int { max(0, lseek(descriptor, 0, SEEK_END)) }
 
     var isAtPath: Bool {
+        // Every commit asks this. After a `stat`, recent Linux kernels give the next write a new
+        // timestamp, and the inode has to be written again. A sandbox may refuse `statx`.
+        if mesh_path_names_inode(path, identity.device, identity.inode) { return true }
         var named = stat()
         return stat(path, &named) == 0 && identity == (named.st_dev, named.st_ino)
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDBSQLite
+internal import CSQLite
 
 /// How one connection uses the index of the write-ahead log, which SQLite maps from `-shm`.
 ///
@@ -16,7 +16,9 @@ final class WALIndex {
     }
 
     private static let readMarkLocks: ClosedRange<Int32> = 4...7
+    private static let writeLock: Int32 = 0
     private static let checkpointLock: Int32 = 1
+    private static let frameCountOffset: Int = 16
     /// The byte at which the marks of `readMarkLocks` begin.
     private static let marksOffset: Int = 104
     private static let unusedMark: UInt32 = .max
@@ -24,6 +26,8 @@ final class WALIndex {
     let mode: Mode
     /// The first region of the shared mapping, while it is mapped.
     var header: UnsafeRawPointer?
+    /// The same connection's log, which must learn when the write lock is released.
+    var log: LogFrames?
     /// Recovery holds the checkpoint lock too.
     private var isCheckpointing: Bool = false
     private var regions: [UnsafeMutableRawPointer] = []
@@ -32,11 +36,19 @@ final class WALIndex {
 
     deinit { unmap() }
 
+    /// The number of committed frames in the log.
+    var frameCount: Int {
+        Int(header?.load(fromByteOffset: Self.frameCountOffset, as: UInt32.self) ?? 0)
+    }
+
     /// Implements `xShmLock`. `below` passes the call to the layer below.
     func lock(_ locks: Range<Int32>, flags: Int32, below: () -> Int32) -> Int32 {
         if mode == .unshared { return SQLITE_OK }
         let isExclusive: Bool = flags == SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE
         if isExclusive, !mayLockExclusively(locks) { return SQLITE_BUSY }
+        if locks.contains(Self.writeLock), flags & SQLITE_SHM_UNLOCK != 0 {
+            log?.buffer.endTransaction()
+        }
         let code: Int32 = below()
         if code == SQLITE_OK, locks.contains(Self.checkpointLock) { isCheckpointing = isExclusive }
         return code
@@ -53,10 +65,12 @@ final class WALIndex {
     /// Readers choose the highest mark, and the last of equal ones.
     private var lockOfNewestMark: Int32? {
         guard let header else { return nil }
-        let marks: [(mark: UInt32, lock: Int32)] = Self.readMarkLocks.enumerated().map {
-            (header.load(fromByteOffset: Self.marksOffset + 4 * $0, as: UInt32.self), $1)
+        var newest: (mark: UInt32, lock: Int32?) = (0, nil)
+        for (index, lock) in Self.readMarkLocks.enumerated() {
+            let mark = header.load(fromByteOffset: Self.marksOffset + 4 * index, as: UInt32.self)
+            if mark != Self.unusedMark, mark >= newest.mark { newest = (mark, lock) }
         }
-        return marks.filter { $0.mark != Self.unusedMark }.max { $0 < $1 }?.lock
+        return newest.lock
     }
 
     /// A zeroed region of the copy in memory.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshSQL
 internal import MeshStore
 internal import Synchronization
 
@@ -8,6 +9,7 @@ final class Housekeeper: Sendable {
     private let records: SQLiteRecords
     private let files: DatabaseFiles
     private let authors = Mutex(AuthorSweep())
+    private let schedule = Mutex(CheckpointSchedule())
 
     init(records: SQLiteRecords, files: DatabaseFiles) {
         (self.records, self.files) = (records, files)
@@ -15,14 +17,19 @@ final class Housekeeper: Sendable {
 
     /// Does one round. A task that fails does not hold up the others.
     ///
-    /// - Parameter isThorough: Whether to take more steps and to keep no free pages in reserve.
+    /// An idle server, or one that is short of space, takes more steps and keeps no free pages.
+    ///
     /// - Throws: The first failure, except a full disk, which has its own report.
-    func run(isThorough: Bool) throws {
+    func run(isIdle: Bool) throws {
+        let isScarce: Bool = SpaceReserve(files: files).isScarce
+        let isThorough: Bool = isIdle || isScarce
+        var hasVacuumed: Bool = false
         let steps = isThorough ? 32 : 4
         let results = [
             Result { try backfillTombstoneRuns(steps: steps) },
             Result { try authors.withLock { try $0.advance(in: records, steps: steps) } },
-            Result { try vacuum(SpaceReclaimer(isIdle: isThorough)) },
+            Result { hasVacuumed = try vacuum(SpaceReclaimer(isIdle: isThorough)) },
+            Result { try checkpoint(isIdle: isIdle, isScarce: isScarce, hasVacuumed: hasVacuumed) },
         ]
         for case .failure(let error) in results where StoreError(translating: error) != .diskFull {
             throw error
@@ -42,13 +49,26 @@ final class Housekeeper: Sendable {
         }
     }
 
-    /// The file shrinks at the next checkpoint.
-    private func vacuum(_ reclaimer: SpaceReclaimer) throws {
-        for _ in 0..<reclaimer.stepCount {
+    private func checkpoint(isIdle: Bool, isScarce: Bool, hasVacuumed: Bool) throws {
+        let frameCount: Int = try records.withWriter { db, _ in
+            PageLayer.databaseFile(of: db.handle)?.index.frameCount ?? 0
+        }
+        let round = CheckpointSchedule.Round(
+            isIdle: isIdle, isSpaceScarce: isScarce, hasVacuumed: hasVacuumed,
+            frameCount: frameCount, logByteCount: files.logSize)
+        if let due = schedule.withLock({ $0.next(after: round) }) {
+            records.checkpointIfPossible(due)
+        }
+    }
+
+    /// Returns whether it has released pages. The file shrinks at the next checkpoint.
+    private func vacuum(_ reclaimer: SpaceReclaimer) throws -> Bool {
+        for step in 0..<reclaimer.stepCount {
             let hasReleased = try records.housekeep { _, db in
                 try reclaimer.release(in: db, diskSpace: files.freeSpace)
             }
-            if !hasReleased { return }
+            if !hasReleased { return step > 0 }
         }
+        return true
     }
 }

@@ -1,25 +1,58 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
-/// The digests of all scopes as a comparison reads them: the tries in memory, with what the disk
-/// had no room for.
+/// The digests of all scopes as a comparison reads them: the tries in memory, with the nodes that
+/// are not stored yet.
 struct SQLiteDigests {
+    /// Computing so many nodes again costs less than a transaction that stores them.
+    private static let unsavedNodesMax: Int = 16
+
     private(set) var scopes: [Int64: ComparedLogs] = [:]
-    /// Nodes of trees that could not be stored.
-    var unsaved = DigestRefresh()
+    /// The nodes above the leaves in the table `dirty`.
+    private(set) var unsaved = DigestRefresh()
+    /// How many rows the writing connection had changed when `unsaved` was computed.
+    private var changesSeen: Int?
     private(set) var areBuilt = false
     /// Every scope that has a row, including those that hold nothing.
     private(set) var directory = ScopeDirectory()
     private var lastScopeID: Int64 = 0
 
+    /// Brings the digests up to date. Call it with writers excluded.
+    ///
+    /// - Returns: whether it has stored them and emptied the table `dirty`.
+    mutating func update(in pool: DatabasePool, dirtyCount: Int) throws -> Bool {
+        if !areBuilt { try pool.look { try build($0) } }
+        guard dirtyCount > 0 else { return false }
+        let changes: Int = try pool.withWriter { $0.totalChangesCount }
+        guard changes != changesSeen else { return false }
+        try pool.look { db in
+            unsaved = try DigestRefresh(db)
+            try note(unsaved, db)
+        }
+        // What an earlier process left is stored once, and the marks of a removed log would keep
+        // its author's row.
+        let isFirst: Bool = exchange(&changesSeen, with: changes) == nil
+        let isLarge: Bool = max(dirtyCount, unsaved.hashes.count) > Self.unsavedNodesMax
+        guard isFirst || isLarge || unsaved.logs.values.contains(where: { $0 == nil }) else {
+            return false
+        }
+        do { try pool.change { try unsaved.persist($0) } } catch let error as StoreError
+            where error.isWriteRefusal
+        {
+            return false
+        }
+        unsaved = DigestRefresh()
+        return true
+    }
+
     /// Reads every log, once a process.
-    mutating func build(_ db: Database) throws {
+    private mutating func build(_ db: Database) throws {
         var states: [Int64: [LogState]] = [:]
         var doubtful: [LogKey] = []
         try db.each(
@@ -62,7 +95,7 @@ struct SQLiteDigests {
     }
 
     /// Notes logs that changed.
-    mutating func note(_ refresh: DigestRefresh, _ db: Database) throws {
+    private mutating func note(_ refresh: DigestRefresh, _ db: Database) throws {
         try addNewScopes(db)
         let caches = SQLiteCaches()
         for (key, log) in refresh.logs {

@@ -130,15 +130,11 @@ package struct RecoveringStore: NodeStorage {
     /// Whether closing and reopening the store would rebuild it.
     package var needsRestart: Bool { corruption != nil && files.hasSpaceForRebuild }
 
-    /// Probes the disk, does bounded housekeeping, and checkpoints if the store is idle.
-    ///
-    /// While space is scarce, it does not wait for an idle moment.
+    /// Probes the disk, does bounded housekeeping, and checkpoints when that is due.
     package func maintain(isIdle: Bool) throws {
         probeDisk()
-        let isThorough = isIdle || SpaceReserve(files: files).isScarce
-        // A flipped bit can be corrected in the database file, but not in the write-ahead log.
-        defer { if isThorough, files.logSize > 0 { records.checkpointIfPossible() } }
-        try housekeeper.run(isThorough: isThorough)
+        records.forgetFreeSpace()
+        try housekeeper.run(isIdle: isIdle)
     }
 
     /// Notices removed files and changes in free space without waiting for a write.

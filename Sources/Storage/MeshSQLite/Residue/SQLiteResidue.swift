@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
-internal import GRDBSQLite
+internal import MeshSQL
 internal import MeshStore
 
 /// Removes the bytes of deleted rows from the database, its log and its quarantined copies.
@@ -25,10 +24,11 @@ struct SQLiteResidue: ResidueRemoval {
             case .pages(let last): return try sweep(through: last)
             case .log, .finished:
                 try files.removeQuarantine()
-                try records.checkpoint(timeoutMilliseconds: Self.readerTimeoutMilliseconds)
+                try records.checkpoint(
+                    .truncate, timeoutMilliseconds: Self.readerTimeoutMilliseconds)
                 return .finished
             }
-        } catch StoreError.database(let code, _) where code & 0xff == SQLITE_BUSY {
+        } catch let error as StoreError where error.isBusy {
             return nil
         }
     }
@@ -57,19 +57,10 @@ struct SQLiteResidue: ResidueRemoval {
         _ body: (PageSweep, PageWatch) throws -> ResidueStep
     ) throws -> ResidueStep {
         try records.withWriter { db, watch in
-            try db.checkpoint(.full, timeoutMilliseconds: Self.readerTimeoutMilliseconds)
+            try LogCheckpoint.copy.run(on: db, timeoutMilliseconds: Self.readerTimeoutMilliseconds)
             // The writer's cached pages would carry their old gaps back into the log.
-            defer { sqlite3_db_release_memory(db.sqliteConnection) }
+            defer { db.releaseMemory() }
             return try body(PageSweep(db), watch)
         }
-    }
-}
-
-extension Database {
-    /// A checkpoint that waits for readers before it fails with `SQLITE_BUSY`.
-    func checkpoint(_ mode: CheckpointMode, timeoutMilliseconds: Int32) throws {
-        sqlite3_busy_timeout(sqliteConnection, timeoutMilliseconds)
-        defer { sqlite3_busy_timeout(sqliteConnection, 0) }
-        _ = try checkpoint(mode)
     }
 }

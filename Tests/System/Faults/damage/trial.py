@@ -36,7 +36,14 @@ def warnings(server: Server) -> str:
 
 
 def wait_for_checkpoint(server: Server) -> None:
-    eventually(lambda: (server.data / "mesh.sqlite-wal").stat().st_size == 0, "a checkpoint")
+    """Empty the WAL. A server with ample space waits minutes for that, unless a backup begins."""
+
+    def is_empty() -> bool:
+        if shutil.disk_usage(server.data).free > 128 << 20:
+            server.admin("GET", "/v1/backup")
+        return (server.data / "mesh.sqlite-wal").stat().st_size == 0
+
+    eventually(is_empty, "a checkpoint")
 
 
 class Trial:

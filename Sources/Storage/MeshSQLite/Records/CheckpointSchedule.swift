@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Decides when the write-ahead log is copied into the database, in rounds of about a second.
+///
+/// A checkpoint costs four syncs, so many orders must share one. It cannot wait for ever, because a
+/// flipped bit can be corrected in the database file but not in the log.
+struct CheckpointSchedule {
+    struct Round {
+        /// Whether nothing was written since the previous round.
+        let isIdle: Bool
+        let isSpaceScarce: Bool
+        let hasVacuumed: Bool
+        let frameCount: Int
+        let logByteCount: Int
+    }
+
+    private static let waitingRoundsMax: Int = 300
+    private static let idleRoundsToRecycle: Int = 60
+    private static let idleRoundsToTruncate: Int = 900
+    /// So many frames are worth a checkpoint in the first idle round.
+    private static let manyFrames: Int = 1000
+    /// SQLite's own checkpoints keep the log shorter, unless a transaction or a read is very long.
+    private static let logBytesMax: Int = 20 << 20
+
+    private var idleRounds: Int = 0
+    private var waitingRounds: Int = 0
+    private var owesSpace: Bool = false
+    private var lastFrameCount: Int = 0
+
+    /// A checkpoint that fails stays due.
+    mutating func next(after round: Round) -> LogCheckpoint? {
+        // A recycled log begins with one frame that changes nothing.
+        let hasCommits: Bool = round.frameCount > 1
+        let hasRestarted: Bool =
+            round.frameCount < exchange(&lastFrameCount, with: round.frameCount)
+        idleRounds = round.isIdle ? idleRounds + 1 : 0
+        waitingRounds = hasCommits && !hasRestarted ? waitingRounds + 1 : 0
+        owesSpace = round.logByteCount > 0 && (owesSpace || round.hasVacuumed)
+        guard round.logByteCount > 0 else { return nil }
+        if round.isSpaceScarce || idleRounds >= Self.idleRoundsToTruncate { return .truncate }
+        if round.isIdle, owesSpace || round.logByteCount > Self.logBytesMax { return .truncate }
+        if round.isIdle, round.frameCount >= Self.manyFrames { return .recycle }
+        if hasCommits, idleRounds >= Self.idleRoundsToRecycle { return .recycle }
+        return waitingRounds >= Self.waitingRoundsMax ? .recycle : nil
+    }
+}

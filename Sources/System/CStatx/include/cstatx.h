@@ -1,0 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Swift's Glibc module lacks statx, which can leave a file's timestamps unread.
+_Bool mesh_path_names_inode(const char *path, unsigned long device, unsigned long inode);

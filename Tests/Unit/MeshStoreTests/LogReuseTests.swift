@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Foundation
+import MeshCore
+import MeshSQL
+import MeshSQLite
+import MeshStore
+import MeshTesting
+import Testing
+
+extension RecoveringStore {
+    /// Runs the housekeeping of so many seconds without writes.
+    func idle(seconds: Int) throws { for _ in 0..<seconds { try maintain(isIdle: true) } }
+}
+
+@Suite struct LogReuseTests {
+    /// A server whose log has been checkpointed and has room for many commits.
+    private func recycled() async throws -> MenuServer {
+        let server = try await MenuServer()
+        try await server.write(.put, 0..<20, size: 50_000)
+        try server.store.consult { _ in }
+        try server.storage.idle(seconds: 60)
+        return server
+    }
+
+    @Test func `an order every four seconds costs one write and one sync`() async throws {
+        let server = try await recycled()
+        defer { server.store.close() }
+        let calls = try #require(server.store.diskCalls)
+        let before: Int = calls.completedWrites
+        for number in 100..<110 {
+            try await server.write(.put, [number])
+            try server.store.consult { _ in }
+            try server.storage.maintain(isIdle: false)
+            try server.storage.idle(seconds: 3)
+        }
+        #expect(calls.completedWrites - before == 20)
+    }
+
+    @Test(arguments: [(true, 60), (false, 300)])
+    func `a commit reaches the database file in time`(isIdle: Bool, seconds: Int) async throws {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        try await server.store.put(server.scope, "order", "paid in cash")
+        for _ in 0..<seconds { try server.storage.maintain(isIdle: isIdle) }
+        // The files after a power cut, with every old frame of the order spoilt.
+        let (source, copy) = (server.mesh.path(server.identity), server.mesh.directory + "/copy")
+        try FileManager.default.copyItem(atPath: source, toPath: copy)
+        var log = try Data(contentsOf: URL(filePath: source + "-wal"))
+        let places = log.ranges(of: Data("paid in cash".utf8))
+        #expect(!places.isEmpty)
+        for place in places { log[place.lowerBound] ^= 1 }
+        try log.write(to: URL(filePath: copy + "-wal"))
+        let reopened = try server.mesh.recovering(server.identity, at: copy) {
+            Issue.record("\($0)")
+        }
+        defer { reopened.store.close() }
+        #expect(try reopened.store.text(server.scope, "order") == "paid in cash")
+    }
+
+    @Test(arguments: ["FULL", "OFF"])
+    func `spilled frames are read back, and dropped by a rollback`(sync: String) async throws {
+        var server = try await recycled()
+        defer { server.store.close() }
+        let db = try Database(path: server.mesh.path(server.identity))
+        func fill(_ rows: Int) -> String {
+            String(repeating: "INSERT INTO t VALUES(0, zeroblob(3000));", count: rows)
+        }
+        try db.execute(
+            sql: "PRAGMA synchronous = \(sync); PRAGMA cache_size = 10; CREATE TABLE t(n, b)")
+        try db.execute(sql: "BEGIN; \(fill(14)) ROLLBACK")
+        try await server.write(.put, [100])
+        try db.execute(sql: "BEGIN; \(fill(40)) UPDATE t SET n = 1; COMMIT")
+        db.close()
+        try server.restart()
+        let check = try Database(path: server.mesh.path(server.identity))
+        #expect(try check.rows("PRAGMA integrity_check") { $0.text(0) } == ["ok"])
+        #expect(try check.integer("SELECT sum(n) FROM t") == 40)
+        #expect(try server.listed().count == 21)
+    }
+
+    @Test func `digests that were never stored survive a restart`() async throws {
+        var server = try await recycled()
+        defer { server.store.close() }
+        var roots = [try server.store.root(of: server.scope)]
+        for step in 0..<4 {
+            try await server.write(.put, step * 10..<step * 10 + 30)
+            roots.append(try server.store.root(of: server.scope))
+            #expect(try server.store.scrubber.step(after: .beginning).found == 0)
+        }
+        #expect(Set(roots).count == 5)
+        try server.restart()
+        #expect(try server.store.root(of: server.scope) == roots.last)
+    }
+}
