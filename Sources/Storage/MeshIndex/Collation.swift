@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CICU
-internal import GRDBSQLite
+internal import CSQLite
 
 /// ICU's collations, as SQLite collating sequences named `icu:TAG`.
 package enum Collation {

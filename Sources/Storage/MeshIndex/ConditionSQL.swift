@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshQuery
+internal import MeshSQL
 
 /// The arguments of a statement. Nothing from a query becomes part of the SQL text.
 struct Bindings {
-    private(set) var values: [DatabaseValue] = []
+    private(set) var values: [SQLValue] = []
 
     /// - Returns: the placeholder.
     mutating func add(_ value: Scalar) -> String {
@@ -23,6 +23,8 @@ struct ConditionSQL {
     let statistics: FieldStatistics
     /// The alias of the namespace's rows. Elements are `e`.
     let row: String
+    /// Whether lists are tested row by row. Otherwise SQLite first collects all that match.
+    var probesLists = false
 
     /// - Parameter list: the list at whose element the paths begin.
     func sql(_ condition: Condition, list: [String]? = nil, bind: inout Bindings) -> String {
@@ -35,7 +37,11 @@ struct ConditionSQL {
                 sql($0, list: list, bind: &bind)
             }
             return "(\(terms.joined(separator: isAll ? " AND " : " OR ")))"
-        case .not(let part): return "(\(sql(part, list: list, bind: &bind)) IS NOT TRUE)"
+        case .not(let part):
+            if list == nil, let column = nonNullColumn(condition) {
+                return "(\(row).\(column) IS NOT NULL)"
+            }
+            return "(\(sql(part, list: list, bind: &bind)) IS NOT TRUE)"
         case .field(let path, let test):
             if let list {
                 let column = tables.column(of: FieldPath(list: list, names: path.names), in: "e")
@@ -48,8 +54,27 @@ struct ConditionSQL {
         case .element(let path, let part):
             guard let list = tables.list(path) else { return "0" }
             let inner = sql(part, list: path, bind: &bind)
-            return "(\(row).id IN (SELECT e.doc FROM \(tables.elements(list)) e WHERE \(inner)))"
+            return "(\(hasChild(in: tables.elements(list), alias: "e", where: inner)))"
         }
+    }
+
+    /// The column of a condition that only requires it not to be null, which is an index range.
+    /// Lists and objects are stored as null without being null.
+    func nonNullColumn(_ condition: Condition) -> String? {
+        guard case .not(.field(let path, .isNull)) = condition, statistics[path, .list] == 0,
+            statistics[path, .object] == 0
+        else { return nil }
+        return tables.columnName(of: path)
+    }
+
+    private func hasChild(in table: String, alias: String, where test: String) -> String {
+        guard probesLists else {
+            return "\(row).id IN (SELECT \(alias).doc FROM \(table) \(alias) WHERE \(test))"
+        }
+        return """
+            EXISTS (SELECT 1 FROM \(table) \(alias) INDEXED BY \(table)_doc \
+            WHERE \(test) AND \(alias).doc = \(row).id)
+            """
     }
 
     /// A field that holds a list matches if one of its values does.
@@ -61,10 +86,8 @@ struct ConditionSQL {
         else { return own }
         let member = IndexTables.Column(
             value: "m.f", shape: "m.s", field: column.field, number: nil)
-        return """
-            (\(own) OR \(row).id IN (SELECT m.doc FROM \(tables.members) m \
-            WHERE m.field = \(number) AND \(sql(test, member, bind: &bind))))
-            """
+        let inner = "m.field = \(number) AND \(sql(test, member, bind: &bind))"
+        return "(\(own) OR \(hasChild(in: tables.members, alias: "m", where: inner)))"
     }
 
     private func sql(_ test: Test, _ column: IndexTables.Column, bind: inout Bindings) -> String {
@@ -105,15 +128,20 @@ struct ConditionSQL {
         let cells = operands.map { Cell($0, as: column.field.kind) }
         var terms = cells.contains { $0.shape == .null } ? [column.isNull(.null, .invalid)] : []
         let values = cells.map(\.value).filter { $0 != .null }
+        var allPlaces: [String] = []
         for isBool in [false, true] {
             let places = values.filter { $0.isBool == isBool }.map { bind.add($0) }
             guard !places.isEmpty else { continue }
+            allPlaces += places
             let test =
                 places.count == 1 ? "= \(places[0])" : "IN (\(places.joined(separator: ", ")))"
             let type = isBool ? " AND \(column.has(.boolean))" : noBooleans(column)
             terms.append("\(column.value) \(test)\(type)")
         }
-        return terms.isEmpty ? "0" : "(\(terms.joined(separator: " OR ")))"
+        let exact = terms.isEmpty ? "0" : "(\(terms.joined(separator: " OR ")))"
+        if terms.count < 2 || cells.contains(where: { $0.shape == .null }) { return exact }
+        // Unlike `OR`, one `IN` lets SQLite use the later columns of a composite index.
+        return "(\(exact) IS TRUE AND \(column.value) IN (\(allPlaces.joined(separator: ", "))))"
     }
 
     /// Numbers are compared only with numbers, and text with text. All text sorts after numbers.

@@ -13,19 +13,16 @@ package final class FieldIndex: Sendable {
     package let turns = InsightTurns()
 
     /// - Parameter path: nil keeps the index in memory.
-    package init(of store: Store, path: String?) {
+    package init(of store: Store, path: String?, observer: (any IndexObserver)? = nil) {
         self.store = store
-        follower = IndexFollower(of: store, path: path) { store.purging.hasOutrun($0) }
+        follower = IndexFollower(of: store, path: path, observer: observer) {
+            store.purging.hasOutrun($0)
+        }
     }
 
     /// The indexed fields of a namespace; nil if it has no definition.
     package func definition(of namespace: String) throws -> IndexDefinition? {
         try StoredDefinition.read(namespace, in: store)
-    }
-
-    /// Changes whenever the results for a namespace may change.
-    package func version(of namespace: String) throws -> UInt64 {
-        try follower.version(of: namespace)
     }
 
     /// Applies the changes since the last call.

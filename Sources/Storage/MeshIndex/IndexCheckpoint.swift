@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
-internal import GRDB
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
 /// Ties an index file to the history of its store, by two feed positions in the table `place`.
@@ -10,8 +9,8 @@ internal import MeshStore
 /// Row 1 says how far the feed has been applied. Row 2 is the end of the feed at the last read: the
 /// index holds the current state of keys, so a restore to any earlier point invalidates it.
 enum IndexCheckpoint {
-    private static let appliedRow: Int = 1
-    private static let readRow: Int = 2
+    private static let appliedRow: Int64 = 1
+    private static let readRow: Int64 = 2
 
     static func save(
         _ position: FeedPosition, of epoch: [UInt8], from store: any IndexSource, in db: Database
@@ -32,10 +31,11 @@ enum IndexCheckpoint {
                 "CREATE TABLE IF NOT EXISTS place(one INTEGER PRIMARY KEY, epoch BLOB, position TEXT)"
         )
         var positions: [FeedPosition] = []
-        for row in try Row.fetchAll(db, sql: "SELECT epoch, position FROM place ORDER BY one") {
-            guard let epoch = row[0] as Data?,
-                let saved = (row[1] as String?).flatMap(FeedPosition.init),
-                let position = try store.resume(saved, of: Array(epoch))
+        let rows = try db.rows("SELECT epoch, position FROM place ORDER BY one") {
+            ($0.bytes(0), FeedPosition($0.text(1)))
+        }
+        for (epoch, saved) in rows {
+            guard let saved, let position = try store.resume(saved, of: epoch)
             else { return nil }
             positions.append(position)
         }
@@ -43,10 +43,10 @@ enum IndexCheckpoint {
     }
 
     private static func set(
-        _ row: Int, to position: FeedPosition, of epoch: [UInt8], in db: Database
+        _ row: Int64, to position: FeedPosition, of epoch: [UInt8], in db: Database
     ) throws {
-        try db.execute(
-            sql: "INSERT OR REPLACE INTO place VALUES(?, ?, ?)",
-            arguments: [row, Data(epoch), position.description])
+        try db.run(
+            "INSERT OR REPLACE INTO place VALUES(?, ?, ?)", .int(row), .bytes(epoch),
+            .text(position.description))
     }
 }

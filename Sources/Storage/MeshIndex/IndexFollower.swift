@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CSQLite
 internal import Dispatch
-internal import FoundationEssentials
-internal import GRDB
 internal import Glibc
 internal import MeshCore
 internal import MeshQuery
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 internal import Synchronization
 
@@ -24,23 +24,29 @@ package struct IndexIncomplete: Error, Sendable {
 package final class IndexFollower: Sendable {
     /// Records that are read, and written, at a time.
     private static let pageCount = 500
+    /// The calls of `maintain` for which the saved position may lag.
+    private static let unsavedStepsMax = 600
 
     struct NamespaceIndex {
         let tables: IndexTables
         var isWhole: Bool
         var count = 0
+        let composites = CompositeIndexes()
     }
 
     private struct State {
-        var database: (any DatabaseWriter)?
+        var database: DatabasePool?
         var indexes: [String: NamespaceIndex] = [:]
         var position = FeedPosition.beginning
         /// Of which the position is; in another, records may show of which no feed has told.
         var epoch: [UInt8] = []
-        /// Counts changes of what a namespace's index holds.
-        var versions: [String: UInt64] = [:]
-        /// The writing connection's count of changed rows at the last `maintain`.
-        var maintainedChanges = 0
+        /// The file's position lags while only other namespaces change.
+        var savedPosition = FeedPosition.beginning
+        var stepsSinceSave = 0
+        /// A namespace that is not yet in `indexes` depends on the feed.
+        var isAdding = false
+        /// Signalled and replaced when an index becomes complete or is dropped.
+        var progress = DispatchSemaphore(value: 0)
     }
 
     let store: any IndexSource
@@ -48,26 +54,21 @@ package final class IndexFollower: Sendable {
     let path: String?
     /// Whether the feed has forgotten removals after a position. A standby's feed throws instead.
     private let hasMissedPurge: @Sendable (FeedPosition) -> Bool
+    private let observer: (any IndexObserver)?
     /// Does all that changes the index, one thing after the other.
     private let work = DispatchQueue(label: "mesh.index")
     private let state = Mutex(State())
-    /// Told when an index has become whole, or was given up.
-    private let progress = NSCondition()
+    private let vacuum = Mutex(IndexVacuum())
 
     /// Nothing is opened before the first query.
     init(
-        of store: any IndexSource, path: String?,
+        of store: any IndexSource, path: String?, observer: (any IndexObserver)? = nil,
         hasMissedPurge: @escaping @Sendable (FeedPosition) -> Bool = { _ in false }
     ) {
         self.hasMissedPurge = hasMissedPurge
+        self.observer = observer
         self.store = store
         self.path = path
-    }
-
-    /// Changes whenever answers about a namespace may.
-    func version(of namespace: String) throws -> UInt64 {
-        try catchUp()
-        return state.withLock { $0.versions[namespace] ?? 0 }
     }
 
     // MARK: Following
@@ -93,20 +94,22 @@ package final class IndexFollower: Sendable {
     /// The complete tables of a namespace. It waits up to `patience` while they are built.
     func index(
         _ namespace: String, _ patience: Duration = .seconds(1)
-    ) throws -> (NamespaceIndex, any DatabaseWriter) {
-        let end = Date(timeIntervalSinceNow: patience / .seconds(1))
+    ) throws -> (NamespaceIndex, DatabasePool) {
+        let end: DispatchTime = .now() + patience / Duration.seconds(1)
         let isCurrent: (NamespaceIndex?) -> Bool = try require(namespace)
-        progress.lock()
-        defer { progress.unlock() }
         while true {
-            let (index, database) = state.withLock { ($0.indexes[namespace], $0.database) }
+            let (index, database, progress) = state.withLock {
+                ($0.indexes[namespace], $0.database, $0.progress)
+            }
             guard let index, let database, isCurrent(index) else {
                 throw IndexIncomplete(namespace: namespace, count: 0)
             }
             if index.isWhole { return (index, database) }
-            guard progress.wait(until: end) else {
+            guard progress.wait(timeout: end) == .success else {
                 throw IndexIncomplete(namespace: namespace, count: index.count)
             }
+            // Each waiter wakes the next.
+            progress.signal()
         }
     }
 
@@ -116,8 +119,22 @@ package final class IndexFollower: Sendable {
             ($0.position, $0.epoch, !$0.indexes.isEmpty)
         }
         if isUsed, epoch != store.epoch { discard() }
-        guard isUsed, position < store.lastPosition else { return }
+        guard isUsed, position < store.lastPosition, !skipUnrelated() else { return }
         try work.sync { try self.follow() }
+    }
+
+    /// Moves to the end of the feed without I/O, if no indexed namespace has changed on the way.
+    @discardableResult
+    private func skipUnrelated() -> Bool {
+        let (end, epoch) = (store.lastPosition, store.epoch)
+        return state.withLock { state in
+            let position: FeedPosition = state.position
+            guard !state.isAdding, state.epoch == epoch, !state.indexes.isEmpty,
+                state.indexes.keys.allSatisfy({ store.lastChange(in: $0) <= position })
+            else { return false }
+            state.position = max(position, end)
+            return true
+        }
     }
 
     /// Opens the database, and makes the tables of a namespace where they are not there.
@@ -128,25 +145,29 @@ package final class IndexFollower: Sendable {
         if let known, known.tables.definition == definition, known.tables.audience == audience {
             return
         }
+        state.withLock { $0.isAdding = true }
+        defer { state.withLock { $0.isAdding = false } }
         // The feed covers the scopes that appear after this position.
         let (position, epoch) = (store.lastPosition, store.epoch)
         let scopes = try store.scopes().filter {
             $0.namespace == namespace && IndexTables.audience(of: $0) == audience
         }
-        let tables = try database.write { db in
+        let tables = try database.change { db in
             if let known { try known.tables.drop(db) }
-            try db.execute(
-                sql: "INSERT OR REPLACE INTO namespace VALUES(NULL, ?, ?, ?, 0)",
-                arguments: [namespace, Data(definition.encoded), audience])
+            try db.run(
+                "INSERT OR REPLACE INTO namespace VALUES(NULL, ?, ?, ?, 0)", .text(namespace),
+                .bytes(definition.encoded), .text(audience))
             let tables = IndexTables(number: db.lastInsertedRowID, definition, audience: audience)
             try tables.create(db)
             return tables
         }
         if state.withLock({ $0.indexes.isEmpty }) {
-            try database.write {
+            try database.change {
                 try IndexCheckpoint.save(position, of: epoch, from: store, in: $0)
             }
-            state.withLock { ($0.position, $0.epoch) = (position, epoch) }
+            state.withLock {
+                ($0.position, $0.savedPosition, $0.epoch) = (position, position, epoch)
+            }
         }
         state.withLock { $0.indexes[namespace] = NamespaceIndex(tables: tables, isWhole: false) }
         work.async { self.fill(namespace, tables, scopes: scopes[...], after: nil) }
@@ -160,21 +181,18 @@ package final class IndexFollower: Sendable {
         guard isWanted, let database = state.withLock({ $0.database }) else { return }
         do {
             guard let scope = scopes.first else {
-                try database.write { db in
-                    try db.execute(
-                        sql: "UPDATE namespace SET whole = 1 WHERE number = ?",
-                        arguments: [tables.number])
+                try database.change { db in
+                    try db.run(
+                        "UPDATE namespace SET whole = 1 WHERE number = ?", .int(tables.number))
                     // Without knowing how often values occur, SQLite takes the wrong index.
                     try db.execute(sql: "PRAGMA analysis_limit = 1000; ANALYZE")
                 }
-                state.withLock { state in
-                    state.indexes[namespace]?.isWhole = true
-                    state.versions[namespace, default: 0] += 1
-                }
+                state.withLock { $0.indexes[namespace]?.isWhole = true }
+                observer?.indexReplaced(namespace)
                 return tellProgress()
             }
             let page = try store.list(scope, after: after, limit: Self.pageCount)
-            try database.write { db in
+            try database.change { db in
                 var writer = IndexWriter(tables, db)
                 for one in page { try writer.put(one, of: one.key, in: scope) }
                 try writer.finish()
@@ -191,7 +209,7 @@ package final class IndexFollower: Sendable {
             // The next question begins anew.
             state.withLock { $0.indexes[namespace] = nil }
             store.report(operation: "build a query index", error: error)
-            do { try database.write(tables.delete) } catch {
+            do { try database.change(tables.delete) } catch {
                 store.report(operation: "drop an unfinished query index", error: error)
             }
             tellProgress()
@@ -199,49 +217,68 @@ package final class IndexFollower: Sendable {
     }
 
     private func tellProgress() {
-        progress.lock()
-        progress.broadcast()
-        progress.unlock()
+        state.withLock { exchange(&$0.progress, with: DispatchSemaphore(value: 0)) }.signal()
     }
 
     private func follow() throws {
         let database = try open()
         let target = store.lastPosition
-        while true {
+        while !skipUnrelated() {
             let (position, epoch, indexes) = state.withLock { ($0.position, $0.epoch, $0.indexes) }
             guard position < target, !indexes.isEmpty else { return }
             let page = try store.changes(after: position, limit: Self.pageCount) {
                 indexes[$0.namespace] != nil
             }
             if hasMissedPurge(position) { return deleteDatabase() }
-            let reached = page.position == position ? target : page.position
-            let changed = page.changes.filter { indexes[$0.scope.namespace] != nil }
-            try database.write { db in
-                var writers = indexes.mapValues { IndexWriter($0.tables, db) }
-                for change in changed {
-                    try writers[change.scope.namespace]?
-                        .put(change.state, of: change.key, in: change.scope)
+            // Beyond the target, the store's caches may hold older records, which a live query
+            // would keep. Those changes are applied and reported once more.
+            let reached = page.position == position ? target : min(page.position, target)
+            var captures: [ChangeCapture] = []
+            try database.change { db in
+                for (name, changes) in Dictionary(grouping: page.changes, by: \.scope.namespace) {
+                    guard let tables = indexes[name]?.tables else { continue }
+                    var writer = IndexWriter(tables, db)
+                    var capture = ChangeCapture(of: name, tables, for: observer)
+                    for change in changes {
+                        try capture.record(change.key, in: change.scope, of: db) {
+                            try writer.put(change.state, of: change.key, in: change.scope)
+                        }
+                    }
+                    try writer.finish()
+                    captures.append(capture)
                 }
-                for writer in writers.values { try writer.finish() }
                 try IndexCheckpoint.save(reached, of: epoch, from: store, in: db)
             }
+            for capture in captures { capture.report() }
             state.withLock { state in
-                state.position = reached
-                for name in Set(changed.map(\.scope.namespace)) {
-                    state.versions[name, default: 0] += 1
-                }
+                state.position = max(state.position, reached)
+                (state.savedPosition, state.stepsSinceSave) = (reached, 0)
             }
         }
     }
+
+    /// Adds a composite index in the background. Queries work without it.
+    func build(_ key: IndexKey, in namespace: String, for composites: CompositeIndexes) {
+        work.async { [self] in
+            let (index, database) = state.withLock { ($0.indexes[namespace], $0.database) }
+            guard let index, let database, index.composites === composites else { return }
+            do { try composites.build(key, in: database) } catch {
+                store.report(operation: "build a composite query index", error: error)
+            }
+        }
+    }
+
+    /// Waits for the work that is queued now.
+    package func settle() { work.sync {} }
 
     // MARK: Rebuilding
 
     /// Runs `body` while nothing else changes the index; nil if there is no index database.
     @discardableResult
-    func pausingUpdates<T>(_ body: (any DatabaseWriter) throws -> T) throws -> T? {
+    func pausingUpdates<T>(_ body: (DatabasePool) throws -> T) throws -> T? {
         try work.sync {
             let isOpen = state.withLock { $0.database != nil }
-            guard isOpen || path.map(FileManager.default.fileExists) == true else { return nil }
+            guard isOpen || path.map({ access($0, F_OK) }) == 0 else { return nil }
             return try body(try open())
         }
     }
@@ -252,10 +289,8 @@ package final class IndexFollower: Sendable {
 
     /// Switches to complete and current tables. Call within `pausingUpdates`.
     func serve(_ namespace: String, from tables: IndexTables) {
-        state.withLock { state in
-            state.indexes[namespace] = NamespaceIndex(tables: tables, isWhole: true)
-            state.versions[namespace, default: 0] += 1
-        }
+        state.withLock { $0.indexes[namespace] = NamespaceIndex(tables: tables, isWhole: true) }
+        observer?.indexReplaced(namespace)
         tellProgress()
     }
 
@@ -269,13 +304,26 @@ package final class IndexFollower: Sendable {
 
     /// Shrinks the index's files by a bounded amount. Call about once a second.
     func maintain() {
-        guard path != nil, let database = state.withLock({ $0.database }) else { return }
-        // A busy reader or a full disk only postpones it.
-        try? database.writeWithoutTransaction { db in
-            let changes = db.totalChangesCount
-            let previous = state.withLock { exchange(&$0.maintainedChanges, with: changes) }
-            try IndexVacuum.step(db, isIdle: changes == previous)
+        guard let database = state.withLock({ $0.database }) else { return }
+        skipUnrelated()
+        if path == nil { return }
+        let (saved, position, steps) = state.withLock { state in
+            state.stepsSinceSave += 1
+            return (state.savedPosition, state.position, state.stepsSinceSave)
         }
+        // A restart would read the skipped changes, or rebuild if the feed has forgotten them.
+        if saved < position, steps >= Self.unsavedStepsMax || hasMissedPurge(saved) {
+            // After a failure the older position stays valid, and the next call tries again.
+            try? work.sync { try savePosition() }
+        }
+        // A busy reader or a full disk only postpones it.
+        try? database.withWriter { db in try vacuum.withLock { try $0.step(db) } }
+    }
+
+    private func savePosition() throws {
+        let (database, position, epoch) = state.withLock { ($0.database, $0.position, $0.epoch) }
+        try database?.change { try IndexCheckpoint.save(position, of: epoch, from: store, in: $0) }
+        state.withLock { ($0.savedPosition, $0.stepsSinceSave) = (position, 0) }
     }
 
     private static let schema = """
@@ -285,7 +333,7 @@ package final class IndexFollower: Sendable {
         """
 
     /// Opens what is there, or begins anew where it is of no use.
-    private func open() throws -> any DatabaseWriter {
+    private func open() throws -> DatabasePool {
         if let known = state.withLock({ $0.database }) { return known }
         do { return try load() } catch {
             guard let path, !isOutage(error) else { throw error }
@@ -294,25 +342,21 @@ package final class IndexFollower: Sendable {
         }
     }
 
-    private func load() throws -> any DatabaseWriter {
-        var configuration = Configuration()
-        configuration.maximumReaderCount = 2
-        configuration.prepareDatabase { db in
+    private func load() throws -> DatabasePool {
+        let options = Database.Options { db in
+            Collation.install(in: db.handle)
             try IndexVacuum.enable(db)
-            // What a crash takes is followed once more.
+            // The feed repeats the commits that a power failure loses.
+            try db.execute(sql: "PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON")
             try db.execute(sql: "PRAGMA cache_size = -8192; PRAGMA temp_store = MEMORY")
-            try db.execute(sql: "PRAGMA secure_delete = ON")
-            db.add(function: PatternFunction.function)
-            db.add(function: TextFolding.caseFunction)
-            Collation.install(in: db.sqliteConnection)
+            try SQLFunctions.install(in: db)
         }
-        let database: any DatabaseWriter =
-            try path.map { try DatabasePool(path: $0, configuration: configuration) }
-            ?? DatabaseQueue(configuration: configuration)
+        let database = try DatabasePool(
+            path: path ?? Database.inMemory, readerCount: path == nil ? 0 : 2, options: options)
         let epoch = store.epoch
-        let (position, indexes) = try database.write {
+        let (position, indexes) = try database.change {
             db -> (FeedPosition, [String: NamespaceIndex]) in
-            if try Int32.fetchOne(db, sql: "PRAGMA user_version") != Self.format {
+            if try db.integer("PRAGMA user_version") != Self.format {
                 guard try !db.tableExists("namespace") else { throw Outdated() }
                 try db.execute(sql: Self.schema + "PRAGMA user_version = \(Self.format)")
                 // A new file holds nothing of earlier erasures.
@@ -325,28 +369,28 @@ package final class IndexFollower: Sendable {
             // Tables that were being filled when the process ended.
             try Self.drop("WHERE whole = 0", db)
             var indexes: [String: NamespaceIndex] = [:]
-            for row in try Row.fetchAll(db, sql: "SELECT * FROM namespace WHERE whole = 1") {
-                indexes[row["name"]] = NamespaceIndex(
-                    tables: try Self.tables(of: row), isWhole: true)
+            for (name, tables) in try Self.catalogue("WHERE whole = 1", db) {
+                indexes[name] = NamespaceIndex(tables: tables, isWhole: true)
             }
             return (position, indexes)
         }
         state.withLock { state in
             (state.database, state.position, state.indexes) = (database, position, indexes)
-            state.epoch = epoch
+            (state.epoch, state.savedPosition) = (epoch, position)
         }
         return database
     }
 
-    private static func tables(of row: Row) throws -> IndexTables {
-        let definition = try IndexDefinition(decoding: Array(row["definition"] as Data))
-        return IndexTables(number: row["number"], definition, audience: row["audience"])
+    private static func catalogue(_ which: String, _ db: Database) throws -> [(String, IndexTables)]
+    {
+        try db.rows("SELECT name, number, definition, audience FROM namespace \(which)") { row in
+            let definition = try IndexDefinition(decoding: row.bytes(2))
+            return (row.text(0), IndexTables(number: row.int(1), definition, audience: row.text(3)))
+        }
     }
 
     static func drop(_ which: String, _ db: Database) throws {
-        for row in try Row.fetchAll(db, sql: "SELECT * FROM namespace \(which)") {
-            try tables(of: row).drop(db)
-        }
+        for (_, tables) in try catalogue(which, db) { try tables.drop(db) }
         try db.execute(sql: "DELETE FROM namespace \(which)")
     }
 
@@ -368,13 +412,11 @@ package final class IndexFollower: Sendable {
     func interrupt() { state.withLock { $0.database?.interrupt() } }
 
     private func closeDatabase() {
-        let database = state.withLock { state in
-            defer { (state.database, state.indexes) = (nil, [:]) }
-            for name in state.indexes.keys { state.versions[name, default: 0] += 1 }
-            return state.database
+        let (database, indexes) = state.withLock {
+            (exchange(&$0.database, with: nil), exchange(&$0.indexes, with: [:]))
         }
-        // Every change is committed, and a connection that is still in use closes when released.
-        try? database?.close()
+        for name in indexes.keys { observer?.indexReplaced(name) }
+        database?.close()
     }
 }
 
@@ -382,5 +424,6 @@ package final class IndexFollower: Sendable {
 /// which says nothing against the index.
 func isOutage(_ error: any Error) -> Bool {
     if case StoreError.unavailable = error { return true }
-    return (error as? DatabaseError)?.isInterruptionError ?? false
+    guard let code: Int32 = (error as? SQLError)?.primaryCode else { return false }
+    return code == SQLITE_INTERRUPT || code == SQLITE_ABORT
 }

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
-internal import GRDB
-internal import GRDBSQLite
+internal import CSQLite
 internal import Glibc
 internal import MeshCore
 internal import MeshQuery
 internal import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
 /// Replaces the tables of one namespace with new ones, while the old ones keep serving queries.
@@ -59,23 +58,18 @@ package struct IndexRebuild {
         }
         try index.pausingUpdates { current in
             guard current === database else { return }
-            try current.write { db in
-                try unused.drop(db)
-                try db.execute(
-                    sql: "DELETE FROM namespace WHERE number = ?", arguments: [unused.number])
-            }
+            try current.change(unused.delete)
         }
     }
 
     /// The tables are listed as incomplete, so the next start drops them after a crash.
-    private func create(like old: IndexTables, _ database: any DatabaseWriter) throws -> IndexTables
-    {
-        try database.write { db in
+    private func create(like old: IndexTables, _ database: DatabasePool) throws -> IndexTables {
+        try database.change { db in
             // An outage may have interrupted an earlier rebuild.
             try IndexFollower.drop("WHERE name LIKE '% rebuild%'", db)
-            try db.execute(
-                sql: "INSERT INTO namespace VALUES(NULL, ?, ?, ?, 0)",
-                arguments: [spareName, Data(old.definition.encoded), old.audience])
+            try db.run(
+                "INSERT INTO namespace VALUES(NULL, ?, ?, ?, 0)", .text(spareName),
+                .bytes(old.definition.encoded), .text(old.audience))
             let new = IndexTables(
                 number: db.lastInsertedRowID, old.definition, audience: old.audience)
             try new.create(db)
@@ -84,14 +78,14 @@ package struct IndexRebuild {
     }
 
     private func fill(
-        _ new: IndexTables, replacing old: IndexTables, in database: any DatabaseWriter
+        _ new: IndexTables, replacing old: IndexTables, in database: DatabasePool
     ) async throws {
         func step(_ body: (Database) throws -> Void, then finish: () -> Void = {}) throws {
             try Task.checkCancellation()
             let isDone = try index.pausingUpdates { current in
                 guard current === database, index.tables(serving: namespace)?.number == old.number
                 else { return false }
-                try current.write { db in
+                try current.change { db in
                     try body(db)
                     try IndexCheckpoint.noteRead(from: store, in: db)
                 }
@@ -146,8 +140,8 @@ package struct IndexRebuild {
 
     private func swap(_ old: IndexTables, for new: IndexTables, _ db: Database) throws {
         let sql = "UPDATE namespace SET name = ?, whole = ? WHERE number = ?"
-        try db.execute(sql: sql, arguments: [spareName + " old", false, old.number])
-        try db.execute(sql: sql, arguments: [namespace, true, new.number])
+        try db.run(sql, .text(spareName + " old"), .int(0), .int(old.number))
+        try db.run(sql, .text(namespace), .int(1), .int(new.number))
         try db.execute(sql: "PRAGMA analysis_limit = 1000; ANALYZE")
     }
 
@@ -158,14 +152,10 @@ package struct IndexRebuild {
     private func truncateLog() throws -> Bool {
         do {
             try index.pausingUpdates { database in
-                try database.writeWithoutTransaction { db in
-                    sqlite3_busy_timeout(db.sqliteConnection, 100)
-                    defer { sqlite3_busy_timeout(db.sqliteConnection, 0) }
-                    _ = try db.checkpoint(.truncate)
-                }
+                try database.withWriter { try $0.checkpoint(.truncate, timeoutMilliseconds: 100) }
             }
             return true
-        } catch DatabaseError.SQLITE_BUSY {
+        } catch let error as SQLError where error.primaryCode == SQLITE_BUSY {
             return false
         }
     }

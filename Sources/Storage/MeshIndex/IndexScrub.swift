@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
-internal import GRDB
+internal import MeshSQL
 package import MeshStore
 
 /// Removes from an index file what other hosts of a shared store have erased.
@@ -22,12 +21,12 @@ package struct IndexScrub: Sendable {
     package func run() async throws -> ErasureMarks {
         let marks: ErasureMarks = try index.store.erasureMarks()
         do {
-            let done: ErasureMarks = try index.pausingUpdates { try $0.write(Self.load) } ?? marks
+            let done: ErasureMarks = try index.pausingUpdates { try $0.change(Self.load) } ?? marks
             for (namespace, mark) in marks where done[namespace] != mark {
                 try await IndexRebuild(of: namespace, in: index).run()
                 try save([namespace: mark])
             }
-        } catch let error as DatabaseError where !isOutage(error) {
+        } catch let error as SQLError where !isOutage(error) {
             // Removing the files needs neither free space nor intact pages.
             index.discard()
             throw error
@@ -44,24 +43,23 @@ package struct IndexScrub: Sendable {
     }
 
     private func save(_ marks: ErasureMarks) throws {
-        try index.pausingUpdates { database in try database.write { try Self.save(marks, in: $0) } }
+        try index.pausingUpdates { database in try database.change { try Self.save(marks, in: $0) }
+        }
     }
 
     static func save(_ marks: ErasureMarks, in db: Database) throws {
         try db.execute(sql: schema)
         for (namespace, mark) in marks {
-            try db.execute(
-                sql: "INSERT OR REPLACE INTO erased VALUES(?, ?)",
-                arguments: [namespace, Data(mark)])
+            try db.run("INSERT OR REPLACE INTO erased VALUES(?, ?)", .text(namespace), .bytes(mark))
         }
     }
 
     private static func load(_ db: Database) throws -> ErasureMarks {
         try db.execute(sql: schema)
         var marks: ErasureMarks = [:]
-        for row in try Row.fetchAll(db, sql: "SELECT namespace, mark FROM erased") {
-            let namespace: String = try row.decode(atIndex: 0)
-            marks[namespace] = Array(try row.decode(Data.self, atIndex: 1))
+        try db.each("SELECT namespace, mark FROM erased") { row in
+            marks[row.text(0)] = row.bytes(1)
+            return true
         }
         return marks
     }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshCore
 internal import MeshQuery
+internal import MeshSQL
 
 /// The tables in which the records of one namespace are found.
 ///
@@ -70,6 +70,17 @@ struct IndexTables: Sendable {
         }
     }
 
+    /// The value column in `rows`; nil for a path with `[]`.
+    func columnName(of path: FieldPath) -> String? {
+        if path == .key || path == .site { return path == .key ? "key" : "site" }
+        return extraction.fields.firstIndex { $0.path == path }.map { "f\($0)" }
+    }
+
+    /// The index that `create` makes over all rows, by a column and then by key, site and entry.
+    func baseIndex(on column: String) -> String? {
+        column == "f0" || column == "site" && !isPerSite ? nil : "\(rows)_\(column)"
+    }
+
     func create(_ db: Database) throws {
         let collate = "COLLATE \"\(Collation.name(of: definition.locale))\""
         func columns(_ fields: [IndexDefinition.Field]) -> String {
@@ -123,22 +134,20 @@ struct IndexTables: Sendable {
     /// Drops the tables and their entry in the catalogue.
     func delete(_ db: Database) throws {
         try drop(db)
-        try db.execute(sql: "DELETE FROM namespace WHERE number = ?", arguments: [number])
+        try db.run("DELETE FROM namespace WHERE number = ?", .int(number))
     }
 
     func statistics(of namespace: String, _ db: Database) throws -> FieldStatistics {
         var statistics = FieldStatistics(of: namespace, definition)
         let fields = allFields
-        let cursor = try Row.fetchCursor(
-            db.cachedStatement(sql: "SELECT field, shape, count FROM \(shapes)"))
-        while let row = try cursor.next() {
-            let (field, shape): (Int, UInt8) = (
-                try row.decode(atIndex: 0), try row.decode(atIndex: 1)
-            )
-            guard fields.indices.contains(field), let shape = Cell.Shape(rawValue: shape) else {
-                continue
+        try db.each("SELECT field, shape, count FROM \(shapes)") { row in
+            let field = Int(clamping: row.int(0))
+            if fields.indices.contains(field),
+                let shape = Cell.Shape(rawValue: UInt8(clamping: row.int(1)))
+            {
+                statistics[fields[field].path, shape] = Int(clamping: row.int(2))
             }
-            statistics[fields[field].path, shape] = try row.decode(atIndex: 2)
+            return true
         }
         return statistics
     }
@@ -161,23 +170,23 @@ extension Scalar {
 
     /// Whole numbers are stored as integers, which leaves the reals 0.0 and 1.0 for booleans. They
     /// equal SQL's FALSE and TRUE, and can still be told from numbers in a result.
-    var stored: DatabaseValue {
+    var stored: SQLValue {
         switch self {
         case .null: .null
-        case .bool(let value): (value ? 1.0 : 0.0).databaseValue
-        case .integer(let value): value.databaseValue
-        case .number(let value): value.databaseValue
-        case .text(let text): text.databaseValue
+        case .bool(let value): .real(value ? 1 : 0)
+        case .integer(let value): .int(value)
+        case .number(let value): .real(value)
+        case .text(let text): .text(text)
         }
     }
 
     /// Reads the value column of a field.
-    init(_ stored: DatabaseValue) {
-        switch stored.storage {
-        case .null, .blob: self = .null
-        case .int64(let value): self = .integer(value)
-        case .double(let value): self.init(storedReal: value)
-        case .string(let text): self = .text(text)
+    init(_ stored: SQLValue) {
+        switch stored {
+        case .null, .bytes, .bytes32: self = .null
+        case .int(let value): self = .integer(value)
+        case .real(let value): self.init(storedReal: value)
+        case .text(let bytes): self = .text(String(decoding: bytes, as: UTF8.self))
         }
     }
 

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
-internal import GRDB
 internal import MeshCore
 internal import MeshQuery
 internal import MeshReplication
 internal import MeshRules
+internal import MeshSQL
 
 /// Updates the tables of one namespace within a transaction. Call `finish` before it commits.
 struct IndexWriter {
@@ -28,11 +27,11 @@ struct IndexWriter {
     mutating func put(_ state: KeyState?, of key: RecordKey, in scope: Scope) throws {
         guard IndexTables.audience(of: scope) == tables.audience else { return }
         let site = if case .site(let name) = scope.audience { name } else { "" }
-        let identity = ["\(key)".databaseValue, site.databaseValue]
+        let identity: [SQLValue] = [.text("\(key)"), .text(site)]
         try remove(identity)
         for (entry, version) in (state?.listed ?? []).enumerated() {
             try add(
-                tables.extraction.extract(version.record.body), identity + [entry.databaseValue])
+                tables.extraction.extract(version.record.body), identity + [.int(Int64(entry))])
         }
     }
 
@@ -43,18 +42,17 @@ struct IndexWriter {
                 INSERT INTO \(tables.shapes) VALUES(?, ?, ?)
                 ON CONFLICT DO UPDATE SET count = count + excluded.count
                 """,
-                [tally.field.databaseValue, tally.shape.databaseValue, change.databaseValue])
+                [.int(Int64(tally.field)), .int(Int64(tally.shape)), .int(Int64(change))])
         }
     }
 
-    private mutating func remove(_ identity: [DatabaseValue]) throws {
-        let rows = try Row.fetchAll(
-            db.cachedStatement(
-                sql: "SELECT id, counted FROM \(tables.rows) WHERE key = ? AND site = ?"),
-            arguments: StatementArguments(identity))
+    private mutating func remove(_ identity: [SQLValue]) throws {
+        let rows = try db.rows(
+            "SELECT id, counted FROM \(tables.rows) WHERE key = ? AND site = ?", list: identity
+        ) { (id: $0.value(0), counted: $0.bytes(1)) }
         for row in rows {
-            let id: [DatabaseValue] = [row[0]]
-            var counted = (try row.decode(Data?.self, atIndex: 1) ?? Data())[...]
+            let id: [SQLValue] = [row.id]
+            var counted = row.counted[...]
             while let field = counted.popFirst(), let shape = counted.popFirst() {
                 changes[Tally(field: field, shape: shape), default: 0] -= 1
             }
@@ -68,15 +66,15 @@ struct IndexWriter {
         }
     }
 
-    private mutating func add(_ extract: Extract, _ identity: [DatabaseValue]) throws {
+    private mutating func add(_ extract: Extract, _ identity: [SQLValue]) throws {
         let tallies = Self.tallies(of: extract, tables.extraction)
         for tally in tallies { changes[tally, default: 0] += 1 }
-        let counted = Data(tallies.flatMap { [$0.field, $0.shape] })
-        let last = counted.isEmpty ? .null : counted.databaseValue
+        let counted: [UInt8] = tallies.flatMap { [$0.field, $0.shape] }
+        let last: SQLValue = counted.isEmpty ? .null : .bytes(counted)
         try insert(tables.rows, [.null] + identity + extract.fields.flatMap(Self.columns) + [last])
-        let id = db.lastInsertedRowID.databaseValue
+        let id = SQLValue.int(db.lastInsertedRowID)
         for (field, cell) in extract.members {
-            try insert(tables.members, [id, field.databaseValue] + Self.columns(cell))
+            try insert(tables.members, [id, .int(Int64(field))] + Self.columns(cell))
         }
         for (list, elements) in extract.elements.enumerated() {
             for cells in elements {
@@ -87,7 +85,7 @@ struct IndexWriter {
         let texts = try extract.texts.map { try TextSearch.indexed($0, tables.definition.parts) }
         try insert(
             "\(tables.texts)(rowid, \(tables.textColumns.joined(separator: ", ")))",
-            [id] + texts.map(\.databaseValue))
+            [id] + texts.map { SQLValue.text($0) })
     }
 
     private static func tallies(of extract: Extract, _ extraction: Extraction) -> Set<Tally> {
@@ -108,16 +106,16 @@ struct IndexWriter {
         return tallies
     }
 
-    private static func columns(_ cell: Cell) -> [DatabaseValue] {
-        [cell.value.stored, cell.shape.rawValue.databaseValue]
+    private static func columns(_ cell: Cell) -> [SQLValue] {
+        [cell.value.stored, .int(Int64(cell.shape.rawValue))]
     }
 
-    private func insert(_ table: String, _ values: [DatabaseValue]) throws {
+    private func insert(_ table: String, _ values: [SQLValue]) throws {
         let others = String(repeating: ",?", count: values.count - 1)
         try run("INSERT INTO \(table) VALUES(?\(others))", values)
     }
 
-    private func run(_ sql: String, _ values: [DatabaseValue]) throws {
-        try db.cachedStatement(sql: sql).execute(arguments: StatementArguments(values))
+    private func run(_ sql: String, _ values: [SQLValue]) throws {
+        try db.run(sql, list: values)
     }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDBSQLite
+internal import CSQLite
 internal import Glibc
 internal import MeshCrypto
 internal import MeshQuery
@@ -208,11 +208,11 @@ final class Insight {
         var warnings: [FieldWarning] = []
         let statement: OpaquePointer
         // SQLite would read a misspelt name in double quotes as a string.
-        _disableDoubleQuotedStringLiterals(connection)
+        try allowDoubleQuotedStrings(false)
         do { statement = try prepare(call.sql) } catch let refusal as InsightRefusal
             where call.isStored
         {
-            _enableDoubleQuotedStringLiterals(connection)
+            try allowDoubleQuotedStrings(true)
             statement = try prepare(call.sql)
             let message = "\(refusal.reason); it was read as a string, which needs single quotes"
             warnings.append(FieldWarning(.ambiguousName, field: "", message: message))
@@ -225,6 +225,13 @@ final class Insight {
         }
         try read(statement, into: &sink)
         return warnings
+    }
+
+    private func allowDoubleQuotedStrings(_ isAllowed: Bool) throws {
+        for option in [SQLITE_DBCONFIG_DQS_DDL, SQLITE_DBCONFIG_DQS_DML]
+        where mesh_sqlite_set_option(connection, option, isAllowed ? 1 : 0) != SQLITE_OK {
+            throw refusal()
+        }
     }
 
     /// Throws what SQLite finds wrong with a statement, unless that is an unknown table.

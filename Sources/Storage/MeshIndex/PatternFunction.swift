@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 internal import MeshQuery
 internal import Synchronization
 
@@ -8,18 +7,11 @@ internal import Synchronization
 enum PatternFunction {
     static let name = "contains_pattern"
 
-    static let function = DatabaseFunction(name, argumentCount: 2, pure: true) { values in
-        guard let expression = String.fromDatabaseValue(values[0]),
-            case .string(let text) = values[1].storage
-        else { return false }
-        return try pattern(expression).isFound(in: text)
-    }
-
     /// Compiling costs far more than matching, and a query uses each of its patterns on every row.
     private static let cache = Mutex<[[UInt8]: Pattern]>([:])
     private static let cacheCapacity = 64
 
-    private static func pattern(_ text: String) throws -> Pattern {
+    static func pattern(_ text: String) throws -> Pattern {
         let key = Array(text.utf8)
         if let known = cache.withLock({ $0[key] }) { return known }
         let pattern = try Pattern(text)

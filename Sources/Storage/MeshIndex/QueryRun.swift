@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import GRDB
 package import MeshCore
 package import MeshQuery
 internal import MeshReplication
 package import MeshRules
+internal import MeshSQL
 internal import MeshStore
 
 /// One page of a query's result.
@@ -21,6 +21,8 @@ package struct QueryAnswer: Sendable {
 
     /// The records in order, each with those that were joined to it.
     package var hits: [(hit: Hit, joined: [Hit])] = []
+    /// The keys that the index joins to the page, including those of records that have just gone.
+    package var joinedKeys: Set<String> = []
     /// The number of all matches, if they were counted.
     package var total: Int?
     /// How many records have each value of a field, the most frequent first.
@@ -30,10 +32,15 @@ package struct QueryAnswer: Sendable {
     /// The same place as a count of rows, which stays true while this page is kept up to date.
     package var nextByOffset: PageToken?
     package var warnings: [FieldWarning] = []
+    /// The instructions that SQLite ran in the index, to within ten for each statement.
+    package var steps = 0
+    var indexUse: IndexUse?
 }
 
 /// Executes one query inside a read transaction.
 struct QueryRun {
+    private typealias Address = (name: KeyName, entry: Int)
+
     /// The most joined records that are shown with one record.
     private static let joinedMax = 50
     /// A page ends once its values exceed this.
@@ -65,37 +72,20 @@ struct QueryRun {
         }
     }
 
-    func answer() throws -> QueryAnswer {
-        var (answer, bind) = (QueryAnswer(warnings: warnings), Bindings())
-        var matches = sql.matches(bind: &bind)
+    func answer(_ meter: StepMeter) throws -> QueryAnswer {
+        var answer = QueryAnswer(warnings: warnings)
+        let search = try PageSearch(sql, db: db, meter: meter)
+        let rows: [IndexRow]
         if query.wantsTotal || !query.facets.isEmpty || query.join != nil {
-            answer.total = try collect(matches, bind)
+            answer.total = try collect()
             answer.facets = try query.facets.map { ($0, try counts(of: $0)) }
-            matches = "FROM temp.hit x CROSS JOIN \(tables.rows) d WHERE d.id = x.id"
-            bind = Bindings()
+            rows = try search.rows(
+                from: "FROM temp.hit x CROSS JOIN \(tables.rows) d WHERE d.id = x.id")
+        } else {
+            (rows, answer.indexUse) = try search.run()
         }
-        let rows = try page(of: matches, bind)
-        var joinBind = Bindings()
-        let join = try query.join.map { _ in
-            try db.cachedStatement(
-                sql: sql.joinedRecords(bind: &joinBind) + " LIMIT \(Self.joinedMax)")
-        }
-        var (bytes, taken) = (0, 0)
-        for row in rows.prefix(query.limit) where bytes <= Self.bytesMax {
-            taken += 1
-            guard let hit = try hit(in: query.namespace, row) else { continue }
-            var joined: [QueryAnswer.Hit] = []
-            if let join, let namespace = query.join?.namespace {
-                let arguments = StatementArguments(joinBind.values + [row[0] as DatabaseValue])
-                joined = try Row.fetchAll(join, arguments: arguments).compactMap {
-                    try self.hit(in: namespace, $0)
-                }
-            }
-            bytes += joined.reduce(hit.version.record.body.count) {
-                $0 + $1.version.record.body.count
-            }
-            answer.hits.append((hit, joined))
-        }
+        let taken: Int = try load(rows.prefix(query.limit), into: &answer)
+        answer.steps = meter.steps
         guard rows.count > taken else { return answer }
         let byOffset = PageToken(after: query.page.cursor, offset: query.page.offset + taken)
         answer.nextByOffset = byOffset
@@ -104,9 +94,9 @@ struct QueryRun {
     }
 
     /// Nil where a cursor would not work: every write changes all ranks, and URLs are short.
-    private func token(after row: Row) -> PageToken? {
+    private func token(after row: IndexRow) -> PageToken? {
         guard !sql.isRanked else { return nil }
-        let values: [Scalar] = row.databaseValues.dropFirst().map { Scalar($0) }
+        let values: [Scalar] = row.dropFirst().map { Scalar($0) }
         let token = PageToken(after: .init(query.orders, values: values))
         return token.description.utf8.count <= PageToken.bytesMax ? token : nil
     }
@@ -114,10 +104,8 @@ struct QueryRun {
     /// Stores the matches, to count and sort them without searching again.
     ///
     /// - Returns: their number.
-    private func collect(_ matches: String, _ bind: Bindings) throws -> Int {
-        let lookUp = try db.cachedStatement(
-            sql: "SELECT 1 FROM temp.sqlite_master WHERE name = 'hit'")
-        if try Row.fetchOne(lookUp) == nil {
+    private func collect() throws -> Int {
+        if try db.integer("SELECT 1 FROM temp.sqlite_master WHERE name = 'hit'") == 0 {
             // Without statistics, SQLite assumes a million matches. It then reads all records into
             // a Bloom filter before each join with them.
             try db.execute(
@@ -127,35 +115,12 @@ struct QueryRun {
                     ANALYZE temp.hit
                     """)
         }
-        try db.cachedStatement(sql: "DELETE FROM temp.hit").execute()
-        let rank = sql.isRanked ? "x.rank" : "0"
-        try db.cachedStatement(
-            sql: "INSERT OR IGNORE INTO temp.hit SELECT d.id, \(rank) \(matches)"
-        )
-        .execute(arguments: StatementArguments(bind.values))
+        try db.run("DELETE FROM temp.hit")
+        var bind = Bindings()
+        let (matches, rank) = (sql.matches(bind: &bind), sql.isRanked ? "x.rank" : "0")
+        try db.run(
+            "INSERT OR IGNORE INTO temp.hit SELECT d.id, \(rank) \(matches)", list: bind.values)
         return db.changesCount
-    }
-
-    /// One row more than the page holds, if there is one: the id, then `SortOrder.columns`.
-    private func page(of matches: String, _ bind: Bindings) throws -> [Row] {
-        let order = SortOrder(query.orders, tables)
-        var ranges = query.page.cursor.map { order.ranges(after: $0, bind) } ?? [("1", bind)]
-        if query.page.offset > 0, let widest = ranges.first?.1 {
-            ranges = [(ranges.map { "(\($0.0))" }.joined(separator: " OR "), widest)]
-        }
-        let terms = (sql.isRanked ? ["x.rank"] : []) + order.terms
-        var rows: [Row] = []
-        for (range, var bind) in ranges where rows.count <= query.limit {
-            let limit = bind.add(.integer(Int64(query.limit + 1 - rows.count)))
-            let offset = bind.add(.integer(Int64(query.page.offset)))
-            let statement = try db.cachedStatement(
-                sql: """
-                    SELECT d.id, \(order.columns.joined(separator: ", ")) \(matches) AND (\(range))
-                    ORDER BY \(terms.joined(separator: ", ")) LIMIT \(limit) OFFSET \(offset)
-                    """)
-            rows += try Row.fetchAll(statement, arguments: StatementArguments(bind.values))
-        }
-        return rows
     }
 
     /// `CROSS JOIN` starts from the matches. Otherwise SQLite reads the field's whole index.
@@ -176,24 +141,68 @@ struct QueryRun {
         }
         // Booleans equal 0 and 1, but have another storage class.
         let type = sql.own.statistics[path, .boolean] > 0 ? ", typeof(value)" : ""
-        let statement = try db.cachedStatement(
-            sql: """
-                SELECT value, \(count) FROM (\(values)) WHERE value IS NOT NULL
-                GROUP BY value COLLATE BINARY\(type) ORDER BY 2 DESC, 1 LIMIT \(Query.facetValuesMax)
-                """)
-        return try Row.fetchAll(statement).map { (Scalar($0[0] as DatabaseValue), $0[1]) }
+        let statement = """
+            SELECT value, \(count) FROM (\(values)) WHERE value IS NOT NULL
+            GROUP BY value COLLATE BINARY\(type) ORDER BY 2 DESC, 1 LIMIT \(Query.facetValuesMax)
+            """
+        return try db.rows(statement) { (Scalar($0.value(0)), Int(clamping: $0.int(1))) }
     }
 
-    /// The verified record of a row that ends in key, site and entry; nil if it is gone.
-    private func hit(in namespace: String, _ row: Row) throws -> QueryAnswer.Hit? {
-        let key: String = try row.decode(atIndex: row.count - 3)
-        let site: String = try row.decode(atIndex: row.count - 2)
-        let entry: Int = try row.decode(atIndex: row.count - 1)
-        guard
-            let scope = try store.policies.current(of: namespace)?.scope(of: namespace, site: site),
-            let state = try store.get(try RecordKey(key), in: scope),
-            let version = state.listed.dropFirst(max(entry, 0)).first
-        else { return nil }
-        return QueryAnswer.Hit(scope: scope, state: state, version: version, entry: entry)
+    /// Adds the verified records of the rows, except those that are gone.
+    ///
+    /// - Returns: how many of the rows fit into the page.
+    private func load(_ rows: ArraySlice<IndexRow>, into answer: inout QueryAnswer) throws -> Int {
+        let groups = Array(zip(try addresses(of: rows, in: query.namespace), try joined(to: rows)))
+        var names: [KeyName] = []
+        for case (let own?, let others) in groups { names += [own.name] + others.map(\.name) }
+        var batch = KeyBatch(names, in: store)
+        func hit(at address: Address) throws -> QueryAnswer.Hit? {
+            guard let state: KeyState = try batch.next(),
+                let version = state.listed.dropFirst(max(address.entry, 0)).first
+            else { return nil }
+            return .init(
+                scope: address.name.scope, state: state, version: version, entry: address.entry)
+        }
+        var (bytes, taken) = (0, 0)
+        for (own, others) in groups where bytes <= Self.bytesMax {
+            taken += 1
+            answer.joinedKeys.formUnion(others.map { "\($0.name.key)" })
+            guard let own else { continue }
+            let (found, joined) = (try hit(at: own), try others.compactMap(hit))
+            guard let found else { continue }
+            bytes += joined.reduce(found.version.record.body.count) {
+                $0 + $1.version.record.body.count
+            }
+            answer.hits.append((found, joined))
+        }
+        return taken
+    }
+
+    private func joined(to rows: ArraySlice<IndexRow>) throws -> [[Address]] {
+        guard let namespace = query.join?.namespace else { return rows.map { _ in [] } }
+        var bind = Bindings()
+        let statement: String = sql.joinedRecords(bind: &bind) + " LIMIT \(Self.joinedMax)"
+        return try rows.map { row in
+            let found = try db.rows(statement, list: bind.values + [row[0]]) { $0.indexRow }
+            return try addresses(of: found[...], in: namespace).compactMap { $0 }
+        }
+    }
+
+    private func addresses(of rows: ArraySlice<IndexRow>, in namespace: String) throws -> [Address?]
+    {
+        let policy = try store.policies.current(of: namespace)
+        return try rows.map { row in
+            guard case .text(let key) = row[row.count - 3],
+                case .int(let entry) = row[row.count - 1]
+            else { throw CorruptIndexRow() }
+            let site: String = Scalar(row[row.count - 2]).words
+            guard let scope = policy?.scope(of: namespace, site: site) else { return nil }
+            return (
+                KeyName(scope: scope, key: try RecordKey(validating: key)), Int(clamping: entry)
+            )
+        }
     }
 }
+
+/// A column of the index holds a value of the wrong type.
+struct CorruptIndexRow: Error {}

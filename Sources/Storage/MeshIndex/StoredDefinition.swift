@@ -5,6 +5,7 @@ package import MeshQuery
 internal import MeshReplication
 internal import MeshRules
 package import MeshStore
+internal import Synchronization
 
 /// How index definitions are stored in `_indexes@all`.
 ///
@@ -14,7 +15,22 @@ package import MeshStore
 package enum StoredDefinition {
     private static let scope = Scope(namespace: NamespacePolicy.indexNamespace, audience: .all)
 
-    package static func read(_ namespace: String, in store: any IndexSource) throws
+    /// The parsed definitions. The store drops them all when any definition changes.
+    private final class Cache: Sendable {
+        let definitions = Mutex<[String: IndexDefinition]>([:])
+    }
+
+    package static func read(_ namespace: String, in source: any IndexSource) throws
+        -> IndexDefinition?
+    {
+        let cache: Cache = try source.cached(from: scope) { Cache() }
+        if let known = cache.definitions.withLock({ $0[namespace] }) { return known }
+        let definition: IndexDefinition? = try parse(namespace, in: source)
+        cache.definitions.withLock { $0[namespace] = definition }
+        return definition
+    }
+
+    private static func parse(_ namespace: String, in store: any IndexSource) throws
         -> IndexDefinition?
     {
         guard Name.isValidNamespace(namespace), let baseline = try document(namespace, store) else {

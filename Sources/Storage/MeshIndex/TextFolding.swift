@@ -1,19 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CICU
-internal import GRDB
 internal import MeshQuery
 internal import Synchronization
 
 /// Removes the differences that a search ignores: case, accents, ligatures and character width.
 enum TextFolding {
     private static let transliterator = Mutex(Transliterator())
-
-    /// The SQL function behind `ilike`.
-    static let caseFunction = DatabaseFunction("fold_case", argumentCount: 1, pure: true) {
-        guard case .string(let text) = $0[0].storage else { return $0[0] }
-        return foldCase(text)
-    }
 
     /// Folds case alone, one character for one.
     static func foldCase(_ text: String) -> String {

@@ -3,6 +3,7 @@
 package import MeshCore
 internal import MeshReplication
 package import MeshRules
+internal import Synchronization
 
 /// For each namespace with a completed erasure, a value that changes with the next one.
 package typealias ErasureMarks = [String: [UInt8]]
@@ -11,6 +12,11 @@ package typealias ErasureMarks = [String: [UInt8]]
 package protocol IndexSource: Sendable {
     var epoch: [UInt8] { get }
     var lastPosition: FeedPosition { get }
+
+    /// No record of the namespace has changed after this position.
+    func lastChange(in namespace: String) -> FeedPosition
+
+    func cached<Value: Sendable>(from scope: Scope, _ load: () throws -> Value) throws -> Value
 
     func scopes() throws -> [Scope]
 
@@ -34,6 +40,10 @@ package protocol IndexSource: Sendable {
 }
 
 extension Store: IndexSource {
+    package func lastChange(in namespace: String) -> FeedPosition {
+        feedEnd.withLock { $0.lastChange(in: namespace) }
+    }
+
     package func list(_ scope: Scope, after: RecordKey?, limit: Int) throws -> [KeyState] {
         try list(scope, prefix: [], after: after, limit: limit)
     }

@@ -61,6 +61,16 @@ package final class StandbyView: IndexSource {
     /// The end of the feed in the last snapshot.
     package var lastPosition: FeedPosition { end.withLock { $0 } }
 
+    /// A standby does not learn which namespaces a commit touched.
+    package func lastChange(in namespace: String) -> FeedPosition { lastPosition }
+
+    /// Caches nothing, because no commit would invalidate it.
+    package func cached<Value: Sendable>(from scope: Scope, _ load: () throws -> Value) throws
+        -> Value
+    {
+        try load()
+    }
+
     /// Updates `lastPosition`.
     package func refresh() throws { try read { _ in } }
 

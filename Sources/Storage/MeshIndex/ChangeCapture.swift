@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CICU
+internal import MeshCore
+internal import MeshQuery
+internal import MeshSQL
+
+/// Collects the rows that one transaction replaces in a namespace, for the index's observer.
+struct ChangeCapture {
+    private let namespace: String
+    private let tables: IndexTables
+    private let observer: (any IndexObserver)?
+    private let isObserved: Bool
+    private var changes: [IndexChange] = []
+
+    init(of namespace: String, _ tables: IndexTables, for observer: (any IndexObserver)?) {
+        (self.namespace, self.tables, self.observer) = (namespace, tables, observer)
+        isObserved = observer?.observes(namespace) ?? false
+    }
+
+    mutating func record(
+        _ key: RecordKey, in scope: Scope, of db: Database, around write: () throws -> Void
+    ) throws {
+        guard isObserved else { return try write() }
+        let key: String = "\(key)"
+        let site: String = if case .site(let name) = scope.audience { name } else { "" }
+        let before: [IndexedRow] = try rows(of: key, at: site, in: db)
+        try write()
+        let after: [IndexedRow] = try rows(of: key, at: site, in: db)
+        changes.append(IndexChange(key: key, site: site, before: before, after: after))
+    }
+
+    /// Call this after the commit.
+    func report() {
+        guard let observer else { return }
+        // The first query may have arrived during the transaction.
+        guard isObserved else { return observer.indexReplaced(namespace) }
+        let collator = Collator(locale: tables.definition.locale)
+        observer.indexChanged(
+            changes, in: namespace, matcher: RowMatcher(collate: collator.compare))
+    }
+
+    private func rows(of key: String, at site: String, in db: Database) throws -> [IndexedRow] {
+        let fields: [IndexDefinition.Field] = tables.extraction.fields
+        let found: [(id: Int64, row: IndexedRow)] = try db.rows(
+            "SELECT \(Self.columns(of: fields)), id FROM \(tables.rows) WHERE key = ? AND site = ?",
+            .text(key), .text(site)
+        ) { ($0.int($0.count - 1), try $0.read(fields, into: IndexedRow(key: key, site: site))) }
+        return try found.map { try completing($0.row, id: .int($0.id), in: db) }
+    }
+
+    /// Adds what the other tables hold of a row.
+    private func completing(_ row: IndexedRow, id: SQLValue, in db: Database) throws -> IndexedRow {
+        var row: IndexedRow = row
+        let fields: [IndexDefinition.Field] = tables.extraction.fields
+        try db.each("SELECT f, s, field FROM \(tables.members) WHERE doc = ?", list: [id]) {
+            member in
+            let number = Int(clamping: member.int(2))
+            guard fields.indices.contains(number) else { throw CorruptIndexRow() }
+            row.fields[fields[number].path]?.members.append(try member.cell(at: 0))
+            return true
+        }
+        for (number, list) in tables.extraction.lists.enumerated() {
+            row.lists[list.path] = try db.rows(
+                "SELECT \(Self.columns(of: list.fields)) FROM \(tables.elements(number)) WHERE doc = ?",
+                id
+            ) { try $0.read(list.fields, into: IndexedRow()) }
+        }
+        if tables.definition.texts.isEmpty { return row }
+        let sql: String = "SELECT * FROM \(tables.texts) WHERE rowid = ?"
+        row.texts = try db.first(sql, id) { text in (0..<text.count).map { text.bytes($0) } } ?? []
+        return row
+    }
+
+    private static func columns(of fields: [IndexDefinition.Field]) -> String {
+        fields.indices.map { "f\($0), s\($0)" }.joined(separator: ", ")
+    }
+}
+
+extension SQLRow {
+    fileprivate func cell(at column: Int32) throws -> Cell {
+        guard let shape = Cell.Shape(rawValue: UInt8(clamping: int(column + 1))) else {
+            throw CorruptIndexRow()
+        }
+        return Cell(Scalar(value(column)), shape)
+    }
+
+    fileprivate func read(_ fields: [IndexDefinition.Field], into row: IndexedRow) throws
+        -> IndexedRow
+    {
+        var row: IndexedRow = row
+        for (number, field) in fields.enumerated() {
+            row.fields[field.path.inElement] = IndexedRow.Field(
+                try cell(at: Int32(2 * number)), kind: field.kind)
+        }
+        return row
+    }
+}
+
+/// The index's collation, for use outside SQLite.
+private final class Collator {
+    private let handle: OpaquePointer?
+
+    init(locale: String?) { handle = mesh_collator_open(locale ?? "und") }
+
+    deinit { if let handle { mesh_collator_close(handle) } }
+
+    func compare(_ one: String, _ other: String) -> Int? {
+        guard let handle else { return nil }
+        let (left, right) = (Array(one.utf8), Array(other.utf8))
+        return Int(
+            mesh_collator_compare(handle, left, Int32(left.count), right, Int32(right.count)))
+    }
+}

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshQuery
+
+/// Learns of each change of an index once queries can see it, and before `catchUp` returns.
+///
+/// It is called on the index's queue, so it must not call the index.
+package protocol IndexObserver: Sendable {
+    /// Whether it needs the changed rows of a namespace, which take further reads.
+    func observes(_ namespace: String) -> Bool
+    func indexChanged(_ changes: [IndexChange], in namespace: String, matcher: RowMatcher)
+    /// Any row may have changed.
+    func indexReplaced(_ namespace: String)
+}
+
+extension QueryFootprint {
+    /// Folds the query's search as the index folds text.
+    package init(_ query: Query) throws {
+        self.init(query, words: TextFolding.tokens(of: try TextFolding.fold(query.text ?? "")))
+    }
+}

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// Decides which composite indexes a namespace has, from the cost of its pages.
+///
+/// A free slot goes to the first expensive page. After that an index must first be missed for about
+/// as many steps as the largest build takes, so clients cannot keep a server building indexes.
+package struct CompositePolicy: Sendable {
+    /// Each index adds one B-tree entry to each record.
+    package static let indexesMax = 8
+    package static let replacementSteps = 10_000_000
+    private static let candidatesMax = 64
+
+    package enum Decision: Equatable {
+        case skip
+        case build(replacing: String?)
+    }
+
+    private struct Candidate {
+        let since: Int
+        var excessSteps = 0
+    }
+
+    /// It counts pages, so a step of the wall clock has no effect.
+    private var clock = 0
+    private var lastUses: [String: Int] = [:]
+    private var candidates: [String: Candidate] = [:]
+    private var pending: Candidate?
+    private var isEager = true
+
+    package init() {}
+
+    package mutating func noteUse(of name: String) {
+        clock += 1
+        lastUses[name] = clock
+    }
+
+    /// - Returns: true if the caller must go on with `decide` and `finish`.
+    package mutating func noteMiss(of name: String, excessSteps: Int) -> Bool {
+        clock += 1
+        var candidate: Candidate = candidates.removeValue(forKey: name) ?? Candidate(since: clock)
+        candidate.excessSteps += excessSteps
+        if pending == nil, isEager || candidate.excessSteps >= Self.replacementSteps {
+            pending = candidate
+            return true
+        }
+        if candidates.count >= Self.candidatesMax,
+            let least = candidates.min(by: { $0.value.excessSteps < $1.value.excessSteps })
+        {
+            candidates[least.key] = nil
+        }
+        candidates[name] = candidate
+        return false
+    }
+
+    /// An index is replaced only if no page has used it since the new one was first missed.
+    package mutating func decide(existing: [String]) -> Decision {
+        lastUses = lastUses.filter { existing.contains($0.key) }
+        if existing.count < Self.indexesMax { return .build(replacing: nil) }
+        guard let pending, pending.excessSteps >= Self.replacementSteps,
+            let oldest = existing.min(by: { lastUses[$0, default: 0] < lastUses[$1, default: 0] }),
+            lastUses[oldest, default: 0] < pending.since
+        else { return .skip }
+        return .build(replacing: oldest)
+    }
+
+    package mutating func finish(_ name: String, exists: Bool) {
+        (pending, candidates[name], isEager) = (nil, nil, exists)
+        if exists { noteUse(of: name) }
+    }
+}

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshSQL
+
+/// The columns of a composite index, which also make its name.
+///
+/// It is an ordinary SQLite index: every release maintains it, and drops it with its table.
+struct IndexKey: Sendable {
+    /// True of every row. SQLite considers a partial index only for statements that repeat its
+    /// condition, so composite indexes change no other plan, such as those of the SQL route.
+    static let predicate = "entry >= 0"
+    /// SQLite sorts a new index in memory, because a temporary file would escape erasure.
+    private static let sortBytesMax = 32 << 20
+    private static let sortBytesPerRow = 40
+
+    let table: String
+    let name: String
+    private let terms: [SortOrder.Term]
+
+    init(table: String, terms: [SortOrder.Term]) {
+        (self.table, self.terms) = (table, terms)
+        name = terms.reduce("\(table)_by") { "\($0)_\($1.column)\($1.descends ? "_desc" : "")" }
+    }
+
+    static func names(on table: String, in db: Database) throws -> [String] {
+        try db.rows(
+            "SELECT name FROM pragma_index_list(?1) WHERE name GLOB ?1 || '_by_*'", .text(table)
+        ) { $0.text(0) }
+    }
+
+    func exists(in db: Database) throws -> Bool {
+        try db.first("SELECT 1 FROM pragma_index_info(?)", .text(name)) { _ in true } ?? false
+    }
+
+    func fitsInMemory(_ db: Database) throws -> Bool {
+        let sizes = terms.map { "ifnull(length(CAST(\($0.column) AS BLOB)), 0)" }
+        let bytes: Int = try db.integer(
+            """
+            SELECT sum(size) FROM (
+                SELECT \(Self.sortBytesPerRow) + \(sizes.joined(separator: " + ")) AS size
+                FROM \(table) LIMIT \(Self.sortBytesMax / Self.sortBytesPerRow))
+            """)
+        return bytes <= Self.sortBytesMax
+    }
+
+    func create(_ db: Database) throws {
+        let columns: String = terms.map(\.sql).joined(separator: ", ")
+        try db.execute(sql: "CREATE INDEX \(name) ON \(table)(\(columns)) WHERE \(Self.predicate)")
+    }
+}

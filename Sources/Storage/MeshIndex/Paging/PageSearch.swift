@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshQuery
+internal import MeshSQL
+
+/// The columns of a result row, which end in key, site and entry.
+typealias IndexRow = [SQLValue]
+
+extension SQLRow {
+    var indexRow: IndexRow { (0..<count).map(value) }
+}
+
+/// Finds the rows of a page, and one more if there is one: the id, then `SortOrder.terms`.
+///
+/// SQLite's statistics cannot tell a rare value from a common one, so this type measures instead.
+/// It sorts the matches if they are few, scans in order while they are frequent, and otherwise
+/// sorts them all.
+struct PageSearch {
+    /// A page is cheap up to this many steps for each row. A fitting index needs about 11.
+    private static let cheapStepsPerRow = 30
+    /// A scan continues while it finds a match in this many steps, which is about 150 rows.
+    private static let scanStepsPerMatch = 1000
+    /// A scan may fall behind that rate by this many matches.
+    private static let scanCredit = 4
+
+    private let sql: QuerySQL
+    private let order: SortOrder
+    private let db: Database
+    private let meter: StepMeter
+    private var query: Query { sql.query }
+    private var cheapSteps: Int {
+        Self.cheapStepsPerRow * (max(query.limit, 20) + query.page.offset)
+    }
+
+    init(_ sql: QuerySQL, db: Database, meter: StepMeter) throws {
+        (self.sql, self.db, self.meter) = (sql, db, meter)
+        order = try SortOrder(of: sql.query, sql.own.tables)
+    }
+
+    /// Runs a query that has no join.
+    func run() throws -> ([IndexRow], IndexUse?) {
+        guard query.text == nil else { return (try plannedBySQLite(), nil) }
+        let plan = PagePlan(query, order: order, sql: sql.own)
+        let composite: IndexKey? = plan.composite
+        if let composite, try composite.exists(in: db) {
+            return (try search(plan, plan.scan(of: composite)), .used(composite))
+        }
+        let start: Int = meter.steps
+        let rows: [IndexRow] = try plan.baseScan.map { try search(plan, $0) } ?? plannedBySQLite()
+        let excess: Int = meter.steps - start - cheapSteps
+        guard let composite, excess > 0 else { return (rows, nil) }
+        return (rows, .missed(composite, excessSteps: excess))
+    }
+
+    /// Leaves the choice of indexes to SQLite.
+    ///
+    /// - Parameter matches: `FROM … WHERE …`.
+    func rows(from matches: String, _ bind: Bindings = Bindings()) throws -> [IndexRow] {
+        try read(order.stretches(from: query.page, bind)) { "\(matches) AND (\($0.condition))" }
+    }
+
+    private func search(_ plan: PagePlan, _ scan: PagePlan.Scan) throws -> [IndexRow] {
+        func scanInOrder() throws -> [IndexRow] {
+            let stretches = order.stretches(from: query.page, Bindings()).filter(plan.canMatch)
+            return try read(stretches) { plan.matches(in: &$0, of: scan) }
+        }
+        let budget: Int = Self.scanStepsPerMatch * (Self.scanCredit + query.page.offset)
+        if plan.hasSeekableFilter(besides: scan) {
+            if let few = try meter.attempt(budget: cheapSteps, sortMatches) { return few }
+            return try meter.attempt(budget: budget, scanInOrder) ?? sortMatches()
+        }
+        guard plan.testsSite(in: scan) else { return try scanInOrder() }
+        return try meter.attempt(budget: budget, scanInOrder) ?? plannedBySQLite()
+    }
+
+    private func plannedBySQLite() throws -> [IndexRow] {
+        var bind = Bindings()
+        let matches: String = sql.matches(bind: &bind)
+        return try rows(from: matches, bind)
+    }
+
+    /// `IS TRUE` and `+` keep SQLite from choosing an index for the cursor or for the order.
+    private func sortMatches() throws -> [IndexRow] {
+        var bind = Bindings()
+        let matches: String = sql.matches(bind: &bind)
+        let all = SortOrder.union(of: order.stretches(from: query.page, bind))
+        return try read([all], termPrefix: "+") { "\(matches) AND (\($0.condition)) IS TRUE" }
+    }
+
+    private func read(
+        _ stretches: [SortOrder.Stretch], termPrefix: String = "",
+        matches: (inout SortOrder.Stretch) -> String
+    ) throws -> [IndexRow] {
+        let columns: String = order.terms.map { "d.\($0.column)" }.joined(separator: ", ")
+        var rows: [IndexRow] = []
+        for var stretch in stretches where rows.count <= query.limit {
+            let source: String = matches(&stretch)
+            // With a constant term here, SQLite would read all rows of each value of an `IN`.
+            let varying = Array(order.terms.dropFirst(stretch.constantCount)).withoutRepeats
+            let terms =
+                (sql.isRanked ? ["x.rank"] : []) + varying.map { "\(termPrefix)d.\($0.sql)" }
+            let limit = stretch.bind.add(.integer(Int64(query.limit + 1 - rows.count)))
+            let offset = stretch.bind.add(.integer(Int64(query.page.offset)))
+            let statement = """
+                SELECT d.id, \(columns) \(source)
+                ORDER BY \(terms.joined(separator: ", ")) LIMIT \(limit) OFFSET \(offset)
+                """
+            try db.each(statement, list: stretch.bind.values) { row in
+                rows.append(row.indexRow)
+                meter.extendBudget(by: Self.scanStepsPerMatch)
+                return true
+            }
+        }
+        return rows
+    }
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshQuery
+
+/// The order of a result: its sort fields, then whatever makes each row unique.
+struct SortOrder {
+    /// A column of `IndexTables.rows`, and its direction.
+    struct Term: Hashable, Sendable {
+        let column: String
+        var descends = false
+
+        var sql: String { descends ? "\(column) DESC" : column }
+    }
+
+    /// Consecutive rows in this order.
+    struct Stretch {
+        var condition = "1"
+        var bind: Bindings
+        /// How many of the leading sort fields have one value throughout.
+        var constantCount = 0
+        /// Whether the first sort field is null throughout.
+        var isNull = false
+    }
+
+    static let identity: [Term] = ["key", "site", "entry"].map { Term(column: $0) }
+
+    private let fields: [Term]
+
+    init(of query: Query, _ tables: IndexTables) throws {
+        fields = try query.orders.map { order in
+            // The definition may have been replaced since the query was checked.
+            guard let column = tables.columnName(of: order.path) else {
+                throw IndexIncomplete(namespace: query.namespace, count: 0)
+            }
+            return Term(column: column, descends: order.descends)
+        }
+    }
+
+    /// The columns whose values make a cursor. A column may occur twice.
+    var terms: [Term] { fields + Self.identity }
+
+    /// The rows from a page's cursor on, in stretches that are each a single index seek.
+    ///
+    /// Null sorts first, and so comes last in descending order.
+    func stretches(from page: PageToken, _ bind: Bindings) -> [Stretch] {
+        guard let cursor = page.cursor else { return [Stretch(bind: bind)] }
+        var (all, tie) = ([Stretch](), Stretch(condition: "", bind: bind))
+        func add(_ test: String, isNullTest: Bool = false) {
+            var stretch: Stretch = tie
+            stretch.condition += test
+            if isNullTest {
+                stretch.isNull = tie.isNull || tie.constantCount == 0
+                stretch.constantCount += 1
+            }
+            all.append(stretch)
+        }
+        for (field, value) in zip(fields, cursor.values) {
+            let column = "d.\(field.column)"
+            if value == .null {
+                if !field.descends { add("\(column) IS NOT NULL") }
+                tie.condition += "\(column) IS NULL AND "
+                tie.isNull = tie.isNull || tie.constantCount == 0
+            } else {
+                if field.descends { add("\(column) IS NULL", isNullTest: true) }
+                let place: String = tie.bind.add(value)
+                add("\(column) \(field.descends ? "<" : ">") \(place)")
+                tie.condition += "\(column) = \(place) AND "
+            }
+            tie.constantCount += 1
+        }
+        let places = cursor.values.suffix(3).map { tie.bind.add($0) }.joined(separator: ", ")
+        add("(d.key, d.site, d.entry) > (\(places))")
+        // An offset counts across all stretches.
+        return page.offset > 0 ? [Self.union(of: all.reversed())] : all.reversed()
+    }
+
+    /// The first of the stretches has the arguments of all.
+    static func union(of stretches: [Stretch]) -> Stretch {
+        Stretch(
+            condition: stretches.map { "(\($0.condition))" }.joined(separator: " OR "),
+            bind: stretches.first?.bind ?? Bindings())
+    }
+}
+
+extension [SortOrder.Term] {
+    /// Omits repeated columns, which cannot change the order.
+    var withoutRepeats: Self {
+        reduce(into: []) { kept, term in
+            if !kept.contains(where: { $0.column == term.column }) { kept.append(term) }
+        }
+    }
+}

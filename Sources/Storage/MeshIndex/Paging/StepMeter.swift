@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import CSQLite
+internal import Dispatch
+internal import MeshSQL
+
+/// Counts the instructions that SQLite runs for a query, and enforces the query's time limit.
+final class StepMeter {
+    private static let timeLimitNanoseconds: UInt64 = 5_000_000_000
+    private static let resolution = 10
+    /// A regular expression can make one step slow, so the clock is read often.
+    private static let stepsPerClockRead = 200
+
+    private(set) var steps = 0
+    private var limit: Int?
+    private var isLate = false
+    private let deadline: UInt64 =
+        DispatchTime.now().uptimeNanoseconds + StepMeter.timeLimitNanoseconds
+
+    /// After the time limit, statements in `body` fail with `SQLITE_INTERRUPT`.
+    static func measure<T>(_ db: Database, _ body: (StepMeter) throws -> T) rethrows -> T {
+        let meter = Unmanaged.passRetained(StepMeter())
+        sqlite3_progress_handler(
+            db.handle, Int32(resolution),
+            { pointer in
+                guard let pointer else { return 1 }
+                return Unmanaged<StepMeter>.fromOpaque(pointer).takeUnretainedValue().tick() ? 0 : 1
+            }, meter.toOpaque())
+        defer {
+            sqlite3_progress_handler(db.handle, 0, nil, nil)
+            meter.release()
+        }
+        return try body(meter.takeUnretainedValue())
+    }
+
+    /// Returns nil if `body` exceeds the budget. It must only read, because SQLite rolls back the
+    /// transaction of an interrupted write.
+    func attempt<T>(budget: Int, _ body: () throws -> T) throws -> T? {
+        limit = steps + budget
+        defer { limit = nil }
+        do { return try body() } catch let error as SQLError
+            where error.primaryCode == SQLITE_INTERRUPT && isOverBudget && !isLate
+        {
+            return nil
+        }
+    }
+
+    /// Adds to the budget of the current attempt, if there is one.
+    func extendBudget(by steps: Int) { limit? += steps }
+
+    private var isOverBudget: Bool { steps > limit ?? .max }
+
+    /// - Returns: whether the statement may continue.
+    private func tick() -> Bool {
+        steps += Self.resolution
+        if steps.isMultiple(of: Self.stepsPerClockRead) {
+            isLate = DispatchTime.now().uptimeNanoseconds > deadline
+        }
+        return !isLate && !isOverBudget
+    }
+}

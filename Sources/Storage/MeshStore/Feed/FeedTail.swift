@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshRules
+
+/// The end of the feed, and where each namespace last changed in it.
+struct FeedTail {
+    private static let namespacesMax = 4096
+
+    private(set) var position: FeedPosition
+    /// Any namespace may have changed up to here.
+    private var floor: FeedPosition
+    private var changes: [String: FeedPosition] = [:]
+
+    init(at position: FeedPosition) { (self.position, floor) = (position, position) }
+
+    func lastChange(in namespace: String) -> FeedPosition { changes[namespace] ?? floor }
+
+    mutating func advance(to end: FeedPosition, touching touched: TouchedKeys) -> FeedNews {
+        let before: FeedPosition = position
+        position = max(position, end)
+        for scope in touched.scopes { changes[scope.namespace] = position }
+        if touched.areUnknown || changes.count > Self.namespacesMax {
+            (changes, floor) = ([:], position)
+        }
+        return FeedNews(after: before, through: position, touched: touched)
+    }
+}
