@@ -23,11 +23,11 @@ package enum Change: Sendable {
     /// All records, commits and holes of a log from a sequence on go; followers are told likewise.
     case removePast(LogName, from: UInt64)
     /// A commit's header, signature, proof and parity are kept, in the place of what was there.
-    case commit(CommitHeader, Signature, CommitProof, LeafParity)
+    indirect case commit(CommitHeader, Signature, CommitProof, LeafParity)
     /// A commit's header goes; its records are the business of other changes.
     case removeCommit(LogName, first: UInt64)
     /// A log ends here now; the header proves it.
-    case head(LogName, LogHead, CommitHeader, Signature)
+    indirect case head(LogName, LogHead, CommitHeader, Signature)
     /// Nothing is left of a log.
     case removeLog(LogName)
     /// The identity of a record is written anew.
@@ -50,7 +50,7 @@ package enum Change: Sendable {
     /// Something has lost its place. Its author notes each record that he writes again, by its
     /// identity; all others keep the commit for him, by its own, with what lived of it. Of two
     /// messages with parts of one commit, the store keeps all that is in either.
-    case loser(Digest, of: NodeID, CommitsMessage?)
+    indirect case loser(Digest, of: NodeID, CommitsMessage?)
     /// A commit that lost its place is deleted.
     case forgetLoser(Digest)
     /// The feed's notices up to a position are deleted.
@@ -58,7 +58,7 @@ package enum Change: Sendable {
     /// A local value is stored under a name. It is never replicated.
     case mark(String, [UInt8])
     /// A revocation is known for good.
-    case revocation(Revocation)
+    indirect case revocation(Revocation)
     /// An answer is kept under its name.
     case answer(String, StoredAnswer)
     /// This node writes in another life from now on.
@@ -142,7 +142,7 @@ extension Change {
 }
 
 /// A record on its way into a store.
-package struct NewRecord: Sendable {
+package final class NewRecord: Sendable {
     /// Its log.
     package let log: LogName
     /// Its place there.
@@ -157,6 +157,14 @@ package struct NewRecord: Sendable {
     package let merge: MergeKind
     /// What superseded it before it came; nil if it lives.
     package let superseded: (by: Dot, undo: UndoShare)?
+
+    init(
+        _ held: HeldVersion, of log: LogName, bytes: [UInt8],
+        superseded: (by: Dot, undo: UndoShare)?
+    ) {
+        (self.log, self.bytes, self.superseded) = (log, bytes, superseded)
+        (sequence, key, id, merge) = (held.dot.sequence, held.record.key, held.id, held.merge)
+    }
 }
 
 /// What one trip to the store leads to.
@@ -181,6 +189,8 @@ package struct Conclusion: Sendable {
     package var touchesPolicies = false
     /// The keys that readers see otherwise now.
     package var touched = TouchedKeys()
+    /// How far the logs were extended.
+    package var growth = LogGrowth()
     /// Whether more is kept than there is room for, so that a trim should follow.
     package var wantsTrim = false
     /// The life in which this node writes now.
@@ -193,6 +203,8 @@ package struct Conclusion: Sendable {
     package var deferredClaims: DeferredClaims = DeferredClaims()
     /// The input of the next transaction.
     package var historyGaps: HistoryGaps = HistoryGaps()
+    /// The input of the next transaction.
+    package var cache: RuleCache = RuleCache()
     /// What was counted.
     package var counts = RuleCounts()
 }
@@ -229,17 +241,28 @@ package struct RuleCounts: Hashable, Sendable {
 
     /// Adds what another transaction counted.
     package mutating func add(_ other: RuleCounts) {
-        for counter in Self.all { self[keyPath: counter] += other[keyPath: counter] }
-    }
-
-    private static var all: [WritableKeyPath<RuleCounts, Int>] {
-        [
-            \.lifetimeChanges,
-            \.written, \.ingested, \.signatures, \.verifications, \.forks, \.rewritten, \.damaged,
-            \.signedAgain, \.recordsRevoked, \.recordsRestored, \.undoDropped, \.losersDropped,
-            \.contextsCut, \.sealed, \.logsForgotten,
-            \.waiting, \.transferred, \.transfersRefused, \.retriesReconciled,
-            \.retriesUnverified, \.purged, \.purgedRefused,
-        ]
+        lifetimeChanges += other.lifetimeChanges
+        written += other.written
+        ingested += other.ingested
+        signatures += other.signatures
+        verifications += other.verifications
+        forks += other.forks
+        rewritten += other.rewritten
+        damaged += other.damaged
+        signedAgain += other.signedAgain
+        recordsRevoked += other.recordsRevoked
+        recordsRestored += other.recordsRestored
+        undoDropped += other.undoDropped
+        losersDropped += other.losersDropped
+        contextsCut += other.contextsCut
+        sealed += other.sealed
+        logsForgotten += other.logsForgotten
+        waiting += other.waiting
+        transferred += other.transferred
+        transfersRefused += other.transfersRefused
+        retriesReconciled += other.retriesReconciled
+        retriesUnverified += other.retriesUnverified
+        purged += other.purged
+        purgedRefused += other.purgedRefused
     }
 }

@@ -39,7 +39,7 @@ package struct FamilyName: Hashable, Sendable {
 /// What is known of a node's logs in one scope.
 package struct Family: Sendable {
     /// The logs, by life.
-    package private(set) var heads: [Life: LogHead]
+    package private(set) var heads: LogHeads
     /// Which of the lives had seen which.
     package private(set) var lives: Lives
     /// Whether no record of the logs has rotted or is doubted because of a fork.
@@ -47,14 +47,15 @@ package struct Family: Sendable {
 
     /// Describes a family.
     package init(_ heads: [Life: LogHead]) {
-        self.heads = heads
+        self.heads = LogHeads(heads)
         lives = Lives(heads.mapValues(\.inherits), forks: heads.compactMapValues(\.forksAt))
         isWhole = heads.values.allSatisfy(\.isWhole)
     }
 
     /// Notes what is known of a log now.
     package mutating func set(_ life: Life, _ head: LogHead) {
-        let old = heads.updateValue(head, forKey: life)
+        let old: LogHead? = heads[life]
+        heads[life] = head
         isWhole = isWhole && head.isWhole
         if old?.inherits ?? [] != head.inherits || old?.forksAt != head.forksAt {
             lives.set(life, inherits: head.inherits, forksAt: head.forksAt)
@@ -67,12 +68,12 @@ package struct Family: Sendable {
             set(life, head ?? .none)
             if head == nil { heads[life] = nil }
         }
-        isWhole = heads.values.allSatisfy(\.isWhole)
+        isWhole = heads.all.values.allSatisfy(\.isWhole)
     }
 }
 
-/// A record that is held, live or superseded.
-package struct HeldVersion: Sendable {
+/// A record that is held, live or superseded. It is a class so that a copy costs one retain.
+package final class HeldVersion: Sendable {
     /// Its place.
     package let dot: Dot
     /// Its identity: the hash of its bytes, which whoever read it has verified.

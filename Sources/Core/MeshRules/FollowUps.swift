@@ -134,7 +134,7 @@ extension Workspace {
         let (log, node) = (header.log, header.author.node)
         set(log, head(log).ending(with: header, in: mesh), header: header, signature: signature)
         guard header.author.life.isSeal else { return }
-        for life in family(FamilyName(scope: log.scope, node: node)).heads.keys {
+        for life in family(FamilyName(scope: log.scope, node: node)).heads.all.keys {
             followUps.removeIfSpent(
                 LogName(scope: log.scope, author: Author(node: node, life: life)))
         }

@@ -53,7 +53,9 @@ package struct Write: Sendable {
     }
 
     /// Value or deletion, as the records of it are.
-    package var kind: Record.Kind { effect == .delete ? .delete : .put }
+    package var kind: Record.Kind {
+        if case .delete = effect { .delete } else { .put }
+    }
 
     /// The media type; empty where the write has none.
     package var contentType: String {
@@ -153,6 +155,8 @@ package struct WriteRequest: Sendable {
     package var origin: WriteOrigin?
     /// Whether an earlier attempt got no definite response, and so may still be applied somewhere.
     package var isRetry: Bool = false
+    /// The generation that must write the records, so that they follow earlier ones in its log.
+    package var author: Author?
 
     /// Names a request.
     package init(
@@ -179,51 +183,13 @@ package struct WriteRequest: Sendable {
 
     /// Its parts, each with its place in the whole.
     var parts: [RequestPart] {
-        let count = count
-        var start = 0
-        return ([first] + others).map { part in
-            defer { start += part.writes.count }
-            return RequestPart(
-                scope: part.scope, writes: part.writes, objection: part.objection,
-                validator: part.validator, positions: part.positions, start: start, count: count,
-                naming: naming,
-                origin: origin)
+        var parts: [RequestPart] = [RequestPart(first, of: self, start: 0)]
+        var start: Int = first.writes.count
+        for part in others {
+            parts.append(RequestPart(part, of: self, start: start))
+            start += part.writes.count
         }
-    }
-}
-
-/// The writes of one scope, as a part of a request.
-struct RequestPart: Sendable {
-    let scope: Scope
-    let writes: [Write]
-    var objection: WriteRefusal?
-    var validator: PatchResult.Validator?
-    var positions: BatchPositions = BatchPositions()
-    /// How many writes of the request are before them.
-    let start: Int
-    /// How many writes the request has.
-    let count: Int
-    let naming: RequestNaming?
-    var origin: WriteOrigin?
-
-    /// The increment that one of the writes asks for, with its name; nil for other writes, and
-    /// where the request has none.
-    func increment(at index: Int) -> Increment? {
-        guard let naming, case .increment(let amount, _) = writes[index].effect else {
-            return nil
-        }
-        return Increment(
-            name: Increment.name(of: naming.name, at: start + index), amount: amount)
-    }
-
-    /// What the record of one of the writes carries.
-    func extensions(of index: Int, isNew: Bool, withFingerprint: Bool) -> Extensions {
-        let marks = origin.map { [$0.field] } ?? []
-        guard let naming else { return Extensions(marks) }
-        let name = RequestName(
-            name: naming.name, index: start + index, count: count, isNew: isNew)
-        return Extensions(
-            (withFingerprint ? [name.field, naming.fingerprintField] : [name.field]) + marks)
+        return parts
     }
 }
 
@@ -291,8 +257,8 @@ extension Receipt: Hashable {
 package enum EntityTag {
     /// The tag of a set of live versions.
     package static func of(_ dots: [Dot]) -> String {
-        var writer = WireWriter()
-        for dot in dots.sorted() {
+        var writer = WireWriter(reserving: 48 * dots.count)
+        for dot in dots.count > 1 ? dots.sorted() : dots {
             writer.author(dot.author)
             writer.u64(dot.sequence)
         }
@@ -329,6 +295,8 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     /// This server has promised never to apply the request.
     case fenced(RequestFence.Reason)
     case outcomeUnknown(UnknownOutcome)
+    /// The generation that the request names has ended.
+    case generationEnded
     /// A write of the wrong size, and which limit it breaks.
     case limit(String)
     /// Whoever asked has found something wrong with it: `WriteRequest.Part.objection`.

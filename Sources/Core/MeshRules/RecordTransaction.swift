@@ -15,7 +15,7 @@ internal import MeshTrust
 /// peer's message. They read and change the `Workspace`, and leave `FollowUps` for later phases.
 package struct RecordTransaction: Sendable {
     /// What waits for the next facts. The phases run in this order, and only if they have work.
-    private enum Phase {
+    private indirect enum Phase {
         case runningJobs
         case rewritingUnproven(UnprovenRewrite)
         case trimming(HistoryTrim)
@@ -28,7 +28,7 @@ package struct RecordTransaction: Sendable {
 
     /// A `RecordJob`, with the records of a peer's message decoded.
     private enum DecodedJob {
-        case write(WriteRequest)
+        case write([RequestPart])
         case ingest(ReceivedCommits, [[Record]])
         case malformedMessage
         case transfer(RightsWish)
@@ -42,7 +42,7 @@ package struct RecordTransaction: Sendable {
 
         init(_ job: RecordJob) {
             switch job {
-            case .write(let request): self = .write(request)
+            case .write(let request): self = .write(request.parts)
             case .transfer(let request): self = .transfer(request)
             case .rebalanceRights(let counters): self = .rebalanceRights(counters)
             case .damaged(let damage): self = .quarantine(Quarantine(damage))
@@ -79,6 +79,7 @@ package struct RecordTransaction: Sendable {
         conclusion = Conclusion(life: input.life, stamp: input.stamp)
         conclusion.deferredClaims = input.deferredClaims
         followUps = FollowUps(retries: conclusion.deferredClaims.takeDue(despite: input.missing))
+        work.cache = input.cache
     }
 
     /// Returns what the store has to read for the first call of `resume`.
@@ -279,7 +280,9 @@ package struct RecordTransaction: Sendable {
         conclusion.hasLostRevocations = followUps.hasLostRevocations
         conclusion.touchesPolicies = followUps.touchesPolicies
         conclusion.touched = work.touched
+        conclusion.growth = work.growth
         conclusion.counts = work.counts
+        conclusion.cache = work.cache
         return .done(work.takeChanges(), conclusion)
     }
 

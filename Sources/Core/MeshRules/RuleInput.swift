@@ -79,6 +79,8 @@ package struct RuleInput: Sendable {
     package var deferredClaims: DeferredClaims = DeferredClaims()
     /// What the last transaction concluded, or the store held when it was opened.
     package var historyGaps: HistoryGaps = HistoryGaps()
+    /// What the last transaction under the same root document concluded.
+    package var cache: RuleCache = RuleCache()
 
     /// Names what is so.
     package init(

@@ -13,12 +13,11 @@ struct Workspace {
     private var lives: [Scope: ScopeLives] = [:]
     private var changes: [Change] = []
     private(set) var touched = TouchedKeys()
+    private(set) var growth: LogGrowth = LogGrowth()
     /// The metrics of the changes so far.
     var counts: RuleCounts = RuleCounts()
-    private var policies: [String: [NamedPolicy]] = [:] {
-        didSet { if policies.isEmpty { documents = [:] } }
-    }
-    private var documents: [String: [PolicyDocument]] = [:]
+    var cache: RuleCache = RuleCache()
+    private var shares: UndoShare.Finder = UndoShare.Finder()
     private var purgeLists: [KeyName: PurgeList] = [:]
 
     /// A policy of a namespace with its name.
@@ -35,7 +34,6 @@ struct Workspace {
                 list.map { ($0.held.dot.sequence, $0) }, uniquingKeysWith: { first, _ in first })
         }
         lives = [:]
-        policies = [:]
         purgeLists = [:]
         for (name, family) in new.families {
             lives[name.scope, default: ScopeLives()][node: name.node] = family.lives
@@ -79,12 +77,17 @@ struct Workspace {
         return versions
     }
 
+    func counter(_ name: KeyName, writer: Life, adding: Increment? = nil) -> CounterView {
+        CounterView(live(name), summary: cache.summary(of: name), writer: writer, adding: adding)
+    }
+
     func lives(in scope: Scope) -> ScopeLives { lives[scope] ?? ScopeLives() }
 
     func family(_ name: FamilyName) -> Family { facts.families[name] ?? Family([:]) }
 
     func head(_ log: LogName) -> LogHead {
-        family(FamilyName(scope: log.scope, node: log.author.node)).heads[log.author.life] ?? .none
+        let name = FamilyName(scope: log.scope, node: log.author.node)
+        return facts.families[name]?.heads[log.author.life] ?? LogHead.none
     }
 
     func certificates(of node: NodeID) -> [Certificate] { facts.certificates[node] ?? [] }
@@ -132,26 +135,12 @@ struct Workspace {
 
     /// The policies of a namespace that are known, the one for new writes first.
     mutating func policies(of namespace: String, root: RootDocument) -> [NamedPolicy] {
-        if let known = policies[namespace] { return known }
-        let found: [NamedPolicy]
-        if let builtIn = BuiltIn.policy(of: namespace) {
-            found = [NamedPolicy(id: .builtIn, policy: builtIn)]
-        } else {
-            found = policyDocuments(of: namespace, root: root).map {
-                NamedPolicy(id: $0.policy.id(for: namespace, in: root.meshID), policy: $0.policy)
-            }
-        }
-        policies[namespace] = found
-        return found
+        cache.policies(of: namespace, in: facts.keys, root: root).named
     }
 
     /// The signed policies of a namespace, in the same order; none if they were not asked for.
     mutating func policyDocuments(of namespace: String, root: RootDocument) -> [PolicyDocument] {
-        if let known = documents[namespace] { return known }
-        let versions = BuiltIn.policyKey(of: namespace).flatMap { facts.keys[$0] } ?? []
-        let found = PolicyDocument.ordered(versions.map(\.record.body), root: root)
-        documents[namespace] = found
-        return found
+        cache.policies(of: namespace, in: facts.keys, root: root).documents
     }
 
     mutating func purgeRule(of scope: Scope, root: RootDocument, now: UInt64) -> PurgeRule {
@@ -169,9 +158,17 @@ struct Workspace {
 
     // MARK: Changes
 
+    /// Makes room for a peer's commits, because growing moves every large element.
+    mutating func reserve(commits: Int, records count: Int, in log: LogName) {
+        if changes.isEmpty { changes.reserveCapacity(commits + 2 * count + 1) }
+        if records[log]?.isEmpty == true { records[log]?.reserveCapacity(count) }
+        if facts.commits[log]?.isEmpty == true { facts.commits[log]?.reserveCapacity(commits) }
+    }
+
     mutating func change(_ change: Change) {
         changes.append(change)
         touched.add(change)
+        growth.add(change)
         switch change {
         case .revive, .removePast: counts.lifetimeChanges += 1
         default: break
@@ -183,25 +180,18 @@ struct Workspace {
         superseded: (by: Dot, undo: UndoShare)? = nil
     ) {
         let log = LogName(scope: scope, author: held.dot.author)
-        records[log]?[held.dot.sequence] = (held, superseded == nil)
-        changes.append(
-            .insert(
-                NewRecord(
-                    log: log,
-                    sequence: held.dot.sequence,
-                    key: held.record.key, id: held.id, bytes: bytes, merge: held.merge,
-                    superseded: superseded)))
+        if !records.isEmpty { records[log]?[held.dot.sequence] = (held, superseded == nil) }
+        changes.append(.insert(NewRecord(held, of: log, bytes: bytes, superseded: superseded)))
         guard superseded == nil else { return }
         if held.record.lifetime != nil { counts.lifetimeChanges += 1 }
         touched.add(scope, held.record.key)
         facts.keys[KeyName(scope: scope, key: held.record.key), default: []].append(held)
-        if scope == NamespacePolicy.scope { policies = [:] }
     }
 
     mutating func supersede(_ held: HeldVersion, in scope: Scope, by dot: Dot) {
-        let undo = UndoShare(scope, of: held, by: dot)
+        let undo = shares.share(scope, of: held, by: dot)
         let log = LogName(scope: scope, author: held.dot.author)
-        records[log]?[held.dot.sequence]?.isLive = false
+        if !records.isEmpty { records[log]?[held.dot.sequence]?.isLive = false }
         changes.append(.supersede(log, held.dot.sequence, by: dot, undo))
         touched.add(scope, held.record.key)
         forget(held.dot, of: KeyName(scope: scope, key: held.record.key))
@@ -218,7 +208,7 @@ struct Workspace {
     /// Removes a superseded record, which changes nothing that readers see.
     mutating func removeSuperseded(_ log: LogName, _ sequence: UInt64) {
         changes.append(.remove(log, sequence))
-        records[log]?[sequence] = nil
+        if !records.isEmpty { records[log]?[sequence] = nil }
     }
 
     /// Takes a row away, wherever it is among what is known.
@@ -232,7 +222,6 @@ struct Workspace {
         {
             forget(dot, of: name)
         }
-        if log.scope == NamespacePolicy.scope { policies = [:] }
     }
 
     private mutating func forget(_ dot: Dot, of name: KeyName) {
@@ -258,6 +247,8 @@ struct Workspace {
             head.shown = nil
             changes.append(.forgetEvidence(log))
         }
+        let name = FamilyName(scope: log.scope, node: log.author.node)
+        growth.move(log, to: head.frontier, in: facts.families[name])
         changes.append(.head(log, head, header, signature))
         facts.ends[log] = (header, signature)
         update(log, head)
@@ -306,7 +297,7 @@ struct Workspace {
         _ header: CommitHeader, _ signature: Signature, proof: CommitProof,
         parity: LeafParity, rows: @autoclosure () -> [UInt64: HeldCommit.Row]
     ) {
-        changes.append(.commit(header, signature, proof, parity))
+        change(.commit(header, signature, proof, parity))
         guard facts.commits[header.log] != nil else { return }
         facts.commits[header.log]?.put(
             HeldCommit(
@@ -332,7 +323,7 @@ struct Workspace {
     }
 
     mutating func removeCommit(_ header: CommitHeader) {
-        changes.append(.removeCommit(header.log, first: header.first))
+        change(.removeCommit(header.log, first: header.first))
         facts.commits[header.log]?.remove(first: header.first)
     }
 

@@ -39,7 +39,7 @@ package final class Store: Sendable {
     private let hasEnded = Atomic<Bool>(false)
     let machine: (any MachineMemory)?
     let present: Mutex<ProcessState>
-    let feedEnd: Mutex<FeedPosition>
+    let feedEnd: Mutex<FeedTail>
     let caches: ReadCaches = ReadCaches()
     let revoked: RevokedSet
     let certificateCache: CertificateDirectory.Cache
@@ -99,7 +99,7 @@ package final class Store: Sendable {
             present = Mutex(state)
             revoked = RevokedSet(revocations, retired: retired)
             purging = try records.read { try PurgeState($0, root: identity.root) }
-            feedEnd = Mutex(lease.feed)
+            feedEnd = Mutex(FeedTail(at: lease.feed))
             rightsDirectory = Mutex(
                 RightsDirectory(own: node, site: identity.certificate.ticket.site))
             certificateCache = CertificateDirectory.Cache(own: identity.certificate)
@@ -155,7 +155,7 @@ package final class Store: Sendable {
     }
 
     /// The last position of the change feed.
-    package var lastPosition: FeedPosition { feedEnd.withLock { $0 } }
+    package var lastPosition: FeedPosition { feedEnd.withLock { $0.position } }
 
     // MARK: Parts
 
@@ -298,11 +298,13 @@ package final class Store: Sendable {
             certificates: certificates.own, lineageLives: lineageLives, fleet: fleet.state)
         purging.constrain(&context)
         let transaction = RecordTransaction(jobs.flatMap(\.rules), context, input: input)
+        caches.counts.withLock { $0.beginTransaction() }
         records.perform(transaction, under: lease) { result in
             let unanswered: [StoreJob] = self.queue.withLock { $0.takeRunning() }
             switch result {
             case .success(let committed): self.conclude(unanswered, committed)
             case .failure(let error):
+                self.caches.counts.withLock { $0.endTransaction(growth: nil) }
                 let observers = self.stopUnlessTransient(error)
                 for job in unanswered { job.fail(error) }
                 observers?.failed(error)
@@ -325,21 +327,29 @@ package final class Store: Sendable {
             $0.wasRolledBack = false
             $0.deferredClaims = conclusion.deferredClaims
             $0.historyGaps = conclusion.historyGaps
+            $0.ruleCache = conclusion.cache
         }
         revoked.insert(conclusion.revoked)
+        // A reader that sees the new position must not find an older record in a cache.
+        caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
         let news = advance(to: committed.feed, touching: conclusion.touched)
         // Before anybody is answered: no later process may go on without what is acknowledged.
         if committed.hasChanged { leaveMark() }
-        caches.invalidate(conclusion.touched, policies: conclusion.touchesPolicies)
+        let isIntact: Bool = committed.damage.isEmpty && conclusion.counts.damaged == 0
+        caches.counts.withLock {
+            $0.endTransaction(growth: isIntact ? conclusion.growth.byScope : nil)
+        }
         // This comes first, because `permanent` schedules a check that uses `fleet.storedCount`.
         let fleetChanges: FleetState? = fleet.refresh(after: conclusion.touched)
         rights.refresh(after: conclusion.touched)
         let noted = Result { try permanent.note(conclusion) }
         let purged = Result { try purging.note(conclusion, in: records) }
         var answers = conclusion.answers[...]
-        // Whoever is answered may ask at once who else holds what was written.
-        if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }
-        for job in jobs { job.answer(&answers) }
+        observers.answering {
+            // Whoever is answered may ask at once who else holds what was written.
+            if !conclusion.committed.isEmpty { observers.committed(conclusion.committed) }
+            for job in jobs { job.answer(&answers) }
+        }
         if !conclusion.revoked.isEmpty { observers.revoked(conclusion.revoked) }
         if let fleetChanges { observers.fleetChanged(fleetChanges) }
         if conclusion.counts.damaged > 0 { observers.damaged() }

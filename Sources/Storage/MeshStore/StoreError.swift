@@ -107,6 +107,7 @@ extension StoreError {
         case .floor(let shortage): self = .floor(shortage)
         case .fenced(let reason): self = .fenced(reason)
         case .outcomeUnknown(let cause): self = .outcomeUnknown(cause)
+        case .generationEnded: self = .busy
         case .limit(let what): self = .limit(what)
         case .objection(let what): self = .objection(what)
         case .inBatch(let index, let cause): self = .inBatch(index, StoreError(cause))

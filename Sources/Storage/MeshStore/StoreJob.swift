@@ -7,7 +7,7 @@ internal import MeshTrust
 
 /// Work that is queued for the next transaction, with its completion handler.
 enum StoreJob {
-    case write(WriteRequest, @Sendable (Result<[Receipt], StoreError>) -> Void)
+    indirect case write(WriteRequest, @Sendable (Result<[Receipt], StoreError>) -> Void)
     case ingest([ReceivedCommits], @Sendable (Result<[IngestOutcome], StoreError>) -> Void)
     case transfer(RightsWish, @Sendable () -> Void)
     case rebalanceRights([KeyName], @Sendable (Result<Void, StoreError>) -> Void)

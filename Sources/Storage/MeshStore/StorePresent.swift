@@ -23,6 +23,7 @@ struct ProcessState {
     var clockCorrection: Int64 = 0
     var deferredClaims: DeferredClaims = DeferredClaims()
     var historyGaps: HistoryGaps = HistoryGaps()
+    var ruleCache: RuleCache = RuleCache()
 
     init(_ start: StartDecision) {
         (life, written, epoch) = (start.life, start.written, start.epoch)
@@ -66,14 +67,17 @@ extension Store {
     func nextInput() -> RuleInput {
         let now = milliseconds
         let isFeedAhead = lastPosition >= FeedPosition(at: now)
+        // These bits also name series and transfers. Two copies of a virtual machine must not share
+        // them, so none are drawn in advance.
+        let chance: [UInt8] = random(16)
         var input = present.withLock { present in
             // A machine that is put back twice may draw the same bits twice.
-            let spare = Life(drawn: UInt64(littleEndianBytes: random(8)) ^ now)
+            let spare = Life(drawn: UInt64(littleEndianBytes: chance) ^ now)
             return RuleInput(
                 life: present.life, earlier: present.earlier,
                 hasSkipped: present.pulse.beginTransaction(at: wall()), isFeedAhead: isFeedAhead,
                 spareLife: spare,
-                spareEpoch: random(8), stamp: present.stamp, wall: now,
+                spareEpoch: Array(chance.suffix(8)), stamp: present.stamp, wall: now,
                 rights: rights.directory)
         }
         input.missing = accessScopes.missing
@@ -81,6 +85,7 @@ extension Store {
         present.withLock {
             (input.deferredClaims, input.historyGaps) = ($0.deferredClaims, $0.historyGaps)
             (input.copyID, input.wasRolledBack) = ($0.copyID, $0.wasRolledBack)
+            input.cache = $0.ruleCache
         }
         return input
     }

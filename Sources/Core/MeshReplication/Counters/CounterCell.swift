@@ -109,7 +109,7 @@ package struct CounterCell: Hashable, Sendable {
 
     /// The bytes of the record's body.
     package var encoded: [UInt8] {
-        var writer = WireWriter(reserving: 32 + entries.count * 16)
+        var writer = WireWriter(reserving: entries.reduce(32) { $0 + 16 + $1.recent.count * 10 })
         writer.count(entries.count)
         for entry in entries {
             writer.u64(entry.life.value)
@@ -177,6 +177,7 @@ package struct CounterCell: Hashable, Sendable {
         let count = try reader.count("increments", limit: most)
         most -= count
         var list: [Increment] = []
+        if count > 0 { list.reserveCapacity(count) }
         for _ in 0..<count {
             list.append(Increment(name: try reader.u64(), amount: try amount(&reader)))
         }
@@ -208,6 +209,9 @@ package struct CounterCell: Hashable, Sendable {
             return entries[0].life == other.entries[0].life
                 && entries[0].counts(other.entries[0])
         }
+        if entries.starts(with: other.entries, by: { $0.life == $1.life }) {
+            return zip(entries, other.entries).allSatisfy { $1.count == 0 || $0.counts($1) }
+        }
         // Most cells that it does not count are full ones of earlier lives.
         if let last = other.entries.last, last.count > 0,
             !entries.contains(where: { $0.life == last.life })
@@ -223,6 +227,11 @@ package struct CounterCell: Hashable, Sendable {
 
     /// Whether each life took as many increments as in another cell that counts the same lives.
     func isAsFar(as other: CounterCell) -> Bool {
+        if let last = entries.last, let rival = other.entries.last, last.life == rival.life,
+            last.count != rival.count
+        {
+            return false
+        }
         let mine = Dictionary(
             entries.map { ($0.life, $0.count) }, uniquingKeysWith: { first, _ in first })
         let theirs = Dictionary(
@@ -271,10 +280,11 @@ extension CounterCell.Entry {
             (rest.total, rest.recent) = (total &- other.total, recent)
             return rest
         }
-        let theirs = Set(other.recent + other.shared)
         let unnamed = other.count - UInt64(other.recent.count)
-        for (place, one) in zip((firstNamed + 1)..., recent)
-        where place > unnamed && !theirs.contains(one) {
+        for (place, one) in zip((firstNamed + 1)..., recent) where place > unnamed {
+            // Bounded: this is an index of the other's list, where one history has the same name.
+            if place <= other.count, other.recent[Int(place - unnamed - 1)] == one { continue }
+            if other.recent.contains(one) || other.shared.contains(one) { continue }
             rest.count += 1
             // Bounded: a cell names at most 64 amounts, each below 2^53.
             rest.total += one.amount

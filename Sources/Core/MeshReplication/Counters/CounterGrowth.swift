@@ -203,7 +203,7 @@ extension CounterCell {
 }
 
 extension CounterCell.Entry {
-    fileprivate mutating func transfer(_ more: CounterCell.Transfer) {
+    mutating func transfer(_ more: CounterCell.Transfer) {
         if let place = transfers.firstIndex(where: { $0.receiver == more.receiver }) {
             // Beyond what a counter holds the cell is none, and is not written.
             // Bounded: both are below 2^53.

@@ -111,7 +111,7 @@ struct CommitResigning {
         let family = work.family(FamilyName(scope: log.scope, node: log.author.node))
         let life = log.author.life
         // A later life of its lineage repeats it. Without one, the lineage looks open.
-        let repeated = family.heads.sorted { $0.key < $1.key }.lazy.map(\.value.inherits)
+        let repeated = family.heads.all.sorted { $0.key < $1.key }.lazy.map(\.value.inherits)
             .first { $0.contains { $0.life == life } }?.prefix { $0.life != life }
         return [work.head(log).inherits, Array(repeated ?? []), []]
             + family.openLineages(except: life).prefix(RuleLimits.sealsAtOnce)

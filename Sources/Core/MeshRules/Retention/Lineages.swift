@@ -26,7 +26,7 @@ extension Family {
     ///
     /// Each ends with the life whose first commit names the rest.
     func openLineages(except present: Life) -> [[Inheritance]] {
-        var open = heads.filter { life, head in
+        var open = heads.all.filter { life, head in
             life != present && !life.isSeal && head.frontier > lives.sealedEnd(of: life)
         }
         for entry in open.values.flatMap(\.inherits)

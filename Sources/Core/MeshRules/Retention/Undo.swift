@@ -39,9 +39,25 @@ package struct UndoShare: Hashable, Sendable {
     ///
     /// The parts of files have shares of their own, or one file would displace all other history.
     init(_ scope: Scope, of old: HeldVersion, by new: Dot) {
-        let (author, by) = (old.dot.author.node, new.author.node)
-        let undo: UndoClass = scope.namespace.hasPrefix("_") ? .mesh : author == by ? .own : .others
-        self.init(undo, author: author, by: by, isOfFiles: FilePart.isPart(old.record.key))
+        var finder = Finder()
+        self = finder.share(scope, of: old, by: new)
+    }
+
+    /// Hashes only once for a run of records of the same share.
+    struct Finder {
+        private var last: (inputs: (UndoClass, NodeID, NodeID, Bool), share: UndoShare)?
+
+        init() {}
+
+        mutating func share(_ scope: Scope, of old: HeldVersion, by new: Dot) -> UndoShare {
+            let (author, by) = (old.dot.author.node, new.author.node)
+            let undo: UndoClass = scope.isOfMesh ? .mesh : author == by ? .own : .others
+            let isOfFiles: Bool = FilePart.isPart(old.record.key)
+            if let last, last.inputs == (undo, author, by, isOfFiles) { return last.share }
+            let share = UndoShare(undo, author: author, by: by, isOfFiles: isOfFiles)
+            last = ((undo, author, by, isOfFiles), share)
+            return share
+        }
     }
 
     /// The share of the application records that a node has superseded itself.

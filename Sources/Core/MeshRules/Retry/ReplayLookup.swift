@@ -21,7 +21,7 @@ struct ReplayLookup {
 
     /// The receipts that this server returned before, unless a rebuild has lost the writes.
     func ownReceipts(for part: RequestPart, in work: Workspace) throws(WriteRefusal) -> [Receipt]? {
-        guard let naming = part.naming, let stored = work.answer(naming.key(in: part.scope)) else {
+        guard let naming = part.naming, let stored = work.answer(part.entries.own) else {
             return nil
         }
         guard stored.request == naming.hash else { throw .idempotencyMismatch }
@@ -35,6 +35,7 @@ struct ReplayLookup {
     /// For each part of a request, its receipts if a neighbour's records show that it was applied.
     func neighbourReceipts(for parts: [RequestPart], in work: Workspace) -> [[Receipt]?] {
         let recorded: [[Receipt]?] = parts.map { recordedReceipts(for: $0, in: work) }
+        if recorded.allSatisfy({ $0 == nil }) { return recorded }
         let attempts: [Attempt] = zip(parts, recorded).flatMap { part, receipts in
             self.attempts(of: part, receipts: receipts ?? [], in: work)
         }
@@ -71,11 +72,11 @@ struct ReplayLookup {
     private func wasApplied(_ parts: [RequestPart], in work: Workspace) -> Bool {
         for part in parts {
             guard let naming = part.naming else { return false }
-            if work.answer(naming.key(in: part.scope))?.request == naming.hash { return true }
+            if work.answer(part.entries.own)?.request == naming.hash { return true }
             if recordedReceipts(for: part, in: work) != nil { return true }
-            for (index, write) in part.writes.enumerated() {
+            for index in part.writes.indices {
                 guard let increment = part.increment(at: index) else { continue }
-                if receipt(for: increment, of: write.key, scope: part.scope, in: work) != nil {
+                if receipt(for: increment, in: work) != nil {
                     return true
                 }
             }
@@ -86,7 +87,7 @@ struct ReplayLookup {
     /// Whether a neighbour has applied a different request under the same idempotency key.
     func isKeyReusedAtNeighbour(by part: RequestPart, in work: Workspace) -> Bool {
         guard let naming = part.naming,
-            let stored = work.answer(RequestNaming.neighbours(naming.name, in: part.scope)),
+            let stored = work.answer(part.entries.neighbours),
             let trace = stored.trace
         else { return false }
         return trace.fingerprint != naming.fingerprint
@@ -114,7 +115,7 @@ struct ReplayLookup {
 
     private func recordedReceipts(for part: RequestPart, in work: Workspace) -> [Receipt]? {
         guard let naming = part.naming,
-            let stored = work.answer(RequestNaming.neighbours(naming.name, in: part.scope)),
+            let stored = work.answer(part.entries.neighbours),
             stored.receipts.count == part.count, !isRevoked(stored, of: part.scope, in: work),
             NeighbourRequest.matches(stored, part, fingerprint: naming.fingerprint)
         else { return nil }
@@ -152,7 +153,7 @@ struct ReplayLookup {
         var receipts: [Receipt] = []
         for (index, write) in part.writes.enumerated() {
             guard let increment = part.increment(at: index) else { return nil }
-            if let receipt = receipt(for: increment, of: write.key, scope: part.scope, in: work) {
+            if let receipt = receipt(for: increment, in: work) {
                 receipts.append(receipt)
                 continue
             }
@@ -173,11 +174,10 @@ struct ReplayLookup {
 
     /// Whether some server has counted an increment. Throws if its name had another amount.
     func isCounted(
-        _ increment: Increment, of key: RecordKey, scope: Scope, in work: Workspace
+        _ increment: NamedIncrement, by counter: CounterView, in work: Workspace
     ) throws(WriteRefusal) -> Bool {
-        let entries: [StoredAnswer] = entries(for: increment, of: key, scope: scope, in: work)
-        if Self.dot(counting: increment, among: work.live(key, in: scope), entries: entries) != nil
-        {
+        let entries: [StoredAnswer] = entries(for: increment, in: work)
+        if Self.dot(counting: increment.value, among: counter.active, entries: entries) != nil {
             return true
         }
         guard entries.isEmpty else { throw .idempotencyMismatch }
@@ -187,12 +187,10 @@ struct ReplayLookup {
     /// The receipt for an increment that a cell lists, or that this server remembers from one.
     ///
     /// - Returns: Nil if the increment is new, or a revocation has removed it.
-    func receipt(
-        for increment: Increment, of key: RecordKey, scope: Scope, in work: Workspace
-    ) -> Receipt? {
-        let live: [HeldVersion] = work.live(key, in: scope)
-        let entries: [StoredAnswer] = entries(for: increment, of: key, scope: scope, in: work)
-        return Self.dot(counting: increment, among: live, entries: entries).map {
+    func receipt(for increment: NamedIncrement, in work: Workspace) -> Receipt? {
+        let live: [HeldVersion] = work.live(increment.counter)
+        let entries: [StoredAnswer] = entries(for: increment, in: work)
+        return Self.dot(counting: increment.value, among: live, entries: entries).map {
             Self.receipt(forCellAt: $0, among: live)
         }
     }
@@ -209,13 +207,10 @@ struct ReplayLookup {
     }
 
     /// The stored entries under an increment's name, except those of revoked or lost increments.
-    private func entries(
-        for increment: Increment, of key: RecordKey, scope: Scope, in work: Workspace
-    ) -> [StoredAnswer] {
-        [
-            IncrementMemory.own(increment.name, of: key, in: scope),
-            IncrementMemory.name(increment.name, of: key, in: scope),
-        ].compactMap(work.answer).filter { entry in
+    private func entries(for increment: NamedIncrement, in work: Workspace) -> [StoredAnswer] {
+        let (scope, key) = (increment.counter.scope, increment.counter.key)
+        let names: [String] = [increment.entries.own, increment.entries.neighbours]
+        return names.compactMap { work.answer($0) }.filter { entry in
             !isRevoked(entry, of: scope, in: work)
                 && (!mayBeLost(entry, of: scope)
                     || IncrementMemory.isCounted(entry, among: work.live(key, in: scope)))

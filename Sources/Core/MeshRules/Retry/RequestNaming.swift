@@ -5,7 +5,7 @@ internal import MeshCrypto
 internal import MeshReplication
 
 /// A request's name as records carry it, with the hash of the request.
-struct RequestNaming: Sendable {
+final class RequestNaming: Sendable {
     let name: [UInt8]
     let hash: Digest
     let fingerprint: RequestFingerprint
@@ -23,9 +23,9 @@ struct RequestNaming: Sendable {
     }
 
     /// Under which name this server remembers what it answered.
-    func key(in scope: Scope) -> String { Self.own(name, in: scope) }
-
-    static func own(_ name: [UInt8], in scope: Scope) -> String { "\(Hex.encode(name)) \(scope)" }
+    static func own(_ name: [UInt8], in scope: Scope) -> String {
+        Hex.encode(name) + " " + scope.description
+    }
 
     /// Under which name a server remembers what records of a neighbour say.
     static func neighbours(_ name: [UInt8], in scope: Scope) -> String {
@@ -49,13 +49,23 @@ extension StoredAnswer {
 enum IncrementMemory {
     /// The entry of an increment that a neighbour's cell has listed.
     static func name(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
-        StoredAnswer.neighboursMark + String(name, radix: 16) + " \(scope)"
-            + StoredAnswer.nameSuffix(forKey: key.utf8)
+        names(name, of: key, in: scope).neighbours
     }
 
     /// The entry of an increment that this server took.
     static func own(_ name: UInt64, of key: RecordKey, in scope: Scope) -> String {
-        "+" + String(name, radix: 16) + " \(scope)" + StoredAnswer.nameSuffix(forKey: key.utf8)
+        names(name, of: key, in: scope).own
+    }
+
+    static func names(_ name: UInt64, of key: RecordKey, in scope: Scope)
+        -> (own: String, neighbours: String)
+    {
+        var stem = String(name, radix: 16)
+        stem.reserveCapacity(112)
+        stem += " "
+        stem += scope.description
+        stem += StoredAnswer.nameSuffix(forKey: key.utf8)
+        return ("+" + stem, StoredAnswer.neighboursMark + stem)
     }
 
     static func hash(_ increment: Increment) -> Digest {
@@ -88,8 +98,11 @@ enum IncrementMemory {
 
     /// How many increments of a life the cells count.
     static func count(of author: Author, among versions: [HeldVersion]) -> UInt64 {
-        states(of: author.node, among: versions).filter { $0.life == author.life }.map(\.count)
-            .max() ?? 0
+        var count: UInt64 = 0
+        for version in versions where version.dot.author.node == author.node {
+            count = max(count, version.cell?.entries.last { $0.life == author.life }?.count ?? 0)
+        }
+        return count
     }
 
     /// The states of all lives in a node's cells.

@@ -19,12 +19,12 @@ struct CellWriter {
         of counter: KeyName, adding increment: Increment, succession: RightsSuccession,
         by author: Author, in work: Workspace
     ) -> CounterCell {
-        let live: [HeldVersion] = work.live(counter)
+        let view: CounterView = work.counter(counter, writer: author.life, adding: increment)
         var cell: CounterCell = .grown(
-            by: increment, of: author, beside: live.writtenCells,
+            by: increment, of: author, beside: view.active.writtenCells,
             isComplete: !missing.mayAffect(counter.scope))
         if increment.amount <= 0, succession.count > 0 {
-            let rights = CounterRights(live.cellsByNode, succession: succession)
+            let rights = CounterRights(view.cells, succession: succession)
             cell.claim(rights.inherited(by: author.node), in: author.life)
         }
         return cell

@@ -68,10 +68,10 @@ struct CommitDraft {
 
     /// The signed commit as peers receive it, with hashes in place of the omitted records.
     func message(of signed: Commit) -> CommitsMessage {
-        let proof: CommitProof = signed.proof.dropping(omitted)
+        let proof: CommitProof = omitted.isEmpty ? signed.proof : signed.proof.dropping(omitted)
         let commit = Commit(
             header: signed.header, signature: signed.signature, proof: proof,
-            records: proof.presentOffsets.map { records[$0] })
+            records: omitted.isEmpty ? records : proof.presentOffsets.map { records[$0] })
         return CommitsMessage(
             scope: log.scope, author: log.author, after: first - 1, through: commit.header.last,
             commits: [commit])

@@ -33,11 +33,11 @@ struct CounterLimits {
 
     /// Refuses an amount that, with the request's earlier ones, exceeds what this node may spend.
     func checkFloor(
-        for amount: Int64, of name: KeyName, live: [HeldVersion], after planned: PlannedKey
+        for amount: Int64, of name: KeyName, view: CounterView, after planned: PlannedKey
     ) throws(WriteRefusal) {
         if amount >= 0 { return }
-        let value: Int64 = live.counterValue
-        let rights = CounterRights(live.cellsByNode, succession: succession)
+        let value: Int64 = view.value
+        let rights = CounterRights(view.cells, succession: succession)
         let own: Int64 = spendable(rights, value: value)
         // Bounded: both are below 2^53.
         let wanted: Int64 = -amount - planned.added.amount
@@ -55,12 +55,12 @@ struct CounterLimits {
 
     /// Adds an amount to the planned state of a counter, unless the counter would overflow.
     func add(
-        _ amount: Int64, to planned: inout PlannedKey, named key: RecordKey, live: [HeldVersion]
+        _ amount: Int64, to planned: inout PlannedKey, named key: RecordKey, view: CounterView
     ) throws(WriteRefusal) {
         let most: Int64 = CounterSpecification.amountMax
         let range: ClosedRange<Int64> = -most...most
-        let value: Int64 = live.counterValue
-        let own: [CounterCell.Entry] = IncrementMemory.states(of: author.node, among: live)
+        let value: Int64 = view.value
+        let own: [CounterCell.Entry] = IncrementMemory.states(of: author.node, among: view.active)
             .filter { $0.life == author.life }
         // Bounded: the value, each total, the amount and what was added are below 2^53.
         let added: Int64 = planned.added.amount + amount

@@ -21,10 +21,13 @@ struct FieldDraft {
     init(_ versions: [HeldVersion]) {
         let own = versions.filter { $0.merge == .fields }
         let set = FieldSet(own.map { ($0.record, $0.dot) })
+        values.reserveCapacity(own.count)
+        places.reserveCapacity(own.count)
         for (name, field) in set.fields {
             if !field.siblings.isEmpty { disputed.insert(name) }
-            if let value = set.value(of: name) { values[name] = value }
-            if name.isEmpty { isMarked = own[field.shown].record.kind == .put }
+            let shown: HeldVersion = own[field.shown]
+            if !name.isEmpty, shown.record.kind == .put { values[name] = shown.record.body }
+            if name.isEmpty { isMarked = shown.record.kind == .put }
         }
         if own.contains(where: { $0.record.lifetime != nil }) {
             lifetime = KeyLifetime(own.map { StoredVersion($0, at: .beginning) })?.last

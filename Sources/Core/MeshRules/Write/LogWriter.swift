@@ -13,7 +13,8 @@ struct LogWriter {
     var author: LocalAuthor
     /// The commits that were signed, in the form in which peers receive them.
     private(set) var committed: [CommitsMessage] = []
-    private var drafts: [Scope: CommitDraft] = [:]
+    /// A transaction writes to few scopes, so a search is cheaper than hashing one for each record.
+    private var drafts: [CommitDraft] = []
 
     private let key: SigningKey
     private let root: RootDocument
@@ -28,6 +29,10 @@ struct LogWriter {
         mesh = context.mesh
         lineageLengthMax = context.lineageLives
         wallMilliseconds = input.wall
+    }
+
+    private func draftIndex(of scope: Scope) -> Int? {
+        drafts.indices.last { drafts[$0].log.scope == scope }
     }
 
     // MARK: Generations
@@ -50,8 +55,10 @@ struct LogWriter {
     /// The generations of a scope, including the lineage of a first commit that is still a draft.
     func lives(of scope: Scope, in work: Workspace) -> ScopeLives {
         var lives: ScopeLives = work.lives(in: scope)
-        guard let inherits = drafts[scope]?.inherits, !inherits.isEmpty else { return lives }
-        lives[node: author.current.node].add(author.current.life, inherits: inherits)
+        guard let index = draftIndex(of: scope), !drafts[index].inherits.isEmpty else {
+            return lives
+        }
+        lives[node: author.current.node].add(author.current.life, inherits: drafts[index].inherits)
         return lives
     }
 
@@ -61,16 +68,17 @@ struct LogWriter {
     mutating func reserve(
         records: Int, bytes: Int, of scope: Scope, under policy: PolicyID, in work: inout Workspace
     ) {
-        guard let draft = drafts[scope],
-            draft.policy != policy || draft.log.author != author.current
-                || !draft.hasCapacity(records: records, bytes: bytes)
+        guard let index = draftIndex(of: scope),
+            drafts[index].policy != policy || drafts[index].log.author != author.current
+                || !drafts[index].hasCapacity(records: records, bytes: bytes)
         else { return }
+        let draft: CommitDraft = drafts.remove(at: index)
         sign(draft, in: &work)
     }
 
     /// What `nextDot` will return. This opens no draft.
     func upcomingDot(of scope: Scope, in work: Workspace) -> Dot {
-        drafts[scope]?.nextDot ?? author.dotAfterHead(of: scope, in: work)
+        draftIndex(of: scope).map { drafts[$0].nextDot } ?? author.dotAfterHead(of: scope, in: work)
     }
 
     /// Returns the dot of the scope's next record, and opens a draft if there is none.
@@ -79,7 +87,7 @@ struct LogWriter {
         followUps: inout FollowUps
     ) -> Dot {
         // A variable that held the draft would make each append copy all its records.
-        if let dot = drafts[scope]?.nextDot { return dot }
+        if let index = draftIndex(of: scope) { return drafts[index].nextDot }
         let dot: Dot = author.dotAfterHead(of: scope, in: work)
         var inherits: [Inheritance] = []
         if dot.sequence == 1, needsLineage(scope, merge: merge, in: &work) {
@@ -92,9 +100,10 @@ struct LogWriter {
                 sign(seal: header, in: &work, followUps: &followUps)
             }
         }
-        drafts[scope] = CommitDraft(
+        let draft = CommitDraft(
             log: LogName(scope: scope, author: dot.author), policy: policy, first: dot.sequence,
             inherits: inherits)
+        drafts.append(draft)
         return dot
     }
 
@@ -114,15 +123,17 @@ struct LogWriter {
     ) {
         let bytes: [UInt8] = record.encoded
         let id: Digest = Record.id(of: bytes, in: mesh)
-        drafts[scope]?.append(bytes, id: id)
+        guard let index = draftIndex(of: scope) else { preconditionFailure("no draft is open") }
+        drafts[index].append(bytes, id: id)
         let held = HeldVersion(dot: dot, id: id, record: record, merge: merge)
         let versions: [HeldVersion] = work.live(record.key, in: scope)
         if !versions.isEmpty {
             let lives: ScopeLives = lives(of: scope, in: work)
-            for version in versions where held.version.supersedes(version.version, lives: lives) {
+            let new: Version = held.version
+            for version in versions where new.supersedes(version.version, lives: lives) {
                 work.supersede(version, in: scope, by: dot)
                 if !Self.isNeededForRetries(version, supersededBy: record) {
-                    drafts[scope]?.omit(version)
+                    drafts[index].omit(version)
                 }
             }
         }
@@ -145,13 +156,12 @@ struct LogWriter {
     // MARK: Signing
 
     mutating func signDrafts(in work: inout Workspace) {
-        for draft in drafts.values.sorted(by: { $0.log.scope < $1.log.scope }) {
-            sign(draft, in: &work)
-        }
+        if drafts.isEmpty { return }
+        drafts.sort { $0.log.scope < $1.log.scope }
+        for draft in exchange(&drafts, with: []) { sign(draft, in: &work) }
     }
 
     private mutating func sign(_ draft: CommitDraft, in work: inout Workspace) {
-        drafts[draft.log.scope] = nil
         guard !draft.isEmpty else { return }
         let head: LogHead = work.head(draft.log)
         let commit: Commit = draft.signed(after: head.id, with: key, in: mesh)

@@ -20,8 +20,8 @@ struct RequestWriter {
         let policy: PolicyID
         let merge: MergeKind
         let number: SerialNumber?
-        let succession: RightsSuccession
-        let spread: RightsSpread
+        /// Whether nothing is known of the key before the write.
+        let isNewKey: Bool
     }
 
     private let admission: WriteAdmission
@@ -41,40 +41,37 @@ struct RequestWriter {
     }
 
     /// Adds what `write` reads.
-    static func addNeeds(of request: WriteRequest, at node: NodeID, to needs: inout Needs) {
-        needs.keys.reserveCapacity(needs.keys.count + request.count)
-        for part in request.parts {
-            for (index, write) in part.writes.enumerated() {
-                needs.keys.insert(KeyName(scope: part.scope, key: write.key))
-                if let series = write.series {
+    static func addNeeds(of parts: [RequestPart], at node: NodeID, to needs: inout Needs) {
+        for part in parts {
+            needs.keys.reserveCapacity(needs.keys.count + part.writes.count + 1)
+            for index in part.writes.indices {
+                needs.keys.insert(KeyName(scope: part.scope, key: part.writes[index].key))
+                if let series = part.writes[index].series {
                     SeriesAllocator.addNeeds(of: series, in: part.scope, to: &needs)
                 }
                 if let increment = part.increment(at: index) {
-                    needs.idempotency.insert(
-                        IncrementMemory.name(increment.name, of: write.key, in: part.scope))
-                    needs.idempotency.insert(
-                        IncrementMemory.own(increment.name, of: write.key, in: part.scope))
+                    needs.idempotency.insert(increment.entries.own)
+                    needs.idempotency.insert(increment.entries.neighbours)
                 }
             }
             if let name = BuiltIn.policyKey(of: part.scope.namespace) { needs.keys.insert(name) }
             needs.families.insert(FamilyName(scope: part.scope, node: node))
-            if let naming = request.naming {
-                needs.idempotency.insert(naming.key(in: part.scope))
+            if let naming = part.naming {
+                needs.idempotency.insert(part.entries.own)
+                needs.idempotency.insert(part.entries.neighbours)
                 needs.idempotency.insert(naming.fenceName)
-                needs.idempotency.insert(RequestNaming.neighbours(naming.name, in: part.scope))
             }
         }
     }
 
     /// Returns one receipt for each write, or refuses the request without writing any record.
     func write(
-        _ request: WriteRequest, with writer: inout LogWriter, in work: inout Workspace,
+        _ parts: [RequestPart], with writer: inout LogWriter, in work: inout Workspace,
         followUps: inout FollowUps
     ) throws(WriteRefusal) -> [Receipt] {
-        guard (1...RuleLimits.batchWrites).contains(request.count) else {
+        guard let first = parts.first, (1...RuleLimits.batchWrites).contains(first.count) else {
             throw .limit("a batch must have 1 to \(RuleLimits.batchWrites) writes")
         }
-        let parts: [RequestPart] = request.parts
         try replays.checkFence(of: parts, in: work)
         var plans: [PartPlan]
         do throws(WriteRefusal) {
@@ -82,15 +79,20 @@ struct RequestWriter {
         } catch {
             throw replays.qualify(error, of: parts, in: work)
         }
-        try assignNumbers(to: &plans, of: parts, in: &work)
+        if let author = first.author, author != writer.author.current {
+            for case .write in plans { throw .generationEnded }
+        }
+        if parts.contains(where: { $0.writes.contains { $0.series != nil } }) {
+            try assignNumbers(to: &plans, of: parts, in: &work)
+        }
         var receipts: [Receipt] = []
-        receipts.reserveCapacity(request.count)
         for (part, plan) in zip(parts, plans) {
             switch plan {
             case .replay(let known): receipts += known
             case .write(let policy, let plan):
-                receipts += apply(
+                let new: [Receipt] = apply(
                     plan, of: part, under: policy, with: &writer, in: &work, followUps: &followUps)
+                if receipts.isEmpty { receipts = new } else { receipts += new }
             }
         }
         return receipts
@@ -110,6 +112,11 @@ struct RequestWriter {
             let policy = try admission.admit(part.writes, to: part.scope, in: &work)
             if let objection = part.objection { throw objection }
             writer.avoidSupersedingLostRecords(of: part.scope, in: &work)
+            for index in part.writes.indices {
+                guard let counter = part.increment(at: index)?.counter else { continue }
+                let live: [HeldVersion] = work.live(counter)
+                work.cache.summarize(counter, live: live, writer: writer.author.current.life)
+            }
             var planner = WritePlanner(
                 author: writer.author.current, merge: policy.policy.merge, replays: replays,
                 succession: policy.policy.merge == .counter
@@ -154,13 +161,16 @@ struct RequestWriter {
         }
         var receipts: [Receipt] = []
         receipts.reserveCapacity(plan.steps.count)
-        for (index, step) in plan.steps.enumerated() {
+        for index in plan.steps.indices {
+            let key: RecordKey = part.writes[index].key
             let target = Target(
-                key: part.writes[index].key, scope: part.scope, policy: policy.id, merge: merge,
-                number: plan.numbers[index], succession: plan.succession,
-                spread: plan.spread(for: part.writes[index].key))
+                key: key, scope: part.scope, policy: policy.id, merge: merge,
+                number: plan.numbers[index], isNewKey: work.live(key, in: part.scope).isEmpty)
             receipts.append(
-                apply(step, to: target, with: &writer, in: &work, followUps: &followUps) { isNew in
+                apply(
+                    step: index, of: plan, to: target, with: &writer, in: &work,
+                    followUps: &followUps
+                ) { isNew in
                     part.extensions(of: index, isNew: isNew, withFingerprint: plan.hasFingerprints)
                 })
         }
@@ -171,19 +181,19 @@ struct RequestWriter {
 
     /// Appends the records of one write: none, one, or one for each field that changes.
     private func apply(
-        _ step: PlannedWrite, to target: Target, with writer: inout LogWriter,
+        step: Int, of plan: WritePlan, to target: Target, with writer: inout LogWriter,
         in work: inout Workspace, followUps: inout FollowUps,
         extensions: (_ isNewKey: Bool) -> Extensions
     ) -> Receipt {
         let (key, scope) = (target.key, target.scope)
-        let isNewKey: Bool = work.live(key, in: scope).isEmpty
+        let isNewKey: Bool = target.isNewKey
         var last: Dot?
         var value: Int64?
-        switch step {
+        switch plan.steps[step] {
         case .nothing: break
         case .replayedEntry(let receipt): return receipt
         case .replayedIncrement(let increment):
-            if let receipt = replays.receipt(for: increment, of: key, scope: scope, in: work) {
+            if let receipt = replays.receipt(for: increment, in: work) {
                 return receipt
             }
         case .record(let content):
@@ -196,19 +206,24 @@ struct RequestWriter {
                 last = append(
                     content, shared, to: target, with: &writer, in: &work, followUps: &followUps)
             }
-        case .increment(let increment):
-            let name = KeyName(scope: scope, key: key)
+        case .increment(let named):
+            let (name, increment) = (named.counter, named.value)
             let dot: Dot = writer.nextDot(
                 of: scope, under: target.policy, merge: target.merge, in: &work,
                 followUps: &followUps)
             var cell: CounterCell = cells.next(
-                of: name, adding: increment, succession: target.succession, by: dot.author, in: work
+                of: name, adding: increment, succession: plan.succession, by: dot.author, in: work
             )
             // If the cell cannot list the transfers, the rights stay here until they are requested.
-            cell = cell.giving(target.spread.transfers(of: increment.amount, key: key)) ?? cell
+            let transfers = plan.spread(for: key).transfers(of: increment.amount, key: key)
+            if !transfers.isEmpty { cell = cell.giving(transfers) ?? cell }
             cells.append(cell, of: name, at: dot, with: &writer, in: &work, followUps: &followUps)
             last = dot
-            value = work.live(name).counterValue
+            value = work.counter(name, writer: dot.author.life).value
+        }
+        if isNewKey, target.merge != .fields, let last {
+            return Receipt(
+                dot: last, live: [last], isNew: true, value: value, number: target.number)
         }
         return Receipt(
             dot: last, live: work.live(key, in: scope).map(\.dot), isNew: last != nil && isNewKey,
@@ -245,6 +260,7 @@ struct RequestWriter {
         of field: [UInt8], at dot: Dot, target: Target, by writer: LogWriter,
         in work: inout Workspace
     ) -> Context {
+        if target.isNewKey, target.merge != .fields { return .empty }
         let live: [HeldVersion] = work.live(target.key, in: target.scope)
         if target.merge == .log || live.isEmpty { return .empty }
         let write = Version(
@@ -268,7 +284,7 @@ struct RequestWriter {
         guard let naming = part.naming else { return }
         if !plan.replaysIncrements {
             work.remember(
-                naming.key(in: part.scope),
+                part.entries.own,
                 StoredAnswer(request: naming.hash, receipts: receipts.map(\.kept), trace: trace))
         }
         for (index, step) in plan.steps.enumerated() {
@@ -278,8 +294,8 @@ struct RequestWriter {
             let key: RecordKey = part.writes[index].key
             let count = IncrementMemory.count(of: dot.author, among: work.live(key, in: part.scope))
             work.remember(
-                IncrementMemory.own(increment.name, of: key, in: part.scope),
-                IncrementMemory.entry(increment, at: dot, count: count, trace: trace))
+                increment.entries.own,
+                IncrementMemory.entry(increment.value, at: dot, count: count, trace: trace))
         }
     }
 }

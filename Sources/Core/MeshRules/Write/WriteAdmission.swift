@@ -14,16 +14,15 @@ struct WriteAdmission {
     func admit(
         _ writes: [Write], to scope: Scope, in work: inout Workspace
     ) throws(WriteRefusal) -> Workspace.NamedPolicy {
-        let newest: Ticket? = context.certificates.first?.ticket
         let isRevoked: Bool =
             work.revoked.contains(context.node)
-            || newest.map { work.revoked.contains($0) } ?? false
+            || context.certificates.first.map { work.revoked.contains($0.ticket) } ?? false
         guard !isRevoked || DocumentAdmission.appliesTo(scope) else { throw .revoked }
-        for write in writes where write.body.count > Record.bodyBytesMax {
+        if let write = writes.first(where: { $0.body.count > Record.bodyBytesMax }) {
             throw .limit(
                 "'\(write.key)' has \(write.body.count) bytes; the limit is \(Record.bodyBytesMax)")
         }
-        for write in writes where scope.isOfMesh {
+        for write in scope.isOfMesh ? writes : [] {
             do throws(Refusal) {
                 try DocumentAdmission.judge(
                     write.kind, write.key, body: write.body, in: scope, root: context.root)

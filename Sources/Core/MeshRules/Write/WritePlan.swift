@@ -37,14 +37,14 @@ enum PlannedWrite {
     /// No record, because there is nothing to delete.
     case nothing
     /// No record, because the increment has been counted before.
-    case replayedIncrement(Increment)
+    case replayedIncrement(NamedIncrement)
     /// No record, because the log already has this request's entry.
-    case replayedEntry(Receipt)
+    indirect case replayedEntry(Receipt)
     case record(PartialWrite)
     /// A record for each field that changes, and possibly one for the object as a whole.
     case fields([PartialWrite])
     /// The next state of this node's cell.
-    case increment(Increment)
+    case increment(NamedIncrement)
 
     var contents: [PartialWrite] {
         if case .fields(let contents) = self { return contents }
@@ -82,7 +82,10 @@ struct PartialWrite {
 
 /// The state in which the earlier writes of a request will leave a key.
 struct PlannedKey {
-    var live: [Dot]
+    /// The versions before the request.
+    let stored: [HeldVersion]
+    /// Stands in for the dot of the request's last write to the key, which is not assigned yet.
+    var written: Dot?
     var holdsValue: Bool
     /// An upper bound of the entries in the next record's context.
     var contextCount: Int
@@ -92,4 +95,10 @@ struct PlannedKey {
     var cellBytes: Int = 0
     /// Nil outside a namespace of fields.
     var fields: FieldDraft?
+
+    /// Nil if nothing is known of the key.
+    var entityTag: String? {
+        if let written { return EntityTag.of([written]) }
+        return stored.isEmpty ? nil : EntityTag.of(stored.map(\.dot))
+    }
 }

@@ -28,10 +28,14 @@ struct WritePlanner {
     /// Plans the writes in order, each against the state that the earlier ones will leave.
     func plan(_ part: RequestPart, in work: Workspace) throws(WriteRefusal) -> WritePlan {
         var keys: [RecordKey: PlannedKey] = [:]
-        keys.reserveCapacity(part.writes.count)
+        let tracksKeys: Bool = merge == .fields || Self.repeatsKey(part.writes)
+        if tracksKeys { keys.reserveCapacity(part.writes.count) }
         var plan = WritePlan(succession: succession, spread: spread)
-        for (index, write) in part.writes.enumerated() {
-            var key: PlannedKey = keys[write.key] ?? state(of: work.live(write.key, in: part.scope))
+        plan.steps.reserveCapacity(part.writes.count)
+        for index in part.writes.indices {
+            let write: Write = part.writes[index]
+            var key: PlannedKey =
+                keys[write.key] ?? state(of: KeyName(scope: part.scope, key: write.key), in: work)
             let step: PlannedWrite
             do throws(WriteRefusal) {
                 step = try self.step(for: write, at: index, of: part, key: &key, in: work)
@@ -40,7 +44,7 @@ struct WritePlanner {
                     error, after: index, of: part, in: work)
                 throw part.positions.attribute(refusal, toWrite: index)
             }
-            if case .increment(let increment) = step, increment.amount < 0 {
+            if case .increment(let increment) = step, increment.value.amount < 0 {
                 plan.decremented.insert(write.key)
             }
             let records: Int = step.recordCount
@@ -52,12 +56,12 @@ struct WritePlanner {
                 if write.ttlSeconds != nil || write.isExpiry || merge == .fields {
                     plan.byteCount += step.contents.reduce(0) { $0 + $1.expiryByteCount }
                 }
-                // No real record has this dot. It stands in for the one that is not assigned yet.
-                key.live = [Dot(author: author, sequence: Dot.sequenceMax - UInt64(index))]
+                // No real record has this dot.
+                key.written = Dot(author: author, sequence: Dot.sequenceMax - UInt64(index))
                 key.holdsValue = key.fields?.holdsValue ?? (write.kind == .put)
             }
             plan.steps.append(step)
-            keys[write.key] = key
+            if tracksKeys { keys[write.key] = key }
         }
         guard plan.byteCount <= CommitHeader.recordBytesMax else {
             throw .limit(
@@ -73,6 +77,13 @@ struct WritePlanner {
         return plan
     }
 
+    private static func repeatsKey(_ writes: [Write]) -> Bool {
+        if writes.indices.dropFirst().allSatisfy({ writes[$0 - 1].key < writes[$0].key }) {
+            return false
+        }
+        return Set(writes.lazy.map(\.key)).count < writes.count
+    }
+
     /// Adds the rights that later writes lack to a shortage, so that they are requested together.
     private func withFurtherNeeds(
         _ refusal: WriteRefusal, after index: Int, of part: RequestPart, in work: Workspace
@@ -83,10 +94,11 @@ struct WritePlanner {
         where shortage.further.count < RightsSearch.furtherMax && seen.insert(write.key).inserted {
             guard case .increment(let amount, true) = write.effect else { continue }
             let name = KeyName(scope: part.scope, key: write.key)
-            let live: [HeldVersion] = work.live(name)
+            let view: CounterView = work.counter(name, writer: author.life)
             do throws(WriteRefusal) {
                 try CounterLimits.check(amount: amount)
-                try counters.checkFloor(for: amount, of: name, live: live, after: state(of: live))
+                try counters.checkFloor(
+                    for: amount, of: name, view: view, after: state(of: name, in: work))
             } catch {
                 // Any other refusal is reported when its write has its turn.
                 guard case .floor(let other) = error else { continue }
@@ -96,10 +108,11 @@ struct WritePlanner {
         return .floor(shortage)
     }
 
-    private func state(of live: [HeldVersion]) -> PlannedKey {
+    private func state(of name: KeyName, in work: Workspace) -> PlannedKey {
+        let live: [HeldVersion] = work.live(name)
         let entries: Int = live.reduce(live.count) { $0 + $1.record.context.dots.count }
         var key = PlannedKey(
-            live: live.map(\.dot), holdsValue: live.contains { $0.record.kind == .put },
+            stored: live, holdsValue: live.contains { $0.record.kind == .put },
             contextCount: min(entries, Context.entriesMax))
         switch merge {
         case .counter:
@@ -117,7 +130,8 @@ struct WritePlanner {
             }
             key.cellBytes += spread.receiverCount * CounterCell.Transfer.bytesMax
             if succession.count > 0 {
-                let rights = CounterRights(live.cellsByNode, succession: succession)
+                let view: CounterView = work.counter(name, writer: author.life)
+                let rights = CounterRights(view.cells, succession: succession)
                 key.cellBytes += RightsClaim.bytesMax(for: rights.inherited(by: author.node).count)
             }
             key.contextCount = 0
@@ -148,15 +162,15 @@ struct WritePlanner {
         if case .increment(let amount, let hasFloor) = write.effect {
             try CounterLimits.check(amount: amount)
             guard let increment = part.increment(at: index) else { throw .unnamed(write.key) }
+            let name: KeyName = increment.counter
+            let view: CounterView = work.counter(name, writer: author.life, adding: increment.value)
             // An increment that was counted succeeds again, whatever became of the key since.
-            if try replays.isCounted(increment, of: write.key, scope: scope, in: work) {
+            if try replays.isCounted(increment, by: view, in: work) {
                 return .replayedIncrement(increment)
             }
             try checkCondition(of: write, on: key, in: scope)
-            let name = KeyName(scope: scope, key: write.key)
-            let live: [HeldVersion] = work.live(name)
-            if hasFloor { try counters.checkFloor(for: amount, of: name, live: live, after: key) }
-            try counters.add(amount, to: &key, named: write.key, live: live)
+            if hasFloor { try counters.checkFloor(for: amount, of: name, view: view, after: key) }
+            try counters.add(amount, to: &key, named: write.key, view: view)
             return .increment(increment)
         }
         if merge == .log, let receipt = replays.receiptForEntry(at: index, of: part, in: work) {
@@ -188,14 +202,14 @@ struct WritePlanner {
     private func checkCondition(
         of write: Write, on key: PlannedKey, in scope: Scope
     ) throws(WriteRefusal) {
-        let current: String? = key.live.isEmpty ? nil : EntityTag.of(key.live)
-        guard write.condition.holds(of: current, holdsValue: key.holdsValue) else {
-            throw .preconditionFailed(current: current)
-        }
-        guard merge == .log else { return }
+        guard
+            write.condition == .none
+                || write.condition.holds(of: key.entityTag, holdsValue: key.holdsValue)
+        else { throw .preconditionFailed(current: key.entityTag) }
+        guard merge == .log, key.written != nil || !key.stored.isEmpty else { return }
         let isPolicy: Bool =
             scope == NamespacePolicy.scope && DocumentAdmission.isOfPolicies(write.key)
-        guard key.live.isEmpty || isPolicy else { throw .exists(write.key) }
+        guard isPolicy else { throw .exists(write.key) }
     }
 
     /// An upper bound of the bytes of a write's records.

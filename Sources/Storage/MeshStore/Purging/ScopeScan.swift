@@ -43,7 +43,7 @@ struct ScopeScan {
         self.sealed = sealed
         for (name, family) in families {
             lives[node: name.node] = family.lives
-            for (life, head) in family.heads where !life.isSeal && head.frontier > 0 {
+            for (life, head) in family.heads.all where !life.isSeal && head.frontier > 0 {
                 logs.append(
                     (LogName(scope: scope, author: Author(node: name.node, life: life)), head))
             }

@@ -105,7 +105,7 @@ struct RulesBench {
     @discardableResult
     mutating func write(_ request: WriteRequest) throws(WriteRefusal) -> [Receipt] {
         try RequestWriter(context, input: input)
-            .write(request, with: &writer, in: &work, followUps: &followUps)
+            .write(request.parts, with: &writer, in: &work, followUps: &followUps)
     }
 
     @discardableResult

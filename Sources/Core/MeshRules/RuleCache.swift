@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+internal import MeshTrust
+
+/// What the rules have derived from records, which each transaction of a store passes to the next.
+///
+/// An entry names the hashes of its records, and counts only while a transaction's facts show the
+/// same. So nothing ever has to be invalidated, and an empty cache gives the same results.
+package struct RuleCache: Sendable {
+    /// The policies of a namespace, with the one for new writes first.
+    final class Policies: Sendable {
+        /// Nil for a namespace of the mesh itself.
+        let key: KeyName?
+        let sources: [Digest]
+        let documents: [PolicyDocument]
+        let named: [Workspace.NamedPolicy]
+
+        init(of namespace: String, in keys: [KeyName: [HeldVersion]], root: RootDocument) {
+            key = BuiltIn.policyKey(of: namespace)
+            let versions: [HeldVersion] = key.flatMap { keys[$0] } ?? []
+            sources = versions.map(\.id)
+            documents = PolicyDocument.ordered(versions.map(\.record.body), root: root)
+            if let builtIn = BuiltIn.policy(of: namespace) {
+                named = [Workspace.NamedPolicy(id: .builtIn, policy: builtIn)]
+            } else {
+                named = documents.map {
+                    Workspace.NamedPolicy(
+                        id: $0.policy.id(for: namespace, in: root.meshID), policy: $0.policy)
+                }
+            }
+        }
+    }
+
+    private static let namespacesMax: Int = 4096
+    /// The limit of `CounterSummary.size` for all counters together, which is about 4 MB.
+    private static let counterSizeMax: Int = 250_000
+
+    private var namespaces: [String: Policies] = [:]
+    private var counters: [KeyName: CounterSummary] = [:]
+    private var counterSize: Int = 0
+
+    /// An empty cache.
+    package init() {}
+
+    mutating func policies(
+        of namespace: String, in keys: [KeyName: [HeldVersion]], root: RootDocument
+    ) -> Policies {
+        if let known = namespaces[namespace] {
+            let versions: [HeldVersion] = known.key.flatMap { keys[$0] } ?? []
+            if versions.elementsEqual(known.sources, by: { $0.id == $1 }) { return known }
+        }
+        if namespaces.count >= Self.namespacesMax { namespaces = [:] }
+        let found = Policies(of: namespace, in: keys, root: root)
+        namespaces[namespace] = found
+        return found
+    }
+
+    func summary(of counter: KeyName) -> CounterSummary? { counters[counter] }
+
+    /// Sums the full cells of a counter, unless its summary is still valid.
+    mutating func summarize(_ counter: KeyName, live: [HeldVersion], writer: Life) {
+        guard live.count > 1, live.contains(where: { $0.cell?.isFull == true }),
+            counters[counter]?.isCurrent(for: live) != true
+        else { return }
+        if counterSize > Self.counterSizeMax { (counters, counterSize) = ([:], 0) }
+        let summary = CounterSummary(of: live, writer: writer)
+        counterSize += summary.size - (counters.updateValue(summary, forKey: counter)?.size ?? 0)
+    }
+}

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshCrypto
+internal import MeshReplication
+
+/// A counter as one increment sees it: settled cells appear only as their sum.
+struct CounterView {
+    /// The live versions that the increment may have to join, replace or recognise.
+    let active: [HeldVersion]
+    /// Cells with the same value and rights as all live ones.
+    let cells: [(node: NodeID, cell: CounterCell)]
+
+    init(_ live: [HeldVersion]) { (active, cells) = (live, live.cellsByNode) }
+
+    init(_ live: [HeldVersion], summary: CounterSummary?, writer: Life, adding: Increment?) {
+        guard let summary, !summary.settled.contains(writer),
+            adding.map({ summary.settled.contains($0) }) != true,
+            let rest = summary.unsettled(of: live)
+        else {
+            (active, cells) = (live, live.cellsByNode)
+            return
+        }
+        (active, cells) = (rest, rest.cellsByNode + summary.settled.sums)
+    }
+
+    var value: Int64 { CounterSum(cells).value }
+}
+
+/// The settled cells of a counter, with the records that they were read from.
+final class CounterSummary: Sendable {
+    let settled: SettledCells
+    private let sources: [Dot: Digest]
+    private let versionCount: Int
+
+    init(of live: [HeldVersion], writer: Life) {
+        let versions: [HeldVersion] = live.filter { $0.cell != nil }
+        settled = SettledCells(among: versions.cellsByNode, writer: writer)
+        sources = settled.indices.reduce(into: [:]) { $0[versions[$1].dot] = versions[$1].id }
+        versionCount = live.count
+    }
+
+    /// The memory that it takes, in entries of a set.
+    var size: Int { 64 + settled.size }
+
+    /// Returns false also if another cell may have settled.
+    func isCurrent(for live: [HeldVersion]) -> Bool {
+        live.count == versionCount && unsettled(of: live) != nil
+    }
+
+    /// The other versions; nil if a settled cell is gone, or another cell now refers to one.
+    func unsettled(of live: [HeldVersion]) -> [HeldVersion]? {
+        let rest: [HeldVersion] = live.filter { sources[$0.dot] != $0.id }
+        let isValid: Bool =
+            rest.count + sources.count == live.count
+            && rest.allSatisfy { $0.cell.map(settled.isIndependent(of:)) ?? true }
+        return isValid ? rest : nil
+    }
+}

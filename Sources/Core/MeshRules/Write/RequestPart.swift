@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+
+/// The writes of one scope, as a part of a request, with the names of its idempotency entries.
+final class RequestPart: Sendable {
+    let scope: Scope
+    let writes: [Write]
+    let objection: WriteRefusal?
+    let validator: PatchResult.Validator?
+    let positions: BatchPositions
+    /// How many writes of the request are before them.
+    let start: Int
+    /// How many writes the request has.
+    let count: Int
+    let naming: RequestNaming?
+    /// See `WriteRequest.author`.
+    let author: Author?
+    /// The entries of this server and of its neighbours. They are empty if `naming` is nil.
+    let entries: (own: String, neighbours: String)
+    let origin: WriteOrigin?
+    private let increments: [NamedIncrement?]
+
+    init(_ part: WriteRequest.Part, of request: WriteRequest, start: Int) {
+        (scope, writes, positions) = (part.scope, part.writes, part.positions)
+        (objection, validator) = (part.objection, part.validator)
+        (self.start, count) = (start, request.count)
+        (naming, author, origin) = (request.naming, request.author, request.origin)
+        guard let name = request.naming?.name else {
+            entries = ("", "")
+            increments = []
+            return
+        }
+        let own: String = RequestNaming.own(name, in: part.scope)
+        entries = (own, StoredAnswer.neighboursMark + own)
+        increments = part.writes.indices.map { index in
+            guard case .increment(let amount, _) = part.writes[index].effect else { return nil }
+            return NamedIncrement(
+                Increment(name: Increment.name(of: name, at: start + index), amount: amount),
+                of: KeyName(scope: part.scope, key: part.writes[index].key))
+        }
+    }
+
+    /// Returns nil for other writes, and if the request has no idempotency key.
+    func increment(at index: Int) -> NamedIncrement? {
+        increments.isEmpty ? nil : increments[index]
+    }
+
+    /// What the record of one of the writes carries.
+    func extensions(of index: Int, isNew: Bool, withFingerprint: Bool) -> Extensions {
+        if naming == nil, origin == nil { return .none }
+        let marks = origin.map { [$0.field] } ?? []
+        guard let naming else { return Extensions(marks) }
+        let name = RequestName(
+            name: naming.name, index: start + index, count: count, isNew: isNew)
+        return Extensions(
+            (withFingerprint ? [name.field, naming.fingerprintField] : [name.field]) + marks)
+    }
+}
+
+/// An increment that a request asks for, with the names of its idempotency entries.
+final class NamedIncrement: Sendable {
+    let value: Increment
+    let counter: KeyName
+    let entries: (own: String, neighbours: String)
+
+    init(_ value: Increment, of counter: KeyName) {
+        (self.value, self.counter) = (value, counter)
+        entries = IncrementMemory.names(value.name, of: counter.key, in: counter.scope)
+    }
+}
