@@ -345,6 +345,7 @@ class OldServers(Fleet):
 
         # After a downgrade, it holds records of a namespace that its links cannot carry.
         old.stop()
+        old.ctl("downgrade")
         old.programs = Path(OLD)
         self.put(self.centre, "menu/missed-again")
         old.start()

@@ -223,7 +223,7 @@ class Storage(unittest.TestCase):
 
     def test_another_schema_is_not_corruption(self) -> None:
         self.server.stop()
-        for version, advice in ((13, "newer version"), (4, "meshctl migrate")):
+        for version, advice in ((14, "newer version"), (4, "meshctl migrate")):
             with closing(sqlite3.connect(self.database)) as database:
                 database.execute(f"PRAGMA user_version = {version}")
             before = self.database.read_bytes()

@@ -4,11 +4,12 @@ import Foundation
 import MeshCore
 import MeshReplication
 import MeshRules
-import MeshSQLite
 import MeshStore
 import MeshTesting
 import Synchronization
 import Testing
+
+@testable import MeshSQLite
 
 @Suite struct MigrationTests {
     /// Each statement fails if it runs twice or before its predecessor.
@@ -35,7 +36,8 @@ import Testing
     private func open(_ migrations: [SchemaMigration]) throws -> Store {
         let trust = TrustDirectory(root: identity.root, own: identity.certificate)
         return try Store(
-            records: SQLiteRecords(path: path, trust: trust, history: SchemaHistory(migrations)),
+            records: SQLiteRecords(
+                path: path, trust: trust, history: .released.appending(migrations)),
             notes: SQLiteNotes(path: path + "-notes"), identity: identity, lock: nil,
             wallMilliseconds: { 1_800_000_000_000 })
     }
@@ -55,7 +57,7 @@ import Testing
             #expect(store.rottenPageCount == 0)
             store.close()
         }
-        #expect(throws: StoreError.newerSchema(found: 15, known: 12)) { try open([]) }
+        #expect(throws: StoreError.newerSchema(found: 16, known: 13)) { try open([]) }
     }
 
     @Test func `a failed step rolls back and is retried`() throws {
@@ -64,7 +66,7 @@ import Testing
             throw StoreError.diskFull
         }
         #expect(throws: StoreError.diskFull) { try open([Self.migrations[0], failing]) }
-        #expect(throws: StoreError.newerSchema(found: 13, known: 12)) { try open([]) }
+        #expect(throws: StoreError.newerSchema(found: 14, known: 13)) { try open([]) }
         let store = try open(Self.migrations)
         defer { store.close() }
         try expectRecords(in: store)
@@ -91,6 +93,35 @@ import Testing
         #expect(repeated == [0, 1, 2, 3])
     }
 
+    @Test func `schema 12 is read as it is, and upgraded after a crash at any frame`() throws {
+        _ = try SQLiteRestore.open(path, SchemaHistory.released.revertToBaseline)
+        let trust = TrustDirectory(root: identity.root, own: identity.certificate)
+        do {
+            let records = try SQLiteRecords(path: path, trust: trust, isReadOnly: true)
+            defer { records.close() }
+            #expect(try records.read { try $0.liveCount(in: menu) } == 20)
+        }
+        let database = try read(path)
+        let upgraded = try open([])
+        let log = try read(path + "-wal")
+        upgraded.close()
+        for length in stride(from: 0, to: min(log.count, 60_000), by: 4000) {
+            try database.write(to: URL(filePath: path))
+            try log.prefix(length).write(to: URL(filePath: path + "-wal"))
+            let store = try open([])
+            try expectRecords(in: store)
+            store.close()
+            #expect(try SchemaProbe.version(at: path, history: .released, on: LocalDisk()) == 13)
+        }
+    }
+
+    @Test func `a deferrable step waits for space`() throws {
+        var step = SchemaMigration(sql: Self.steps[0]) { _ in throw StoreError.diskFull }
+        step.isDeferrable = true
+        try open([step]).close()
+        #expect(try SchemaProbe.version(at: path, history: .released, on: LocalDisk()) == 13)
+    }
+
     @Test func `a step that reads a corrupt page does not commit`() throws {
         var bytes = try read(path)
         let offset = try #require(bytes.range(of: Data("value 10".utf8))).lowerBound
@@ -114,7 +145,7 @@ import Testing
         try files.copyItem(atPath: path, toPath: copy.database)
         try copy.checkDatabase()
         try files.copyItem(atPath: path + "-wal", toPath: copy.database + "-wal")
-        #expect(throws: StoreError.newerSchema(found: 15, known: 12)) { try copy.checkDatabase() }
+        #expect(throws: StoreError.newerSchema(found: 16, known: 13)) { try copy.checkDatabase() }
         #expect(try files.contentsOfDirectory(atPath: copy.path).count == 2)
     }
 

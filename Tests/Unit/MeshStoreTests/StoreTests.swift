@@ -71,7 +71,7 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let identity = mesh.identity("n")
         try mesh.store(identity).close()
         try mesh.rot(identity, "PRAGMA user_version = 6")
-        #expect(throws: StoreError.olderSchema(found: 6, known: 12)) { try mesh.store(identity) }
+        #expect(throws: StoreError.olderSchema(found: 6, known: 13)) { try mesh.store(identity) }
     }
 
     @Test func `refuses a newer schema and writes nothing`() throws {
@@ -79,9 +79,9 @@ private let all: [String: NamespacePolicy] = ["menu": .menu, "orders": .orders, 
         let identity = mesh.identity("n")
         try mesh.store(identity).close()
         let path = mesh.path(identity)
-        try mesh.rot(identity, "PRAGMA user_version = 13")
+        try mesh.rot(identity, "PRAGMA user_version = 14")
         let before = try Data(contentsOf: URL(fileURLWithPath: path))
-        #expect(throws: StoreError.newerSchema(found: 13, known: 12)) { try mesh.store(identity) }
+        #expect(throws: StoreError.newerSchema(found: 14, known: 13)) { try mesh.store(identity) }
         #expect(try Data(contentsOf: URL(fileURLWithPath: path)) == before)
     }
 

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshRules
+internal import MeshSQL
+internal import MeshStore
+
+/// The stored answers to requests, which are appended to their table and indexed in memory.
+///
+/// Names are random, so an index on disk would cost a page for each. This server's entries count up
+/// from 1 and its neighbours' down from -1, so that neither kind pushes out the other.
+///
+/// The index learns of a row when its transaction has committed. It may also list rows that are
+/// gone, because every lookup compares the name in the row.
+final class IdempotencyTable {
+    private static let limit: Int64 = Int64(StoreLimits.idempotencyKeys)
+
+    private var index: RowNumberIndex?
+    /// The last numbers of both kinds, without and with the open transaction.
+    private var committed: (neighbours: Int64, own: Int64) = (0, 0)
+    private var last: (neighbours: Int64, own: Int64) = (0, 0)
+    /// The rows of the open transaction, each with the committed row that it replaces.
+    private var pending: [String: (number: Int64, replaced: Int64?)] = [:]
+
+    /// Builds the index, unless that is done.
+    func load(_ db: Database) throws {
+        if index != nil { return }
+        var built = RowNumberIndex(count: try db.integer("SELECT count(*) FROM idempotency"))
+        var ends: (neighbours: Int64, own: Int64) = (0, 0)
+        try db.each("SELECT number, name FROM idempotency") { row in
+            let number: Int64 = row.int(0)
+            built.insert(number, for: RowNumberIndex.hash(row.buffer(1))) { _ in true }
+            ends = (min(ends.neighbours, number), max(ends.own, number))
+            return true
+        }
+        (index, committed, last) = (built, ends, ends)
+    }
+
+    /// Returns nil also if the answer cannot be decoded.
+    func answer(named name: String, _ db: Database) throws -> StoredAnswer? {
+        try find(name, db)?.answer
+    }
+
+    /// The oldest of this server's answers; nil until one was dropped.
+    func oldestAnswer(_ db: Database) throws -> StoredAnswer? {
+        try load(db)
+        guard last.own > Self.limit else { return nil }
+        return try db.first(
+            "SELECT request, receipt FROM idempotency WHERE number > 0 ORDER BY number LIMIT 1"
+        ) { Self.answer(in: $0) }.flatMap(\.self)
+    }
+
+    /// Stores an answer as the newest of its kind, in the place of one with the same name.
+    func store(_ answer: StoredAnswer, named name: String, _ db: Database) throws {
+        let old: Int64? = try find(name, db)?.number
+        if let old { try db.run("DELETE FROM idempotency WHERE number = ?", .int(old)) }
+        let isOwn: Bool = !name.utf8.starts(with: StoredAnswer.neighboursMark.utf8)
+        if isOwn { last.own &+= 1 } else { last.neighbours &-= 1 }
+        let number: Int64 = isOwn ? last.own : last.neighbours
+        try db.run(
+            "INSERT OR REPLACE INTO idempotency VALUES(?, ?, ?, ?)", .int(number), .text(name),
+            .fixed(answer.request),
+            .bytes(StoredReceipts.encode(answer.receipts, trace: answer.trace)))
+        pending[name, default: (number, old)].number = number
+    }
+
+    /// Deletes the entries beyond the limit. Call this before the transaction commits.
+    func trim(_ db: Database) throws {
+        let sql: String = "DELETE FROM idempotency WHERE number BETWEEN ? AND ?"
+        if last.own > max(committed.own, Self.limit) {
+            try db.run(sql, .int(1), .int(last.own - Self.limit))
+        }
+        if last.neighbours < min(committed.neighbours, -Self.limit) {
+            try db.run(sql, .int(last.neighbours + Self.limit), .int(-1))
+        }
+    }
+
+    func didCommit() {
+        if pending.isEmpty { return }
+        let dropped: (Int64, Int64) = (last.neighbours &+ Self.limit, last.own &- Self.limit)
+        for (name, row) in pending {
+            index?.insert(row.number, for: RowNumberIndex.hash(name), replacing: row.replaced) {
+                $0 < 0 ? $0 < dropped.0 : $0 > dropped.1
+            }
+        }
+        committed = last
+        pending.removeAll(keepingCapacity: pending.capacity <= 1024)
+    }
+
+    func didRollBack() { (last, pending) = (committed, [:]) }
+
+    private func find(_ name: String, _ db: Database) throws
+        -> (number: Int64, answer: StoredAnswer?)?
+    {
+        try load(db)
+        var numbers: [Int64] = index?.candidates(for: RowNumberIndex.hash(name)) ?? []
+        if let row = pending[name] { numbers = [row.number] }
+        // A rebuild can salvage a row beside the newer one that replaced it.
+        if numbers.count > 1 { numbers.sort { $0.magnitude > $1.magnitude } }
+        for number in numbers {
+            let found: StoredAnswer?? = try db.first(
+                "SELECT request, receipt FROM idempotency WHERE number = ? AND name = ?",
+                .int(number), .text(name)
+            ) { row -> StoredAnswer? in Self.answer(in: row) }
+            if let found { return (number, found) }
+        }
+        return nil
+    }
+
+    private static func answer(in row: SQLRow) -> StoredAnswer? {
+        guard let request: Digest = row.fixed(0),
+            let stored = try? StoredReceipts.decode(row.bytes(1))
+        else { return nil }
+        return StoredAnswer(request: request, receipts: stored.receipts, trace: stored.trace)
+    }
+}

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshIdentity
+internal import MeshStore
+
+extension DataDirectory {
+    /// Returns the database of a stopped server to the schema that releases 0.1.0 and 0.2.0 read.
+    package func downgradeDatabase() throws -> (from: Int, to: Int) {
+        let files = DatabaseFiles(database: database, disk: LocalDisk())
+        guard files.disk.exists(database) else {
+            throw StoreError.unusable("\(path) has no SQLite database")
+        }
+        let held: Lock = try lock()
+        defer { withExtendedLifetime(held) {} }
+        try SchemaProbe.check(database)
+        // SQLite would silently discard the corrupt part of a write-ahead log.
+        if let cause = try files.requestedRebuild?.cause ?? DatabaseImage(files).findCorruption() {
+            throw StoreError.unusable(
+                "\(database) is corrupt (\(cause)); start this version once to rebuild it")
+        }
+        try files.disk.remove(files.logMarker)
+        let found: Int = try SQLiteRestore.open(database, SchemaHistory.released.revertToBaseline)
+        return (found, Schema.baseline)
+    }
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Glibc
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshSQL
+
+/// The decoded records of rows that the writer reads again and again, by their feed position.
+///
+/// These are policies, the fields of an object and the cells of a counter. Each row is still read,
+/// and only one that is unchanged in every column is spared its hashing and decoding.
+final class VerifiedRows {
+    private struct Entry {
+        let stored: [UInt8]
+        let sum: UInt64
+        let version: HeldVersion
+
+        /// An estimate of its memory. A decoded cell is several times larger than its bytes.
+        var byteCount: Int { 512 + stored.count * (version.merge == .counter ? 6 : 2) }
+    }
+
+    private static let byteCountMax: Int = 4 << 20
+    private static let select: String = """
+        SELECT \(SQLiteSnapshot.recordColumns) FROM record
+        WHERE scope = ? AND key = ? AND gone IS NULL
+        """
+
+    private var entries: [UInt64: Entry] = [:]
+    private var byteCount: Int = 0
+
+    /// The live versions of a key.
+    func versions(of name: KeyName, in snapshot: SQLiteSnapshot) throws -> [HeldVersion] {
+        guard let scope = try snapshot.caches.scopeID(snapshot.db, name.scope) else { return [] }
+        var versions: [HeldVersion] = []
+        try snapshot.db.each(Self.select, list: [.int(scope), .text(name.key.utf8)]) { row in
+            if let known = version(in: row) {
+                versions.append(known)
+            } else if let version = try snapshot.record(row)?.held {
+                // A register's value is read once, by the write that supersedes it.
+                if version.merge != .register, snapshot.damage.isEmpty { add(version, of: row) }
+                versions.append(version)
+            }
+            return true
+        }
+        return versions
+    }
+
+    /// Call this when a row is superseded or deleted, so that erased values leave memory too.
+    func remove(_ position: UInt64) {
+        byteCount -= entries.removeValue(forKey: position)?.byteCount ?? 0
+    }
+
+    private func add(_ version: HeldVersion, of row: SQLRow) {
+        let entry = Entry(stored: row.bytes(6), sum: row.bits(12), version: version)
+        if byteCount + entry.byteCount > Self.byteCountMax { (entries, byteCount) = ([:], 0) }
+        let old: Entry? = entries.updateValue(entry, forKey: row.sequence(0))
+        byteCount += entry.byteCount - (old?.byteCount ?? 0)
+    }
+
+    private func version(in row: SQLRow) -> HeldVersion? {
+        guard let entry = entries[row.sequence(0)], entry.sum == row.bits(12),
+            SQLiteSnapshot.place(row, id: row.fixed(5) ?? .zero).sum == entry.sum, row.isText(4),
+            Self.areEqual(row.buffer(4), entry.version.record.key.utf8),
+            Self.areEqual(row.buffer(6), entry.stored)
+        else { return nil }
+        return entry.version
+    }
+
+    private static func areEqual(_ column: UnsafeRawBufferPointer, _ bytes: [UInt8]) -> Bool {
+        guard column.count == bytes.count, let start = column.baseAddress else { return false }
+        return memcmp(start, bytes, bytes.count) == 0
+    }
+}

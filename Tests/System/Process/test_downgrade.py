@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Idempotency keys survive the step between schemas 12 and 13, in both directions."""
+
+import os
+import signal
+import sqlite3
+import unittest
+from contextlib import closing
+from pathlib import Path
+
+from harness import Mesh, Sandbox
+
+
+class Downgrade(unittest.TestCase):
+    def setUp(self):
+        self.sandbox = self.enterContext(Sandbox())
+        mesh = Mesh(self.sandbox)
+        self.server = mesh.join("centre")
+        self.server.start()
+        mesh.namespace(self.server, "menu", "register")
+        self.tags = {}
+
+    def write_and_retry_all(self):
+        """A retry that was applied again would get another tag."""
+        for number in range(len(self.tags) + 5):
+            response = self.server.http("PUT", "/v1/records/menu/soup", number, {"Idempotency-Key": str(number)})
+            self.assertLess(response.status, 300, response.body)
+            self.assertEqual(self.tags.setdefault(number, response.headers["ETag"]), response.headers["ETag"])
+
+    def version_and_index_count(self):
+        with closing(sqlite3.connect(f"file:{self.server.data}/mesh.sqlite?immutable=1", uri=True)) as database:
+            self.assertEqual(database.execute("PRAGMA integrity_check").fetchall(), [("ok",)])
+            (version,) = database.execute("PRAGMA user_version").fetchone()
+            return version, len(database.execute("PRAGMA index_list(idempotency)").fetchall())
+
+    def test_there_and_back_after_a_kill(self):
+        server = self.server
+        self.write_and_retry_all()
+        self.assertIn(str(server.process.pid), server.ctl("downgrade", check=False).stderr)
+        server.stop(signal.SIGKILL)
+        self.assertIn("from schema 13 to 12", server.ctl("downgrade").stdout)
+        self.assertIn("needs no downgrade", server.ctl("downgrade").stdout)
+        self.assertEqual(self.version_and_index_count(), (12, 1))
+        for programs in (Path(os.environ.get("HOLDFAST_OLD_BIN", server.programs)), server.programs):
+            server.programs = programs
+            server.start()
+            self.write_and_retry_all()
+            self.assertEqual(server.stop(), 0)
+            self.assertNotIn("database_corrupt", server.log.read_text())
+        self.assertEqual(self.version_and_index_count(), (13, 0))
+
+    def test_a_lost_log_is_left_to_recovery(self):
+        self.write_and_retry_all()
+        self.server.stop(signal.SIGKILL)
+        (self.server.data / "mesh.sqlite-wal").unlink()
+        self.assertIn("start this version once", self.server.ctl("downgrade", check=False).stderr)

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshRules
+import MeshSQL
+import MeshStore
+import Testing
+
+@testable import MeshSQLite
+
+@Suite struct IdempotencyTableTests {
+    private let db: Database
+    private let table = IdempotencyTable()
+
+    init() throws {
+        db = try Database(path: Database.inMemory)
+        try SchemaHistory.released.create(version: 13, in: db)
+    }
+
+    private func store(_ values: [(String, Int64)], commits: Bool = true) throws {
+        try db.run("BEGIN")
+        for (name, number) in values {
+            let receipt = Receipt(dot: nil, live: [], isNew: false, value: number)
+            try table.store(StoredAnswer(request: .zero, receipts: [receipt]), named: name, db)
+            #expect(try value(name, in: table) == number)
+        }
+        try table.trim(db)
+        try db.run(commits ? "COMMIT" : "ROLLBACK")
+        if commits { table.didCommit() } else { table.didRollBack() }
+    }
+
+    private func value(_ name: String, in table: IdempotencyTable) throws -> Int64? {
+        try table.answer(named: name, db)?.receipts.first?.value
+    }
+
+    @Test func `agrees with a dictionary through replacements, rollbacks and a restart`() throws {
+        let names: [String] = (0..<400).map { $0 % 2 == 0 ? "\($0)" : "~\($0)" }
+        var model: [String: Int64] = [:]
+        for round in 0..<90 {
+            let values: [(String, Int64)] = (0..<12).map { (step: Int) in
+                let place: Int = round * 53 + step % 10
+                return (names[place % names.count], Int64(round * 100 + step))
+            }
+            try store(values, commits: round % 3 != 0)
+            if round % 3 != 0 { model.merge(values) { $1 } }
+            for (name, _) in values { #expect(try value(name, in: table) == model[name]) }
+        }
+        for one in [table, IdempotencyTable()] {
+            for name in names { #expect(try value(name, in: one) == model[name]) }
+        }
+        #expect(try db.integer("SELECT count(*) FROM idempotency") == model.count)
+    }
+
+    @Test(arguments: ["", "~"])
+    func `drops the oldest entry of one kind only when the newest commits`(mark: String) throws {
+        let sign: Int = mark.isEmpty ? 1 : -1
+        for (number, name) in [
+            (-1, "other"), (1, "a"), (2, "b"), (StoreLimits.idempotencyKeys - 99, "c"),
+        ] {
+            try db.execute(
+                sql:
+                    "INSERT INTO idempotency VALUES(\(sign * number), '\(name)', zeroblob(32), x'')"
+            )
+        }
+        let values: [(String, Int64)] = (0..<100).map { ("\(mark)\($0)", $0) }
+        for commits in [false, true] {
+            try store(values, commits: commits)
+            let kept = try ["other", "a", "b"].filter { try table.answer(named: $0, db) != nil }
+            #expect(kept == (commits ? ["other", "b"] : ["other", "a", "b"]))
+        }
+    }
+
+    @Test func `prefers the newer of two salvaged rows, also after a downgrade`() throws {
+        try store([("a", 1), ("b", 2), ("~a", 3), ("~b", 4)])
+        try db.run("UPDATE idempotency SET name = replace(name, 'b', 'a')")
+        for version in [13, 12] {
+            #expect(try ["a", "~a"].map { try value($0, in: IdempotencyTable()) } == [2, 4])
+            #expect(try SchemaHistory.released.revertToBaseline(db) == version)
+        }
+    }
+}
