@@ -78,6 +78,38 @@ extension Store {
             records: [])
     }
 
+    @Test func `has its records counted in memory as on disk`() async throws {
+        func check(_ store: Store) throws {
+            store.settle()
+            let stored: [Scope: UInt64] = try store.read { try $0.knownCounts() }
+            #expect(try store.knownCounts() == stored)
+        }
+        for day in 1...10 {
+            try await boot { till in
+                try check(till)
+                try await till.put(prices, "tea", "\(day)")
+                try check(till)
+            }
+            try check(centre)
+        }
+        try await revoke(identity.certificate.node, cuts: [])
+        try check(centre)
+    }
+
+    @Test func `is counted without a read after an ordinary commit`() async throws {
+        try await boot { till in
+            till.settle()
+            centre.settle()
+            _ = try (till.knownCounts(), centre.knownCounts())
+            try await till.put(prices, "tea", "1")
+            _ = try await centre.ingest(till.everything(of: prices))
+            for store in [till, centre] {
+                let counts: [Scope: UInt64]? = try CacheOnly.attempt { try store.knownCounts() }
+                #expect(counts?[prices] == 1)
+            }
+        }
+    }
+
     @Test(arguments: StoreKind.allCases)
     func `leaves a newcomer only its last lineage and the logs that live`(kind: StoreKind)
         async throws

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshReplication
+
+/// By how many sequence numbers a transaction has extended the logs of each scope.
+package struct LogGrowth: Sendable {
+    /// This is nil if a log has changed in any other way, so that all have to be counted again.
+    package private(set) var byScope: [Scope: UInt64]? = [:]
+
+    /// - Parameter family: The logs of the same node before the change; nil if they were not read.
+    mutating func move(_ log: LogName, to frontier: UInt64, in family: Family?) {
+        let life: Life = log.author.life
+        let before: UInt64 = family?.heads[life]?.frontier ?? 0
+        // What a lineage summary lists is counted already.
+        guard let family, !life.isSeal, family.lives.sealedEnd(of: life) <= before,
+            before <= frontier
+        else { return byScope = nil }
+        let sum = (byScope?[log.scope] ?? 0).addingReportingOverflow(frontier - before)
+        if sum.overflow { byScope = nil } else { byScope?[log.scope] = sum.partialValue }
+    }
+
+    /// Takes every change, except a `head` that was passed to `move`.
+    mutating func add(_ change: Change) {
+        switch change {
+        case .head, .removeLog, .removePast, .discard: byScope = nil
+        case .commit(let header, _, _, _) where header.author.life.isSeal: byScope = nil
+        case .removeCommit(let log, _) where log.author.life.isSeal: byScope = nil
+        default: break
+        }
+    }
+}
