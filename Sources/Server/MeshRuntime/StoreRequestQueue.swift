@@ -4,29 +4,78 @@ internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
 internal import MeshStore
+internal import MeshTrust
 internal import Synchronization
 
 /// Orders the engine's work for the store, so that the disk never holds up the links.
 ///
 /// The work of one link stays in order, so a comparison sees the commits that arrived before it.
 /// Links take turns, so a neighbour's commits do not wait behind another's flood. Commits that wait
-/// together share a transaction.
+/// together share a transaction, and are verified while the previous one is being written.
 ///
 /// Each link's credit window bounds the queue. Links come and go while a stalled disk blocks it,
 /// so fixed limits apply then.
 final class StoreRequestQueue: Sendable {
+    private struct Ingest {
+        let link: LinkID
+        var ticket: IngestTicket
+        var isVerified: Bool = false
+    }
+
     private enum Work {
-        case ingest(LinkID, IngestTicket)
+        case ingest(Ingest)
         case request(StoreRequest)
     }
 
     private struct State {
-        var work = FairQueue<LinkID?, Work>()
+        /// The work whose order is decided. It precedes `waiting`.
+        var next: [Work] = []
+        var waiting = FairQueue<LinkID?, Work>()
+        /// The number of items that have not begun, including those that are being verified ahead.
         var count: Int = 0
+        var plan = VerificationPlan()
         var isBusy: Bool = false
         var isStopped: Bool = false
+
+        /// Removes the commits at the front that fit into one transaction.
+        mutating func takeIngests() -> [Ingest] {
+            if !waiting.isEmpty { next += waiting.take(atMost: batchSize - next.count) }
+            var (ingests, bytes): ([Ingest], Int) = ([], 0)
+            for work in next {
+                guard bytes < transactionBytes, case .ingest(let ingest) = work else { break }
+                ingests.append(ingest)
+                for commit in ingest.ticket.message.commits {
+                    bytes += commit.records.reduce(0) { $0 + $1.count }
+                }
+            }
+            next.removeFirst(ingests.count)
+            return ingests
+        }
+
+        /// - Returns: nil if nothing is left, which makes the queue idle.
+        mutating func takeStep() -> Step? {
+            let ingests: [Ingest] = takeIngests()
+            if !ingests.isEmpty {
+                count -= ingests.count
+                return .ingest(ingests)
+            }
+            guard case .request(let request)? = next.first else {
+                isBusy = false
+                return nil
+            }
+            next.removeFirst()
+            count -= 1
+            return .request(request)
+        }
     }
 
+    private enum Step {
+        case ingest([Ingest])
+        case request(StoreRequest)
+    }
+
+    /// The engine's thread verifies a message up to this size itself, which saves a thread switch.
+    private static let inlineMax: (commits: Int, bytes: Int) = (2, 64 << 10)
     private static let batchSize: Int = 64
     /// The pages that one transaction changes should fit into the database's cache.
     private static let transactionBytes: Int = 2 << 20
@@ -46,9 +95,13 @@ final class StoreRequestQueue: Sendable {
             scheduler.post(.ingested(link, ticket, .unavailable))
             return
         }
-        guard enqueue(.ingest(link, ticket), for: link, limit: .max) else { return }
-        // The queue was empty, so this only submits the commits to the store's own thread.
-        scheduler.runStoreWork(mayBlock: false) { self.run() }
+        let work: Work = .ingest(Ingest(link: link, ticket: ticket))
+        guard enqueue(work, for: link, limit: .max) else { return }
+        // The queue was empty, so this only verifies and submits this one message.
+        let isLarge: Bool =
+            ticket.message.commits.count > Self.inlineMax.commits
+            || ticket.byteCount > Self.inlineMax.bytes
+        scheduler.runStoreWork(mayBlock: isLarge) { self.run() }
     }
 
     func add(_ request: StoreRequest) {
@@ -62,7 +115,8 @@ final class StoreRequestQueue: Sendable {
     func stop() {
         state.withLock { state in
             state.isStopped = true
-            state.work.removeAll()
+            state.next = []
+            state.waiting.removeAll()
         }
     }
 
@@ -70,7 +124,7 @@ final class StoreRequestQueue: Sendable {
     private func enqueue(_ work: Work, for link: LinkID?, limit: Int) -> Bool {
         state.withLock { state in
             guard !state.isStopped, state.count < limit else { return false }
-            state.work.add(work, for: link)
+            if state.isBusy { state.waiting.add(work, for: link) } else { state.next.append(work) }
             state.count += 1
             return !exchange(&state.isBusy, with: true)
         }
@@ -78,59 +132,49 @@ final class StoreRequestQueue: Sendable {
 
     /// Works until the queue is empty or a transaction is in progress.
     private func run() {
-        while true {
-            let batch: [Work] = state.withLock { state in
-                if state.work.isEmpty { state.isBusy = false }
-                let batch: [Work] = state.work.take(atMost: Self.batchSize)
-                state.count -= batch.count
-                return batch
+        while let step = state.withLock({ $0.takeStep() }) {
+            switch step {
+            case .request(let request):
+                let response: Input? = StoreRequestHandler(store: store).respond(to: request)
+                if let response { scheduler.post(response) }
+            case .ingest(let ingests):
+                let current: [Ingest] = verified(ingests)
+                // These still count as queued. The transaction's completion therefore continues on
+                // the serial queue, after they have been put back.
+                let following: [Ingest] = state.withLock { $0.takeIngests() }
+                submit(current)
+                if following.isEmpty { return }
+                let ready: [Work] = verified(following).map(Work.ingest)
+                return state.withLock { if !$0.isStopped { $0.next = ready + $0.next } }
             }
-            guard !batch.isEmpty, perform(batch[...]) else { return }
         }
     }
 
-    /// - Returns: false if a transaction has begun, whose completion will perform the rest.
-    private func perform(_ batch: ArraySlice<Work>) -> Bool {
-        var rest: ArraySlice<Work> = batch
-        while case .request(let request)? = rest.first {
-            rest.removeFirst()
-            guard let response = StoreRequestHandler(store: store).respond(to: request) else {
-                continue
-            }
-            scheduler.post(response)
+    private func verified(_ ingests: [Ingest]) -> [Ingest] {
+        ingests.map { ingest in
+            if ingest.isVerified { return ingest }
+            let start: UInt64 = state.withLock { $0.plan.start(of: ingest.ticket.message) }
+            var ticket: IngestTicket = ingest.ticket
+            ticket.received.verifyAhead(after: start, in: store.identity.root.meshID)
+            return Ingest(link: ingest.link, ticket: ticket, isVerified: true)
         }
-        if rest.isEmpty { return true }
-        var tickets: [(link: LinkID, ticket: IngestTicket)] = []
-        var bytes: Int = 0
-        while bytes < Self.transactionBytes, case .ingest(let link, let ticket)? = rest.first {
-            rest.removeFirst()
-            tickets.append((link, ticket))
-            for commit in ticket.message.commits {
-                bytes += commit.records.reduce(0) { $0 + $1.count }
-            }
-        }
-        ingest(tickets, then: rest)
-        return false
     }
 
-    private func ingest(
-        _ tickets: [(link: LinkID, ticket: IngestTicket)], then rest: ArraySlice<Work>
-    ) {
-        store.ingest(tickets.map(\.ticket.received)) { [self] result in
+    private func submit(_ ingests: [Ingest]) {
+        store.ingest(ingests.map(\.ticket.received)) { [self] result in
             let outcomes: [IngestOutcome] =
                 store.attempt("store a peer's commits", result.get)
-                ?? tickets.map { _ in .unavailable }
-            for ((link, ticket), outcome) in zip(tickets, outcomes) {
-                scheduler.post(.ingested(link, ticket, outcome))
+                ?? ingests.map { _ in .unavailable }
+            for (ingest, outcome) in zip(ingests, outcomes) {
+                state.withLock { $0.plan.note(outcome, of: ingest.ticket.message) }
+                scheduler.post(.ingested(ingest.link, ingest.ticket, outcome))
             }
-            let isDone: Bool = state.withLock { state in
-                let isDone: Bool = state.isStopped || (rest.isEmpty && state.work.isEmpty)
-                if isDone { state.isBusy = false }
-                return isDone
+            let isBusy: Bool = state.withLock { state in
+                state.isBusy = !state.isStopped && state.count > 0
+                return state.isBusy
             }
-            if isDone { return }
             // This is the store's own thread, which must not wait for the remaining requests.
-            scheduler.runStoreWork(mayBlock: true) { if self.perform(rest) { self.run() } }
+            if isBusy { scheduler.runStoreWork(mayBlock: true) { self.run() } }
         }
     }
 }

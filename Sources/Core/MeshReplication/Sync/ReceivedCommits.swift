@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import MeshCore
+
 /// A message of commits, with what the link says about its origin.
 package struct ReceivedCommits: Sendable {
     /// Who sent it. That decides which superseded records it may lack.
@@ -16,9 +18,35 @@ package struct ReceivedCommits: Sendable {
     package let message: CommitsMessage
     /// Who sent it.
     package let sender: Sender
+    /// The results of `verifyAhead` by index, where nil is a forgery. They hold for `verifiedIn`.
+    private var results: [Int: VerifiedCommit?] = [:]
+    private var verifiedIn: MeshID?
 
     /// Describes a message.
     package init(_ message: CommitsMessage, from sender: Sender = .author) {
         (self.message, self.sender) = (message, sender)
+    }
+
+    /// How many commits have been verified ahead.
+    package var verifiedCount: Int { results.count }
+
+    /// Verifies the commits that end after a sequence number, up to the first forgery, and
+    /// remembers the results for `verified(at:in:)`.
+    package mutating func verifyAhead(after sequence: UInt64, in mesh: MeshID) {
+        if verifiedIn != mesh { (results, verifiedIn) = ([:], mesh) }
+        let commits: [Commit] = message.commits
+        guard let start = commits.firstIndex(where: { $0.header.last > sequence }) else { return }
+        results.reserveCapacity(commits.count - start)
+        for index in start..<commits.count {
+            let result: VerifiedCommit? = verified(at: index, in: mesh)
+            results.updateValue(result, forKey: index)
+            if result == nil { return }
+        }
+    }
+
+    /// Returns one of the commits, or nil if it is forged. Verifies it unless that was done ahead.
+    package func verified(at index: Int, in mesh: MeshID) -> VerifiedCommit? {
+        if verifiedIn == mesh, let result = results[index] { return result }
+        return VerifiedCommit(message.commits[index], in: mesh)
     }
 }

@@ -121,12 +121,12 @@ struct CommitIngester {
             // A run from the middle of an unknown log proves nothing yet. The first commit may
             // never arrive, and only it shows what a context with this generation supersedes.
             if !message.isRun || head.provenTo > 0 {
-                keepLastHeader(of: message, certificates, in: &work, outcome: &outcome)
+                keepLastHeader(of: received, certificates, in: &work, outcome: &outcome)
             }
             return
         }
         let admitted: [AdmittedCommit] = try admit(
-            message, records: records, certificates: certificates, in: &work, outcome: &outcome)
+            received, records: records, certificates: certificates, in: &work, outcome: &outcome)
         if message.isRun {
             checkChain(
                 of: admitted, after: head, in: &work, followUps: &followUps, outcome: &outcome)
@@ -181,16 +181,21 @@ struct CommitIngester {
 
     /// Validates the new commits in order, up to the first that cannot be applied yet.
     private func admit(
-        _ message: CommitsMessage, records: [[Record]], certificates: [Certificate],
+        _ received: ReceivedCommits, records: [[Record]], certificates: [Certificate],
         in work: inout Workspace, outcome: inout IngestOutcome
     ) throws(Refusal) -> [AdmittedCommit] {
+        let message: CommitsMessage = received.message
         let frontier: UInt64 = work.head(message.log).frontier
+        var permit: CommitValidator.Permit?
         var admitted: [AdmittedCommit] = []
-        for (commit, list) in zip(message.commits, records) {
-            if commit.header.last <= frontier, skipsKnownCommits(message, in: work) { continue }
+        admitted.reserveCapacity(records.count)
+        for (index, list) in records.enumerated() {
+            let isKnown: Bool = message.commits[index].header.last <= frontier
+            if isKnown, skipsKnownCommits(message, in: work) { continue }
             do throws(CommitValidator.Obstacle) {
                 let next: AdmittedCommit = try validator.admit(
-                    commit, records: list, certificates: certificates, in: &work)
+                    at: index, of: received, records: list, certificates: certificates,
+                    permit: &permit, in: &work)
                 admitted.append(next)
                 if next.records.count < list.count { outcome.hasPurged = true }
                 work.counts.verifications += 1
@@ -202,7 +207,7 @@ struct CommitIngester {
                     guard refusal.blocksLog else { throw refusal }
                     outcome.refusal = refusal
                 }
-                keepLastHeader(of: message, certificates, in: &work, outcome: &outcome)
+                keepLastHeader(of: received, certificates, in: &work, outcome: &outcome)
                 break
             }
         }
@@ -214,16 +219,17 @@ struct CommitIngester {
     ///
     /// Any policy that lets the author write will do, since the author could have used that one.
     private func keepLastHeader(
-        of message: CommitsMessage, _ certificates: [Certificate], in work: inout Workspace,
+        of received: ReceivedCommits, _ certificates: [Certificate], in work: inout Workspace,
         outcome: inout IngestOutcome
     ) {
+        let message: CommitsMessage = received.message
         let policies = work.policies(of: message.scope.namespace, root: context.root)
-        guard let last = message.commits.max(by: { $0.header.last < $1.header.last }),
+        guard let last = message.commits.last,
             work.head(message.log).provenTo < last.header.last,
             policies.contains(where: {
                 $0.policy.has(message.scope) && $0.policy.admits(certificates, to: message.scope)
             }),
-            last.isSigned(in: context.mesh)
+            received.verified(at: message.commits.count - 1, in: context.mesh) != nil
         else { return }
         work.witness(last.header, last.signature, in: context.mesh)
         outcome.provenTo = last.header.last
@@ -258,8 +264,10 @@ struct CommitIngester {
         // A generation's lineage must be known before its first record is merged.
         if first.first == 1, frontier == 0 { work.inherit(first) }
         let isOfNeighbour: Bool = context.isNeighbour(first.author.node, in: work)
-        var last: Commit?
-        for admitted in commits {
+        let recordCount: Int = commits.reduce(0) { $0 + $1.records.count }
+        work.reserve(commits: commits.count, records: recordCount, in: first.log)
+        var last: Int?
+        for (index, admitted) in commits.enumerated() {
             let header: CommitHeader = admitted.commit.header
             let isFill: Bool = !isRun || header.last <= frontier
             let overlapping: [HeldCommit] = work.commits(of: header.log, overlapping: header.range)
@@ -287,9 +295,9 @@ struct CommitIngester {
             merger.merge(
                 admitted, into: stored, isFill: isFill, in: &work, followUps: &followUps,
                 outcome: &outcome)
-            last = admitted.commit
+            last = index
         }
-        return last
+        return last.map { commits[$0].commit }
     }
 
     private func isOwnSite(_ site: String?) -> Bool {

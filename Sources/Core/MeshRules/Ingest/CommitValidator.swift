@@ -7,11 +7,27 @@ internal import MeshTrust
 
 /// A peer's commit that has passed validation.
 struct AdmittedCommit {
-    let commit: Commit
+    private(set) var commit: Commit
     /// The hash of each record that the commit carries.
-    let ids: [Digest]
-    let records: [Record]
+    private(set) var ids: [Digest]
+    private(set) var records: [Record]
     let merge: MergeKind
+
+    fileprivate init(_ verified: VerifiedCommit, records: [Record], merge: MergeKind) {
+        (commit, ids, self.records, self.merge) = (verified.commit, verified.ids, records, merge)
+    }
+
+    /// Returns the commit with only the records at some indexes.
+    ///
+    /// - Parameter dropped: The hashes of the other records, by their offsets in the commit.
+    func keeping(_ kept: [Int], dropping dropped: [Int: Digest]) -> AdmittedCommit {
+        var rest: AdmittedCommit = self
+        rest.commit = Commit(
+            header: commit.header, signature: commit.signature,
+            proof: commit.proof.dropping(dropped), records: kept.map { commit.records[$0] })
+        (rest.ids, rest.records) = (kept.map { ids[$0] }, kept.map { records[$0] })
+        return rest
+    }
 }
 
 /// Validates a peer's commit, with the checks of the article `CommitFormat` in their order there.
@@ -22,6 +38,13 @@ struct CommitValidator {
         case refused(Refusal)
         /// Replication will deliver what is missing.
         case waits(Dependency)
+    }
+
+    /// What the policies say about the commits of one message, which seldom differs between them.
+    struct Permit {
+        fileprivate let policy: PolicyID
+        fileprivate let merge: MergeKind
+        fileprivate let mayBePurged: Bool
     }
 
     private let root: RootDocument
@@ -36,32 +59,49 @@ struct CommitValidator {
 
     /// Returns the commit without the records that a purge list or an erasure covers.
     ///
-    /// - Parameter certificates: Those of the author, who must have at least one.
+    /// - Parameters:
+    ///   - certificates: Those of the author, who must have at least one.
+    ///   - previous: That of the previous commit of the same message; nil for the first.
     func admit(
-        _ commit: Commit, records: [Record], certificates: [Certificate], in work: inout Workspace
+        at index: Int, of received: ReceivedCommits, records: [Record],
+        certificates: [Certificate], permit previous: inout Permit?, in work: inout Workspace
     ) throws(Obstacle) -> AdmittedCommit {
-        let header: CommitHeader = commit.header
+        let header: CommitHeader = received.message.commits[index].header
+        let permit: Permit
+        if let known = previous, known.policy == header.policy {
+            permit = known
+        } else {
+            permit = try authorize(header, certificates: certificates, in: &work)
+            previous = permit
+        }
+        guard header.extensions.critical == nil else { throw .refused(.newer) }
+        guard let verified = received.verified(at: index, in: root.meshID) else {
+            throw .refused(.badSignature)
+        }
+        // A seal summarises logs that may be gone, and a counter's cell lists what it counts.
+        if !header.author.life.isSeal, permit.merge != .counter {
+            for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
+        }
+        for (record, sequence) in zip(records, verified.commit.sequences) {
+            let dot = Dot(author: header.author, sequence: sequence)
+            try validate(record, at: dot, of: header.scope, merge: permit.merge, in: work)
+        }
+        let admitted = AdmittedCommit(verified, records: records, merge: permit.merge)
+        return permit.mayBePurged ? purged.filter(admitted, in: &work) : admitted
+    }
+
+    private func authorize(
+        _ header: CommitHeader, certificates: [Certificate], in work: inout Workspace
+    ) throws(Obstacle) -> Permit {
         let policies = work.policies(of: header.scope.namespace, root: root)
         guard let policy = policies.first(where: { $0.id == header.policy })?.policy else {
             throw .waits(.policy(header.policy, namespace: header.scope.namespace))
         }
         guard policy.has(header.scope) else { throw .refused(.wrongAudience) }
         guard policy.admits(certificates, to: header.scope) else { throw .refused(.notGranted) }
-        guard header.extensions.critical == nil else { throw .refused(.newer) }
-        guard let ids = commit.verifiedIDs(in: root.meshID),
-            header.isSignedByMember(commit.signature, in: root.meshID)
-        else { throw .refused(.badSignature) }
-        // A seal summarises logs that may be gone, and a counter's cell lists what it counts.
-        if !header.author.life.isSeal, policy.merge != .counter {
-            for end in header.inheritedEnds { try requireKnown(end, of: header.scope, in: work) }
-        }
-        for (record, sequence) in zip(records, commit.sequences) {
-            let dot = Dot(author: header.author, sequence: sequence)
-            try validate(record, at: dot, of: header.scope, merge: policy.merge, in: work)
-        }
-        return purged.filter(
-            AdmittedCommit(commit: commit, ids: ids, records: records, merge: policy.merge),
-            in: &work)
+        return Permit(
+            policy: header.policy, merge: policy.merge,
+            mayBePurged: purged.applies(to: header.scope, in: &work))
     }
 
     private func validate(

@@ -35,13 +35,18 @@ struct PurgeFilter {
         }
     }
 
+    /// Whether `filter` can remove any record of a scope.
+    func applies(to scope: Scope, in work: inout Workspace) -> Bool {
+        if erasures[scope] != nil { return true }
+        return !scope.isOfMesh && work.purgeRule(of: scope, root: root, now: now).isEnabled
+    }
+
     /// Returns the commit as a server would send it that has purged it already.
     func filter(_ admitted: AdmittedCommit, in work: inout Workspace) -> AdmittedCommit {
         let (commit, log) = (admitted.commit, admitted.commit.header.log)
         let rule: PurgeRule? =
             log.scope.isOfMesh ? nil : work.purgeRule(of: log.scope, root: root, now: now)
         let erased: ErasureSet? = erasures[log.scope]
-        guard rule?.isEnabled == true || erased != nil else { return admitted }
         let barrier: DotSet? = barriers[log.scope]
         var dropped: [Int: Digest] = [:]
         var kept: [Int] = []
@@ -61,12 +66,7 @@ struct PurgeFilter {
         }
         if dropped.isEmpty { return admitted }
         work.counts.purgedRefused += dropped.count
-        return AdmittedCommit(
-            commit: Commit(
-                header: commit.header, signature: commit.signature,
-                proof: commit.proof.dropping(dropped), records: kept.map { commit.records[$0] }),
-            ids: kept.map { admitted.ids[$0] }, records: kept.map { admitted.records[$0] },
-            merge: admitted.merge)
+        return admitted.keeping(kept, dropping: dropped)
     }
 }
 

@@ -53,13 +53,16 @@ struct GapTracker {
         guard received.sender == .author, run.isRun, let range = remaining.close(with: run) else {
             return false
         }
+        var permit: CommitValidator.Permit?
         var admitted: [AdmittedCommit] = []
         var unverified: Int = 0
-        for (commit, list) in zip(run.commits, records) where commit.header.range.overlaps(range) {
+        for (index, list) in records.enumerated()
+        where run.commits[index].header.range.overlaps(range) {
             do throws(CommitValidator.Obstacle) {
                 admitted.append(
                     try validator.admit(
-                        commit, records: list, certificates: certificates, in: &work))
+                        at: index, of: received, records: list, certificates: certificates,
+                        permit: &permit, in: &work))
             } catch {
                 // The gap stays while a commit waits, and the next anti-entropy round asks again.
                 guard case .refused(let refusal) = error else { return true }

@@ -31,6 +31,10 @@ struct RetryInspector {
             retries.keys.insert(KeyName(scope: scope, key: record.key))
         }
         guard isOfNeighbour, !scope.isOfMesh else { return }
+        guard
+            admitted.merge == .counter
+                || admitted.records.contains(where: { $0.extensions[RequestName.tag] != nil })
+        else { return }
         // A variable that held a `RetryDetection` would make the next change copy the workspace.
         let next: Dot = author.dotAfterHead(of: scope, in: work)
         if admitted.merge == .counter {

@@ -78,9 +78,9 @@ struct CommitReceiver {
             throw .violation(.overCredit, .commitsOverCredit)
         }
         let relay: ReceivedCommits.Sender = link.sharesClients ? .neighbour : .otherSite
+        let sender: ReceivedCommits.Sender = link.node == message.author.node ? .author : relay
         let ticket = IngestTicket(
-            message: message, byteCount: bytes.count,
-            sender: link.node == message.author.node ? .author : relay)
+            received: ReceivedCommits(message, from: sender), byteCount: bytes.count)
         // A message may not overtake a parked one of the same log.
         if let need = states[link.id]?.parked.holds(message) {
             park(ticket, until: need, on: link.id, now: now)

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package import MeshCore
+internal import MeshCrypto
+
+/// A commit whose author has signed its header, and whose records lead to the signed root.
+///
+/// Only verifying creates one, and the rules admit nothing else from a peer. They still have to
+/// find the author's certificate, which also shows that its key is valid.
+package struct VerifiedCommit: Sendable {
+    package let commit: Commit
+    /// The hash of each record that the commit carries.
+    package let ids: [Digest]
+
+    /// Fails for a forgery.
+    package init?(_ commit: Commit, in mesh: MeshID) {
+        guard let ids = commit.verifiedIDs(in: mesh),
+            commit.header.isSignedByMember(commit.signature, in: mesh)
+        else { return nil }
+        (self.commit, self.ids) = (commit, ids)
+    }
+}

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshCrypto
+import MeshReplication
+import MeshRules
+import MeshStore
+import MeshTesting
+import MeshTrust
+import Synchronization
+import Testing
+
+@testable import MeshEngine
+@testable import MeshRuntime
+
+@Suite("Verification ahead of the writer") struct VerificationTests {
+    private typealias Result = (ticket: IngestTicket, outcome: IngestOutcome)
+
+    private let orders = Scope(namespace: "orders", audience: .site("s1"))
+    private let mesh: TestMesh
+    private let store: Store
+    private let peer: PeerWriter
+    private let scheduler = ManualScheduler()
+
+    init() async throws {
+        mesh = try TestMesh()
+        store = try await mesh.centre(["orders": .orders])
+        peer = PeerWriter(mesh.identity("peer"))
+        try store.certificates.add(peer.identity.certificate)
+    }
+
+    private func chain(of count: UInt64, forging forged: UInt64? = nil) throws -> [Commit] {
+        var commits: [Commit] = []
+        for sequence in 1...count {
+            let commit: Commit = peer.commit(
+                orders, [try peer.record("\(sequence)")], first: sequence,
+                previous: commits.last?.header.id(in: mesh.root.meshID),
+                key: sequence == forged ? TestMesh.key(99, 9) : nil)
+            commits.append(commit)
+        }
+        return commits
+    }
+
+    private func ingest(_ runs: [[Commit]]) -> [Result] {
+        let queue = StoreRequestQueue(store: store, scheduler: scheduler)
+        for run in runs {
+            let ticket = IngestTicket(received: ReceivedCommits(peer.run(run)), byteCount: 1)
+            queue.ingest(ticket, from: LinkID(1))
+        }
+        while let work = scheduler.work.withLock({ $0.popLast() }) {
+            work()
+            store.settle()
+        }
+        return scheduler.inputs.withLock { $0 }.compactMap { input -> Result? in
+            guard case .ingested(_, let ticket, let outcome) = input else { return nil }
+            return (ticket, outcome)
+        }
+    }
+
+    @Test func `covers each new commit once, in order, and no duplicate`() throws {
+        // Each run repeats the commit before it, and together they need several transactions.
+        let commits: [Commit] = try chain(of: 150)
+        let results: [Result] = ingest(commits.indices.map { Array(commits[max(0, $0 - 1)...$0]) })
+        let frontiers: [UInt64] = Array(1...150)
+        #expect(results.map { $0.outcome.frontier } == frontiers)
+        #expect(results.allSatisfy { $0.ticket.received.verifiedCount == 1 })
+    }
+
+    @Test func `finds a forgery in the middle of a chain`() throws {
+        let results: [Result] = ingest([try chain(of: 3, forging: 2)])
+        #expect(results.first?.outcome.refusal == .badSignature)
+        #expect(try store.liveCount(in: orders) == 0)
+    }
+
+    @Test func `leaves to the writer what it has mistaken for a duplicate`() throws {
+        let forged: [Commit] = try chain(of: 1, forging: 1)
+        let results: [Result] = ingest([forged, forged, try chain(of: 1)])
+        #expect(results.map { $0.ticket.received.verifiedCount } == [1, 0, 0])
+        #expect(results.map { $0.outcome.stored } == [0, 0, 1])
+    }
+}
+
+private final class ManualScheduler: RuntimeScheduler {
+    let inputs = Mutex<[Input]>([])
+    let work = Mutex<[@Sendable () -> Void]>([])
+    let now = Instant(nanoseconds: 0)
+
+    func post(_ input: Input) -> Bool {
+        inputs.withLock { $0.append(input) }
+        return true
+    }
+
+    func post(_ input: Input, after delay: Duration, repeating interval: Duration?)
+        -> RuntimeScheduler.Cancellation
+    {
+        Issue.record("the queue sets no timer")
+        return {}
+    }
+
+    func runStoreWork(mayBlock: Bool, _ next: @escaping @Sendable () -> Void) {
+        work.withLock { $0.insert(next, at: 0) }
+    }
+}
