@@ -187,14 +187,13 @@ package struct LinkOrigin: Sendable {
 
 /// A peer's message on its way through the store.
 package struct IngestTicket: Sendable {
-    /// What was sent.
-    package let message: CommitsMessage
+    /// What the store is given. A parked message keeps the results of its verification here.
+    package var received: ReceivedCommits
     /// Its bytes as they came, to give back as credit.
     package let byteCount: Int
-    let sender: ReceivedCommits.Sender
 
-    /// What the store is given.
-    package var received: ReceivedCommits { ReceivedCommits(message, from: sender) }
+    /// What was sent.
+    package var message: CommitsMessage { received.message }
 }
 
 /// How a turn of a comparison ended.
@@ -240,6 +239,8 @@ package enum Effect: Sendable {
 
     /// A write that waits for counter rights may be retried, unless no holder is left to ask.
     case rightsSought(UInt64, from: CounterRights.Holder?)
+    /// The host posts `writeTimerFired` after this delay.
+    case setWriteTimer(Duration)
     /// A write has its acknowledgements, or its timeout has passed.
     case acknowledged(UInt64, Acknowledgements.Reached)
     /// A round is complete if every neighbour has stored the fence.

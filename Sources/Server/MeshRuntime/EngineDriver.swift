@@ -73,6 +73,8 @@ package struct EngineDriver {
         case .correctClock(let offset):
             host.report(.clockCorrected(by: offset))
             store.correctClock(by: offset.nanoseconds / 1_000_000)
+        case .setWriteTimer(let delay):
+            _ = scheduler.post(.writeTimerFired, after: delay, repeating: nil)
         case .acknowledged(let number, let reached): writes.acknowledged(number, reached)
         case .rightsSought(let number, let holder):
             writes.rightsSearchEnded(number, hasRights: holder != nil)

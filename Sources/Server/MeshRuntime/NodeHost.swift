@@ -19,14 +19,22 @@ package protocol RuntimeScheduler: Sendable {
     @discardableResult
     func post(_ input: Input) -> Bool
 
+    /// Runs `body`, and wakes the engine only once for the inputs that are posted meanwhile.
+    func batchingPosts(_ body: () -> Void)
+
     /// Posts an input after a delay, and then at each interval if there is one.
     func post(_ input: Input, after delay: Duration, repeating interval: Duration?) -> Cancellation
 
     /// Runs work on the store.
     ///
-    /// - Parameter mayBlock: whether the work waits for the disk. If so, it runs on a serial queue.
-    ///   Otherwise it only submits a job, and may run on the calling thread.
+    /// - Parameter mayBlock: whether the work waits for the disk or computes for long. If so, it
+    ///   runs on a serial queue. Otherwise it only submits a job, and may run on the calling
+    ///   thread.
     func runStoreWork(mayBlock: Bool, _ work: @escaping @Sendable () -> Void)
+}
+
+extension RuntimeScheduler {
+    package func batchingPosts(_ body: () -> Void) { body() }
 }
 
 /// The network and the files of a host. Only the engine's thread calls these, and none may block.

@@ -51,6 +51,7 @@ package final class NodeRuntime: Sendable {
     /// - Throws: if the revocations cannot be loaded. The node must not run without them.
     package func start(observers host: Store.Observers) throws(StartupError) {
         var observers: Store.Observers = host
+        observers.answering = { [scheduler] in scheduler.batchingPosts($0) }
         observers.committed = { [scheduler] commits in
             scheduler.post(.committed(commits))
             host.committed(commits)

@@ -47,8 +47,7 @@ package final class WriteCoordinator: Sendable {
         reply: @escaping @Sendable (Acknowledgements.Reached) -> Void
     ) {
         let deadline: Instant = scheduler.now.advanced(by: wait)
-        let timer = scheduler.post(.writeTimerFired, after: wait, repeating: nil)
-        guard let number = acknowledgements.withLock({ $0.add(reply, timer: timer) }) else {
+        guard let number = acknowledgements.withLock({ $0.add(reply, timer: nil) }) else {
             return reply(onlyHere)
         }
         let want = Acknowledgements.Want(
@@ -164,16 +163,16 @@ package final class WriteCoordinator: Sendable {
 private struct PendingReplies<Value> {
     typealias Reply = @Sendable (Value) -> Void
 
-    private var entries: [UInt64: (reply: Reply, timer: RuntimeScheduler.Cancellation)] = [:]
+    private var entries: [UInt64: (reply: Reply, timer: RuntimeScheduler.Cancellation?)] = [:]
     private var lastNumber: UInt64 = 0
     private var isClosed: Bool = false
 
     /// - Returns: nil once the node stops. The timer is cancelled then.
     mutating func add(
-        _ reply: @escaping Reply, timer: @escaping RuntimeScheduler.Cancellation
+        _ reply: @escaping Reply, timer: RuntimeScheduler.Cancellation?
     ) -> UInt64? {
         guard !isClosed else {
-            timer()
+            timer?()
             return nil
         }
         lastNumber += 1
@@ -183,7 +182,7 @@ private struct PendingReplies<Value> {
 
     mutating func remove(_ number: UInt64) -> Reply? {
         guard let entry = entries.removeValue(forKey: number) else { return nil }
-        entry.timer()
+        entry.timer?()
         return entry.reply
     }
 

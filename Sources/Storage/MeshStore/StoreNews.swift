@@ -12,6 +12,8 @@ extension Store {
     package struct Observers: Sendable {
         /// Commits of this node, durable, ready for peers.
         package var committed: @Sendable ([CommitsMessage]) -> Void = { _ in }
+        /// Runs the step that calls `committed` and answers the jobs of one transaction.
+        package var answering: @Sendable (() -> Void) -> Void = { $0() }
         /// Something changed.
         package var changed: @Sendable (FeedNews) -> Void = { _ in }
         /// Nodes were revoked; of their logs only what stands is left.
@@ -88,10 +90,6 @@ extension Store {
     }
 
     func advance(to position: FeedPosition, touching touched: TouchedKeys) -> FeedNews {
-        feedEnd.withLock { end in
-            defer { end = max(end, position) }
-            return FeedNews(
-                after: end, through: max(end, position), touchesMesh: touched.touchesMesh)
-        }
+        feedEnd.withLock { $0.advance(to: position, touching: touched) }
     }
 }

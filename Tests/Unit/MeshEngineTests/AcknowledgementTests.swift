@@ -29,6 +29,9 @@ extension [Effect] {
             return (try? WantMessage(decoding: bytes)).map { (id, $0) }
         }
     }
+    fileprivate var timers: [Duration] {
+        compactMap { if case .setWriteTimer(let delay) = $0 { delay } else { nil } }
+    }
     fileprivate var measured: [LogName] {
         compactMap { if case .store(.findCommit(_, let log, _)) = $0 { log } else { nil } }
     }
@@ -181,7 +184,86 @@ extension [Effect] {
         #expect(bench.wait(2).acknowledged.count == Acknowledgements.waitingMax)
     }
 
+    @Test func `sets one timer for all writes, and only shortly before their deadline`() {
+        var bench = bench()
+        _ = bench.give(.committed([mine]))
+        for number: UInt64 in 1...3 {
+            let input = want(.site(2), number, within: .milliseconds(450), at: bench)
+            #expect(bench.give(input).timers.isEmpty)
+        }
+        #expect(bench.wait(0.4).timers == [.milliseconds(250)])
+        bench.now = bench.now.advanced(by: .milliseconds(50))
+        #expect(bench.give(.writeTimerFired).acknowledged.map(\.number) == [1, 2, 3])
+        let hurried = want(.site(2), 4, within: .milliseconds(5), at: bench)
+        #expect(bench.give(hurried).timers == [.milliseconds(5)])
+    }
+
+    /// A later commit of the log of `mine`.
+    private func commit(_ sequence: UInt64) throws -> CommitsMessage {
+        let writer = PeerWriter(own, life: 1)
+        return writer.message(mine.scope, [try writer.record("k")], first: sequence)
+    }
+
+    @Test func `is requested from the quickest neighbour, and then from the others`() throws {
+        var bench = bench()
+        let (one, _) = bench.link(near.certificate, dialled: true)
+        let (two, _) = bench.link(gateway.certificate, dialled: true)
+        func write(_ sequence: UInt64, wait: Duration = .seconds(1)) throws -> [Effect] {
+            _ = bench.give(.committed([try commit(sequence)]))
+            let want = Acknowledgements.Want(
+                number: sequence, log: mine.log, through: sequence, level: .site(2),
+                until: bench.now.advanced(by: wait))
+            return bench.give(.acknowledge(want))
+        }
+        func answer(_ sequence: UInt64, on id: LinkID) throws {
+            let hash: Digest = try commit(sequence).commits[0].header.id(in: Bench.mesh)
+            let bytes = word(of: id == one ? near : gateway, commit: hash, through: sequence)
+            #expect(bench.give(.message(id, bytes)).acknowledged.map(\.number) == [sequence])
+        }
+        func fireTimer() -> [LinkID] {
+            bench.now = bench.now.advanced(by: RequestHedging.delay)
+            return bench.give(.writeTimerFired).wants.map(\.id)
+        }
+        #expect(try write(1).wants.map(\.id) == [one, two])
+        try answer(1, on: two)
+        #expect(try write(2).wants.map(\.id) == [two])
+        try answer(2, on: two)
+        #expect(fireTimer().isEmpty)
+        // The quickest neighbour hangs, and the other takes its place.
+        #expect(try write(3).timers == [RequestHedging.delay])
+        #expect(fireTimer() == [one])
+        try answer(3, on: one)
+        #expect(try write(4).wants.map(\.id) == [one])
+        try answer(4, on: one)
+        #expect(try write(5, wait: .milliseconds(50)).wants.map(\.id) == [one, two])
+        _ = bench.give(.linkDown(one, reason: .transport("closed")))
+        #expect(try write(6).wants.map(\.id) == [two])
+    }
+
     // MARK: Of others' writes
+
+    @Test func `waits for the store's result without a lookup, unless that fails`() throws {
+        var bench = Bench(near.certificate, key: near.nodeKey)
+        let (id, _) = bench.link(own.certificate, dialled: false)
+        var outcome = IngestOutcome()
+        (outcome.frontier, outcome.hasAdvanced, outcome.commit) = (1, true, .zero)
+        _ = bench.judge(id, mine, outcome)
+        let bytes: [UInt8] = LinkMessage.commits(try commit(2).encoded).encoded
+        let ticket = try #require(bench.give(.message(id, bytes)).ingested.first)
+        let asked = bench.give(.message(id, ask(mine.log, 2)))
+        #expect(asked.holdings.isEmpty && asked.measured.isEmpty)
+        (outcome.before, outcome.frontier) = (1, 2)
+        let stored = bench.give(.ingested(id, ticket, outcome))
+        #expect(stored.holdings.map(\.holding.run.through) == [2])
+
+        _ = bench.give(.message(id, ask(mine.log, 3)))
+        var failure = IngestOutcome()
+        failure.refusal = .unavailable
+        let third: CommitsMessage = try commit(3)
+        #expect(bench.judge(id, third, failure).holdings.isEmpty)
+        let repeated = bench.give(.message(id, ask(mine.log, 3)))
+        #expect(repeated.holdings.isEmpty && repeated.measured == [mine.log])
+    }
 
     private func ask(
         _ log: LogName, _ through: UInt64 = 1, _ whose: WantMessage.Whose = .receiver

@@ -124,7 +124,7 @@ struct DeliveryLedger {
 
     /// Stops waiting for the records of some authors.
     mutating func abandon(where isAbandoned: (NodeID) -> Bool) {
-        unsent = unsent.filter { !isAbandoned($0.key.author.node) }
+        for log in unsent.keys.filter({ isAbandoned($0.author.node) }) { unsent[log] = nil }
     }
 
     /// The confirmations since the last call, to be stored for the next start.

@@ -47,9 +47,17 @@ struct DeliveryPolling {
 struct DeliveryTracker {
     /// Keeps a poll across a WAN link to about a kilobyte.
     private static let logsPerWANPoll: Int = 16
+    /// Other neighbours than the gateway are asked only about records of this age. Otherwise every
+    /// write would cause a message between each pair of servers.
+    private static let neighbourDelay: Duration = .seconds(2)
+    /// Saving costs four syncs. While confirmations flow, the centre repeats what a crash forgets.
+    private static let saveInterval: Duration = .seconds(300)
+    /// When a record has waited this long, the centre may be unreachable after a crash too.
+    private static let stallTime: Duration = .seconds(4)
 
     private(set) var ledger: DeliveryLedger = DeliveryLedger()
     private var polling: DeliveryPolling = DeliveryPolling()
+    private var lastSave: Instant?
     /// The ends of the unconfirmed logs when the current rounds with a central server began.
     private var frontiersAtRound: [LinkID: [LogName: UInt64]] = [:]
 
@@ -69,7 +77,15 @@ struct DeliveryTracker {
         for log in logs { ledger.restore(log, now: now) }
     }
 
-    mutating func takeUnsaved() -> [LogName: UInt64] { ledger.takeUnsaved() }
+    /// The confirmations that are due to be stored for the next start.
+    mutating func takeUnsaved(now: Instant, isStopping: Bool) -> [LogName: UInt64] {
+        let isDue: Bool = lastSave.map { now.since($0) >= Self.saveInterval } ?? true
+        let isStalled: Bool = ledger.oldest.map { now.since($0) >= Self.stallTime } ?? false
+        guard isDue || isStalled || isStopping else { return [:] }
+        let positions: [LogName: UInt64] = ledger.takeUnsaved()
+        if !positions.isEmpty { lastSave = now }
+        return positions
+    }
 
     /// Records that a log of this site has grown here.
     mutating func extend(
@@ -103,9 +119,13 @@ struct DeliveryTracker {
     ) {
         guard !ledger.isEmpty, polling.isDue(now: now) else { return }
         ledger.abandon(where: isRevoked)
-        guard let oldest = ledger.oldest else { return }
+        guard !links.isEmpty, let oldest = ledger.oldest else { return }
         let logs: [LogName] = ledger.frontiers.keys.sorted()
-        for link in links.sorted(where: { $0.isSameSite || $0.isCentral }) {
+        let isLate: Bool = now.since(oldest) >= Self.neighbourDelay
+        let asked: [Link] = links.sorted {
+            $0.isCentral || ($0.isSameSite && (isLate || $0.node == gateway))
+        }
+        for link in asked {
             if link.isCentral || link.node == gateway {
                 replicator.send(withdrawn: withdrawnTails(for: link, links: links), to: link, &out)
             }
@@ -124,9 +144,10 @@ struct DeliveryTracker {
     /// The unconfirmed records of groups that this site has left.
     private func withdrawnTails(for link: Link, links: LinkTable) -> [LogTail] {
         let wasShared = links.everShared(on: link)
-        return ledger.frontiers.sorted { $0.key < $1.key }
+        return ledger.frontiers
             .filter { links.fleet.withdraws($0.key.scope, from: links.own.ticket) }
             .filter { wasShared($0.key.scope) }
+            .sorted { $0.key < $1.key }
             .map { LogTail(log: $0.key, after: ledger.confirmed[$0.key] ?? 0, through: $0.value) }
     }
 

@@ -45,14 +45,26 @@ struct ReplicaWitness {
         guard want.whose == .receiver || links.own.ticket.isCentral else {
             return relay(want, from: link.id, links: links, &out)
         }
+        let isRepeat: Bool = requests.contains(log, through: want.through, by: link.id)
         guard requests.ask(log, through: want.through, by: link.id) else {
             return out.count(.wantOverLimit)
         }
-        if let run = runs[log], run.holds(want.through) {
-            if !isDraining { acknowledge(run, of: log, &out) }
-        } else if measuring.insert(log).inserted {
-            out.request(.findCommit(link.id, log, want.through))
+        if let run = runs[log] {
+            if run.holds(want.through) {
+                if !isDraining { acknowledge(run, of: log, &out) }
+                return
+            }
+            // The commit is still on its way to the disk, and `stored` will answer. A repeat goes
+            // to the store, because a transaction that timed out may have committed after all.
+            if run.through < want.through, !isRepeat { return }
         }
+        findCommit(want.through, of: log, for: link.id, &out)
+    }
+
+    private mutating func findCommit(
+        _ sequence: UInt64, of log: LogName, for id: LinkID, _ out: inout Output
+    ) {
+        if measuring.insert(log).inserted { out.request(.findCommit(id, log, sequence)) }
     }
 
     mutating func measured(_ log: LogName, end: HeldRun?, isDraining: Bool, _ out: inout Output) {
@@ -78,7 +90,11 @@ struct ReplicaWitness {
             return header.first <= next && (isFromAuthor || commit.records.count == header.count)
         }
         guard isComplete, message.through == outcome.frontier, let commit = outcome.commit else {
-            return runs[log] = nil
+            // The commit for which a request has waited may be complete although others are not.
+            if runs.removeValue(forKey: log) != nil, let open = requests.first(for: log) {
+                findCommit(open.through, of: log, for: open.asker, &out)
+            }
+            return
         }
         let start: UInt64? = runs[log].flatMap { $0.through == outcome.before ? $0.after : nil }
         if runs[log] == nil, runs.count >= Self.runsMax { runs = [:] }

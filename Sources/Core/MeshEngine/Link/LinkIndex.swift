@@ -30,7 +30,12 @@ struct LinkIndex {
     func link(to node: NodeID) -> LinkID? { byNode[node] }
 
     /// Includes every link that may carry a site's records or reports. Ascending.
-    func links(concerning site: String) -> [LinkID] { fleetWide.union(bySite[site] ?? []).sorted() }
+    func links(concerning site: String) -> [LinkID] {
+        var ids = Array(fleetWide)
+        if let own = bySite[site] { ids += own }
+        ids.sort()
+        return ids
+    }
 
     private static func sites(of peer: Certificate) -> Set<String>? {
         peer.ticket.isCentral ? nil : peer.readableSites?.union([peer.ticket.site])

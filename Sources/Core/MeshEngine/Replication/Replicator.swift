@@ -131,6 +131,7 @@ struct Replicator {
     ) {
         guard message.through > message.after else { return }
         progress.count(message, &out)
+        guard !links.isEmpty else { return }
         var encoded: [UInt8]?
         let isChunk: Bool = message.hasFileChunk
         for id in Broadcast.candidates(for: message.scope, in: links) {

@@ -86,6 +86,8 @@ package struct Acknowledgements: Sendable {
         case otherCommit
     }
 
+    private typealias Holders = [NodeID: (run: HeldRun, standing: Standing)]
+
     private let own: NodeID
     private let standing: Standing
     private let mesh: MeshID
@@ -93,7 +95,7 @@ package struct Acknowledgements: Sendable {
     private var waitingCount = 0
     /// What was asked for last, and when.
     private var asked: [LogName: [AckLevel: (through: UInt64, at: Instant)]] = [:]
-    private var holders: [LogName: [NodeID: (run: HeldRun, standing: Standing)]] = [:]
+    private var holders: [LogName: Holders] = [:]
     /// Own commits, the oldest first, in all and of each log.
     private var order: ArraySlice<LogName> = []
     private var commits: [LogName: ArraySlice<CommitHeader>] = [:]
@@ -132,8 +134,10 @@ package struct Acknowledgements: Sendable {
     ///
     /// - Returns: nil where too many wait: what is known is all that can be said.
     package mutating func want(_ want: Want, now: Instant) -> [Effect]? {
-        let reached = reached(want.log, want.through, level: want.level)
-        if reached.isMet || want.until <= now { return [.answer(want.number, reached)] }
+        let known: Holders = holders[want.log] ?? [:]
+        if isMet(want.level, at: want.through, by: known) || want.until <= now {
+            return [.answer(want.number, reached(want.level, at: want.through, by: known))]
+        }
         guard waitingCount < Self.waitingMax else { return nil }
         waitingCount += 1
         waiting[want.log, default: []].append(want)
@@ -150,15 +154,35 @@ package struct Acknowledgements: Sendable {
 
     /// Who is known to hold a log so far; this server does.
     package func reached(_ log: LogName, _ through: UInt64, level: AckLevel) -> Reached {
-        let others = (holders[log] ?? [:]).filter { $0.value.run.holds(through) }
-        let isMet =
-            switch level {
-            case .local: true
-            case .site(let count):
-                1 + others.count { $0.value.standing.isNear } >= count
-            case .central: standing.isCentral || others.contains { $0.value.standing.isCentral }
-            }
-        return Reached(holders: [own] + others.keys.sorted(), isMet: isMet)
+        reached(level, at: through, by: holders[log] ?? [:])
+    }
+
+    private func reached(_ level: AckLevel, at sequence: UInt64, by known: Holders) -> Reached {
+        var nodes: [NodeID] = []
+        nodes.reserveCapacity(known.count + 1)
+        for (node, holder) in known where holder.run.holds(sequence) { nodes.append(node) }
+        nodes.sort()
+        nodes.insert(own, at: 0)
+        return Reached(holders: nodes, isMet: isMet(level, at: sequence, by: known))
+    }
+
+    private func isMet(_ level: AckLevel, at sequence: UInt64, by known: Holders) -> Bool {
+        switch level {
+        case .local: true
+        case .site(let count):
+            known.values.count(where: { $0.standing.isNear && $0.run.holds(sequence) }) + 1 >= count
+        case .central:
+            standing.isCentral
+                || known.values.contains { $0.standing.isCentral && $0.run.holds(sequence) }
+        }
+    }
+
+    /// When the first waiting write times out. This visits all of them.
+    package var nextDeadline: Instant? { waiting.values.joined().lazy.map(\.until).min() }
+
+    /// Whether a write up to a sequence number still waits for a level.
+    package func isWaiting(_ log: LogName, through: UInt64, for level: AckLevel) -> Bool {
+        waiting[log]?.contains { $0.through <= through && $0.level == level } ?? false
     }
 
     /// Whether a holder's word would say nothing that is not known.
@@ -195,10 +219,7 @@ package struct Acknowledgements: Sendable {
         let all = HeldRun(
             after: min(before ?? run.after, run.after), through: run.through, commit: run.commit)
         holders[log, default: [:]][holding.holder] = (all, standing)
-        let met = waiting[log, default: []].filter {
-            reached(log, $0.through, level: $0.level).isMet
-        }
-        return (.counts, answer(met, in: log))
+        return (.counts, answer(in: log, expiringAt: nil))
     }
 
     /// Whether a write in a log waits.
@@ -215,23 +236,27 @@ package struct Acknowledgements: Sendable {
         measured[log] = (through, commit)
     }
 
-    /// Writes of a log wait no longer.
-    private mutating func answer(_ wants: [Want], in log: LogName) -> [Effect] {
-        if wants.isEmpty { return [] }
-        let numbers = Set(wants.map(\.number))
-        waiting[log]?.removeAll { numbers.contains($0.number) }
-        waitingCount -= wants.count
-        if waiting[log]?.isEmpty == true { (waiting[log], asked[log]) = (nil, nil) }
-        return wants.map { .answer($0.number, reached(log, $0.through, level: $0.level)) }
+    /// Answers the writes of a log that have reached their level or their deadline.
+    private mutating func answer(in log: LogName, expiringAt now: Instant?) -> [Effect] {
+        guard var wants = waiting.removeValue(forKey: log) else { return [] }
+        let known: Holders = holders[log] ?? [:]
+        var effects: [Effect] = []
+        wants.removeAll { want in
+            let isExpired: Bool = now.map { want.until <= $0 } ?? false
+            guard isExpired || isMet(want.level, at: want.through, by: known) else { return false }
+            effects.append(.answer(want.number, reached(want.level, at: want.through, by: known)))
+            return true
+        }
+        waitingCount -= effects.count
+        if wants.isEmpty { asked[log] = nil } else { waiting[log] = wants }
+        return effects
     }
 
     /// Time goes by: patience ends, and what has not come is asked for again.
     package mutating func tick(now: Instant) -> [Effect] {
         if waiting.isEmpty { return [] }
         var effects: [Effect] = []
-        for (log, wants) in waiting.sorted(by: { $0.key < $1.key }) {
-            effects += answer(wants.filter { $0.until <= now }, in: log)
-        }
+        for log in waiting.keys.sorted() { effects += answer(in: log, expiringAt: now) }
         for (log, levels) in asked.sorted(by: { $0.key < $1.key }) {
             for (level, last) in levels.sorted(by: { $0.key.name < $1.key.name })
             where now.since(last.at) >= Self.askInterval {

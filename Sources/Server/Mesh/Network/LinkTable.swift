@@ -8,6 +8,7 @@ internal import Synchronization
 final class LinkTable: Sendable {
     private let connections = Mutex<[LinkID: LinkConnection]>([:])
 
+    var isEmpty: Bool { connections.withLock { $0.isEmpty } }
     var all: [LinkConnection] { connections.withLock { Array($0.values) } }
 
     subscript(id: LinkID) -> LinkConnection? { connections.withLock { $0[id] } }

@@ -2,12 +2,13 @@
 
 internal import MeshEngine
 internal import MeshReplication
+internal import Synchronization
 
-/// The way to the engine from any other task. `EngineLoop` reads what is sent here.
+/// The way to the engine from any thread. `EngineLoop` reads what is sent here.
 ///
 /// `LinkHandler` limits the peers' messages. Every other item is a response to the engine, a timer,
 /// or the query of a request that waits for it, so those are bounded too and none is dropped.
-struct EngineHandle: Sendable {
+final class EngineHandle: Sendable {
     enum Item: Sendable {
         case input(Input)
         case snapshot(CheckedContinuation<NodeSnapshot, Never>)
@@ -17,14 +18,56 @@ struct EngineHandle: Sendable {
         case publishMembership
     }
 
-    let items: AsyncStream<Item>
-    private let continuation: AsyncStream<Item>.Continuation
+    typealias Wakeup = @Sendable () -> Void
 
-    init() { (items, continuation) = AsyncStream.makeStream(of: Item.self) }
+    private struct State {
+        var items: [Item] = []
+        var wakeup: Wakeup?
+        var isClosed: Bool = false
+        /// Whether an item must not wait for the next tick.
+        var isUrgent: Bool = false
+        /// Whether the loop has been woken and has not taken the items yet.
+        var isWoken: Bool = false
+        var openBatches: Int = 0
 
+        mutating func takeWakeup() -> Wakeup? {
+            guard isUrgent, !isWoken, let wakeup else { return nil }
+            isWoken = true
+            return wakeup
+        }
+    }
+
+    /// Lazy inputs wake the loop once this many wait.
+    private static let lazyItemsMax: Int = 64
+
+    private let state = Mutex(State())
+
+    /// - Parameter isLazy: whether the input may wait for the next one that wakes the loop.
     /// - Returns: false once the node stops.
     @discardableResult
-    func post(_ input: Input) -> Bool { send(.input(input)) }
+    func post(_ input: Input, isLazy: Bool = false) -> Bool { send(.input(input), isLazy: isLazy) }
+
+    /// Holds back the wake-ups for the store's results until `body` returns.
+    func batching(_ body: () -> Void) {
+        state.withLock { $0.openBatches += 1 }
+        body()
+        update { $0.openBatches -= 1 }
+    }
+
+    /// Sets the function that makes the loop call `take`.
+    func attach(_ wakeup: @escaping Wakeup) { update { $0.wakeup = wakeup } }
+
+    /// Exchanges the queued items for an empty buffer.
+    ///
+    /// - Returns: false if these are the last items.
+    func take(into buffer: inout [Item]) -> Bool {
+        state.withLock { state in
+            swap(&state.items, &buffer)
+            (state.isUrgent, state.isWoken) = (false, false)
+            if state.isClosed { state.wakeup = nil }
+            return !state.isClosed
+        }
+    }
 
     func publishMembership() { _ = send(.publishMembership) }
 
@@ -37,11 +80,17 @@ struct EngineHandle: Sendable {
         await query(Item.purgeEvidence, or: PurgeEvidence())
     }
 
-    func close() { continuation.finish() }
+    /// Drops the queued inputs. None of them was acknowledged, so peers will send them again.
+    func close() {
+        update { state in
+            state.items.removeAll { if case .input = $0 { true } else { false } }
+            (state.isClosed, state.isUrgent) = (true, true)
+        }
+    }
 
     /// Responds to the queued queries of a closed handle whose engine never ran.
-    func refuseQueries() async {
-        for await item in items {
+    func refuseQueries() {
+        for item in state.withLock({ exchange(&$0.items, with: []) }) {
             switch item {
             case .snapshot(let reply): reply.resume(returning: NodeSnapshot())
             case .purgeEvidence(let reply): reply.resume(returning: PurgeEvidence())
@@ -51,8 +100,31 @@ struct EngineHandle: Sendable {
         }
     }
 
-    private func send(_ item: Item) -> Bool {
-        if case .enqueued = continuation.yield(item) { true } else { false }
+    private func update(_ change: (inout State) -> Void) {
+        let wakeup: Wakeup? = state.withLock { state in
+            change(&state)
+            return state.takeWakeup()
+        }
+        wakeup?()
+    }
+
+    private func send(_ item: Item, isLazy: Bool = false) -> Bool {
+        let (isQueued, wakeup): (Bool, Wakeup?) = state.withLock { state in
+            guard !state.isClosed else { return (false, nil) }
+            state.items.append(item)
+            if !isLazy || state.items.count >= Self.lazyItemsMax { state.isUrgent = true }
+            return (true, state.openBatches > 0 && Self.isBatched(item) ? nil : state.takeWakeup())
+        }
+        wakeup?()
+        return isQueued
+    }
+
+    /// Ticks and peers' messages never wait for the writer, whose disk may hang.
+    private static func isBatched(_ item: Item) -> Bool {
+        switch item {
+        case .input(.committed), .input(.acknowledge), .input(.ingested): true
+        default: false
+        }
     }
 
     private func query<Value: Sendable>(

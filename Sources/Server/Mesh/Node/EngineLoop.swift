@@ -6,8 +6,9 @@ internal import MeshMembership
 internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
+internal import NIOCore
 
-/// The one task that owns the engine. It steps it, and responds to queries about its state.
+/// Steps the engine on the event loop of the links, and responds to queries about its state.
 struct EngineLoop {
     let handle: EngineHandle
     let host: ServerHost
@@ -17,26 +18,65 @@ struct EngineLoop {
     let counters: NodeCounters
     let clock: NodeClock
 
-    /// Runs until the handle is closed.
-    func run(_ driver: consuming EngineDriver) async {
-        for await item in handle.items {
-            switch item {
-            case .input where Task.isCancelled:
-                // Nothing that is still queued was acknowledged, so peers will send it again.
-                break
-            case .input(let input):
-                if case .message(let link, let bytes) = input {
-                    host.network.links.dequeued(bytes.count, from: link)
-                }
-                driver.step(input, on: host)
-            case .publishMembership: publishMembership(driver.engine)
-            case .neighbours(let reply): reply.resume(returning: neighbours(driver.engine))
-            case .purgeEvidence(let reply):
-                reply.resume(returning: driver.engine.purgeEvidence(now: clock.now))
-            case .snapshot(let reply): reply.resume(returning: snapshot(driver.engine))
-            }
+    /// The state that only the event loop touches.
+    private final class Session {
+        let owner: EngineLoop
+        var driver: EngineDriver
+        var items: [EngineHandle.Item] = []
+
+        init(_ owner: EngineLoop, driver: EngineDriver) {
+            (self.owner, self.driver) = (owner, driver)
         }
-        driver.stop()
+    }
+
+    /// Messages leave after at most so many inputs, so that a long queue does not delay a pong.
+    private static let inputsPerFlush: Int = 128
+
+    /// Must be called on `loop`.
+    ///
+    /// - Parameter stopped: called after the handle has been closed.
+    func start(
+        _ driver: EngineDriver, on loop: any EventLoop, stopped: @escaping @Sendable () -> Void
+    ) {
+        let bound = NIOLoopBound(Session(self, driver: driver), eventLoop: loop)
+        let drain: @Sendable () -> Void = {
+            let session: Session = bound.value
+            if session.owner.drain(&session.items, with: &session.driver) { return }
+            session.driver.stop()
+            stopped()
+        }
+        handle.attach { loop.execute(drain) }
+    }
+
+    /// - Returns: false once the handle is closed.
+    private func drain(_ items: inout [EngineHandle.Item], with driver: inout EngineDriver) -> Bool
+    {
+        let isOpen: Bool = handle.take(into: &items)
+        for index in items.indices {
+            perform(items[index], with: &driver)
+            if (index + 1).isMultiple(of: Self.inputsPerFlush) { host.flush() }
+        }
+        host.flush()
+        items.removeAll(keepingCapacity: items.count <= Self.inputsPerFlush)
+        return isOpen
+    }
+
+    private func perform(_ item: EngineHandle.Item, with driver: inout EngineDriver) {
+        switch item {
+        case .input(let input):
+            if case .message(let link, let bytes) = input {
+                host.network.links.dequeued(bytes.count, from: link)
+            }
+            driver.step(input, on: host)
+        case .publishMembership: publishMembership(driver.engine)
+        case .neighbours(let reply): reply.resume(returning: neighbours(driver.engine))
+        case .purgeEvidence(let reply):
+            reply.resume(returning: driver.engine.purgeEvidence(now: clock.now))
+        case .snapshot(let reply):
+            // Callers use a snapshot to wait for the effects of their inputs.
+            host.flush()
+            reply.resume(returning: snapshot(driver.engine))
+        }
     }
 
     private func publishMembership(_ engine: Engine) {

@@ -3,25 +3,45 @@
 internal import Dispatch
 internal import MeshCore
 internal import MeshEngine
+internal import MeshReplication
 internal import MeshRuntime
 internal import NIOCore
 
 /// Runs the runtime's timers on the event loop, and its store work on a thread of its own.
 struct LoopScheduler: RuntimeScheduler {
+    /// Larger commits wake the engine even without links, so that their memory is released.
+    private static let lazyBytesMax: Int = 64 << 10
+
     private let clock: NodeClock
     private let engine: EngineHandle
+    private let links: LinkTable
     private let loop: any EventLoop
     private let storeQueue = DispatchQueue(label: "mesh.lane")
 
-    init(clock: NodeClock, engine: EngineHandle, loop: any EventLoop) {
-        (self.clock, self.engine, self.loop) = (clock, engine, loop)
+    init(clock: NodeClock, engine: EngineHandle, links: LinkTable, loop: any EventLoop) {
+        (self.clock, self.engine, self.links, self.loop) = (clock, engine, links, loop)
     }
 
     var now: Instant { clock.now }
 
-    func post(_ input: Input) -> Bool { engine.post(input) }
+    func post(_ input: Input) -> Bool {
+        guard case .committed(let messages) = input, links.isEmpty else {
+            return engine.post(input)
+        }
+        // The engine has nobody to send these to. It sees them before any later input or query.
+        var byteCount: Int = 0
+        for message in messages {
+            for commit in message.commits {
+                byteCount += commit.records.reduce(0) { $0 + $1.count }
+            }
+        }
+        return engine.post(input, isLazy: byteCount <= Self.lazyBytesMax)
+    }
 
-    func post(_ input: Input, after delay: Duration, repeating interval: Duration?) -> Cancellation
+    func batchingPosts(_ body: () -> Void) { engine.batching(body) }
+
+    func post(_ input: Input, after delay: Duration, repeating interval: Duration?)
+        -> RuntimeScheduler.Cancellation
     {
         guard let interval else {
             let timer = loop.scheduleTask(in: TimeAmount(delay)) { [engine] in engine.post(input) }

@@ -49,7 +49,8 @@ final class NodeParts: Sendable {
         let (store, directory) = (storage.store, configuration.dataDirectory)
         CatchUpMonitor(store: store, configuration: configuration, logger: logger).start()
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        scheduler = LoopScheduler(clock: clock, engine: engine, loop: group.next())
+        scheduler = LoopScheduler(
+            clock: clock, engine: engine, links: connections, loop: group.next())
         runtime = NodeRuntime(store: store, scheduler: scheduler)
         lifecycle = Lifecycle(clock: clock)
         identity = IdentityUpdater(
@@ -63,7 +64,7 @@ final class NodeParts: Sendable {
             around: ContentLane.Surroundings(
                 connection: { [connections] in connections[LinkID($0)] },
                 now: { [clock] in clock.now }))
-        queryEngine = QueryEngine(store, directory: directory)
+        queryEngine = QueryEngine(store, directory: directory, hub: changeHub)
         surveyor = FleetSurveyor(
             store: store, engine: engine, isDiscovering: configuration.discovery,
             listenPort: configuration.listenPort)

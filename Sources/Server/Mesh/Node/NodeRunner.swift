@@ -43,7 +43,11 @@ struct NodeRunner: Sendable {
         let network: NodeNetwork = try await listen()
         await withTaskGroup(of: Void.self) { tasks in
             let loop = parts.group.next()
-            tasks.addTask(executorPreference: LoopExecutor(loop)) { await runEngine(network) }
+            tasks.addTask {
+                await withCheckedContinuation { (done: CheckedContinuation<Void, Never>) in
+                    loop.execute { startEngine(network, on: loop) { done.resume() } }
+                }
+            }
             addBackgroundTasks(to: &tasks)
             if configuration.discovery { tasks.addTask { await network.followInterfaces() } }
             tasks.addTask { await ready(network.port) }
@@ -69,12 +73,13 @@ struct NodeRunner: Sendable {
 
     private func observers() -> Store.Observers {
         let failures = StoreFailureLog(counters: parts.counters, logger: logger)
-        let (content, changeHub) = (parts.content, parts.changeHub)
+        let (content, changeHub, live) = (parts.content, parts.changeHub, parts.queryEngine.live)
         var observers = Store.Observers()
         observers.revoked = { _ in content.readAnew() }
         observers.fleetChanged = { _ in content.regroup() }
         observers.changed = { news in
-            changeHub.notify()
+            live.notify(news)
+            changeHub.notify(news)
             content.changed(news)
         }
         observers.failed = { error in
@@ -112,7 +117,9 @@ struct NodeRunner: Sendable {
             engine: parts.engine, counters: parts.counters, group: parts.group)
     }
 
-    private func runEngine(_ network: NodeNetwork) async {
+    private func startEngine(
+        _ network: NodeNetwork, on loop: any EventLoop, stopped: @escaping @Sendable () -> Void
+    ) {
         var settings = NodeRuntime.Settings(port: UInt16(clamping: network.port))
         settings.gatewayPriority = UInt8(clamping: configuration.gatewayPriority)
         settings.seeds = addresses(ofSeeds: store.identity.seeds)
@@ -121,11 +128,12 @@ struct NodeRunner: Sendable {
         let host = ServerHost(
             network: network, identity: parts.identity, fleet: fleetRecorder,
             departure: parts.departureState, logger: logger)
-        await EngineLoop(
+        let driver = parts.runtime.makeDriver(settings) { .random(in: .min ... .max) }
+        EngineLoop(
             handle: parts.engine, host: host, own: store.identity.certificate,
             content: parts.content, partitions: parts.partitions, counters: parts.counters,
             clock: parts.clock
-        ).run(parts.runtime.makeDriver(settings) { .random(in: .min ... .max) })
+        ).start(driver, on: loop, stopped: stopped)
     }
 
     private func addresses(ofSeeds seeds: [String]) -> [Address] {
@@ -153,6 +161,7 @@ struct NodeRunner: Sendable {
             store: store, uploads: parts.uploads, engine: engine, grace: configuration.fileGrace)
         let readers: Readers = store.readers
         tasks.addTask(executorPreference: readers) { await collector.run() }
+        tasks.addTask(executorPreference: readers) { await parts.queryEngine.live.update(index) }
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
         tasks.addTask(executorPreference: readers) { await retention.run() }
         tasks.addTask(executorPreference: readers) { await expiry.run(timedBy: parts.group.next()) }
@@ -182,7 +191,7 @@ struct NodeRunner: Sendable {
     /// Responds to every request that waits, and finishes the work that has reached the disk.
     private func shutDown(_ network: NodeNetwork?) async {
         parts.engine.close()
-        if network == nil { await parts.engine.refuseQueries() }
+        if network == nil { parts.engine.refuseQueries() }
         parts.departureState.resume(with: .refused)
         parts.runtime.stop()
         await network?.close()

@@ -12,10 +12,19 @@ struct ServerHost: NodeHost {
     let fleet: FleetRecorder
     let departure: DepartureState
     let logger: Logger
+    let unsent = SendBuffer()
 
-    func send(_ messages: [[UInt8]], on link: LinkID) { network.links.send(messages, on: link) }
+    func send(_ messages: [[UInt8]], on link: LinkID) {
+        unsent.add(messages, for: link, to: network.links)
+    }
 
-    func close(_ link: LinkID, reason: CloseReason) { network.links.close(link, reason: reason) }
+    /// Writes the messages that `send` has collected.
+    func flush() { unsent.flush(to: network.links) }
+
+    func close(_ link: LinkID, reason: CloseReason) {
+        flush()
+        network.links.close(link, reason: reason)
+    }
 
     func dial(_ address: Address) { network.dial(address) }
 

@@ -23,6 +23,11 @@ package struct Acknowledger: Sendable {
 
     let store: Store
     let writes: WriteCoordinator
+    private let names: ServerNames
+
+    init(store: Store, writes: WriteCoordinator) {
+        (self.store, self.writes, names) = (store, writes, ServerNames(store: store))
+    }
 
     /// Validates the options and fills in the defaults.
     func requirement(_ options: MeshWriteOptions, for namespaces: [String]) throws -> Requirement {
@@ -72,9 +77,14 @@ package struct Acknowledger: Sendable {
         for receipts: [Receipt], of request: WriteRequest, until required: Requirement,
         done: @escaping @Sendable (Acknowledgement) -> Void
     ) {
+        if required.level == .local { return wait(for: [], until: required, done: done) }
+        if receipts.count == 1, request.others.isEmpty, let dot = receipts[0].dot {
+            let position = LogPosition(scope: request.first.scope, dot: dot)
+            return wait(for: [position], until: required, done: done)
+        }
         var positions: [LogPosition] = []
         var rest = receipts[...]
-        for part in required.level == .local ? [] : [request.first] + request.others {
+        for part in [request.first] + request.others {
             // A write that changed nothing is as durable as the versions that it found.
             let dots = rest.prefix(part.writes.count).flatMap { $0.dot.map { [$0] } ?? $0.live }
             rest = rest.dropFirst(part.writes.count)
@@ -89,10 +99,17 @@ package struct Acknowledger: Sendable {
         for positions: [LogPosition], until required: Requirement,
         done: @escaping @Sendable (Acknowledgement) -> Void
     ) {
-        let (own, level) = (store.fleet.certificate.node, Acknowledgement.Level(required.level))
+        let (own, level) = (names.ownNode, Acknowledgement.Level(required.level))
         guard level != .local, let first = positions.first else {
             return done(
-                Acknowledgement(level: level, isReached: true, servers: [server(own)], pending: []))
+                Acknowledgement(level: level, isReached: true, servers: names.onlyOwn, pending: []))
+        }
+        if positions.count == 1 {
+            return wait(for: first, until: required) { reached in
+                respond(
+                    level, holders: reached.holders, missing: reached.isMet ? [] : positions,
+                    done: done)
+            }
         }
         let results = Results()
         for position in positions {
@@ -104,30 +121,39 @@ package struct Acknowledger: Sendable {
                 let holders = (all[first]?.holders ?? [own]).filter { holder in
                     all.values.allSatisfy { $0.holders.contains(holder) }
                 }
-                // This may be the engine's thread, and the names come from the database.
-                Task(executorPreference: store.readers) {
-                    done(
-                        Acknowledgement(
-                            level: level, isReached: missing.isEmpty, servers: holders.map(server),
-                            pending: missing.filter { $0.dot.author.node == own }))
-                }
+                respond(level, holders: holders, missing: missing, done: done)
             }
         }
+    }
+
+    private func respond(
+        _ level: Acknowledgement.Level, holders: [NodeID], missing: [LogPosition],
+        done: @escaping @Sendable (Acknowledgement) -> Void
+    ) {
+        let pending: [LogPosition] = missing.filter { $0.dot.author.node == names.ownNode }
+        @Sendable func finish(_ servers: [Acknowledgement.Server]) {
+            done(
+                Acknowledgement(
+                    level: level, isReached: missing.isEmpty, servers: servers, pending: pending))
+        }
+        if let servers = names.cached(holders) { return finish(servers) }
+        // This may be the engine's thread, which must not read the database.
+        Task(executorPreference: store.readers) { finish(holders.map(names.load)) }
     }
 
     private func wait(
         for position: LogPosition, until required: Requirement,
         done: @escaping @Sendable (Reached) -> Void
     ) {
-        let (author, own) = (position.dot.author.node, store.fleet.certificate)
-        if author == own.node {
+        let author: NodeID = position.dot.author.node
+        if author == names.ownNode {
             return writes.acknowledge(
                 position.dot, in: position.scope, required.level, within: required.wait, reply: done
             )
         }
         // Another server's write was on its disk before it came here. Only that server can ask
         // who else has it.
-        let ticket = ticket(of: author)
+        let (ticket, own) = (names.ticket(of: author), store.fleet.certificate)
         let isMet =
             switch required.level {
             case .local: true
@@ -135,16 +161,6 @@ package struct Acknowledger: Sendable {
             case .central: own.ticket.isCentral || ticket?.isCentral == true
             }
         done(Reached(holders: ticket == nil ? [own.node] : [own.node, author], isMet: isMet))
-    }
-
-    private func ticket(of node: NodeID) -> Ticket? {
-        store.attempt("read a certificate") { try store.certificates.latest(of: node) }??.ticket
-    }
-
-    private func server(_ id: NodeID) -> Acknowledgement.Server {
-        let own = store.fleet.certificate
-        let ticket = id == own.node ? own.ticket : ticket(of: id)
-        return Acknowledgement.Server(site: ticket?.site, name: ticket?.node ?? id.description)
     }
 
     /// Collects the results for several positions.

@@ -29,7 +29,7 @@ package struct CertificateDirectory: Sendable {
     var own: [Certificate] { cache.own.withLock { $0 } }
 
     /// This grows after this process has stored a certificate.
-    var version: Int { cache.version.load(ordering: .acquiring) }
+    package var version: Int { cache.version.load(ordering: .acquiring) }
 
     func reloadOwn() throws {
         let current = store.identity.certificate

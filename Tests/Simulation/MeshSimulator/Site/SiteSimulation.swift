@@ -222,7 +222,8 @@ package final class SiteSimulation {
         case .store(.findCertificates(let id, let node)):
             post(server, .certificatesFound(id, shown[node].map { [$0] } ?? []))
         // These servers have no store, no keys to change and no clients.
-        case .store, .correctClock, .note, .adopt, .enrol, .handedOver, .keeper, .fleetApplied,
+        case .store, .setWriteTimer, .correctClock, .note, .adopt, .enrol, .handedOver, .keeper,
+            .fleetApplied,
             .acknowledged, .transfer, .rightsSought, .rightsChanged, .storeFence, .fenceRoundEnded:
             break
         }

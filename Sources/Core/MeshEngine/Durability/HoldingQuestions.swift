@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import MeshCore
+internal import MeshCore
 
 /// Who wants to hear how far logs are held here, or by the centre.
-package struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendable {
+struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendable {
     /// Most logs that one asks about.
-    package static var logsMax: Int { 64 }
+    static var logsMax: Int { 64 }
 
     /// The least and the furthest place that were asked for: each step in between is an answer, so
     /// that whoever asks on and on hears something.
@@ -18,15 +18,26 @@ package struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendab
     private var counts: [Asker: Int] = [:]
 
     /// Nobody asks.
-    package init() {}
+    init() {}
 
     /// Whether nobody asks.
-    package var isEmpty: Bool { questions.isEmpty }
+    var isEmpty: Bool { questions.isEmpty }
+
+    /// Whether an open request of this asker reaches a sequence number.
+    func contains(_ log: LogName, through: UInt64, by asker: Asker) -> Bool {
+        questions[log]?[asker].map { through <= $0.high } ?? false
+    }
+
+    /// The open request with the lowest sequence number.
+    func first(for log: LogName) -> (through: UInt64, asker: Asker)? {
+        let open: [(UInt64, Asker)] = (questions[log] ?? [:]).map { ($0.value.low, $0.key) }
+        return open.min { $0 < $1 }
+    }
 
     /// Somebody asks.
     ///
     /// - Returns: false where he asks about too many logs.
-    package mutating func ask(_ log: LogName, through: UInt64, by asker: Asker) -> Bool {
+    mutating func ask(_ log: LogName, through: UInt64, by asker: Asker) -> Bool {
         if let known = questions[log]?[asker] {
             questions[log]?[asker] = Range(
                 low: min(known.low, through), high: max(known.high, through))
@@ -41,9 +52,9 @@ package struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendab
     /// A log is held so far.
     ///
     /// - Returns: who is to hear it.
-    package mutating func take(_ log: LogName, through: UInt64) -> [Asker] {
+    mutating func take(_ log: LogName, through: UInt64) -> [Asker] {
         guard let all = questions[log] else { return [] }
-        let told = all.filter { $0.value.low <= through }.keys.sorted()
+        let told = all.compactMap { $0.value.low <= through ? $0.key : nil }.sorted()
         for asker in told {
             if let high = all[asker]?.high, high > through {
                 questions[log]?[asker] = Range(low: through + 1, high: high)
@@ -55,7 +66,7 @@ package struct HoldingQuestions<Asker: Hashable & Comparable & Sendable>: Sendab
     }
 
     /// Somebody is gone.
-    package mutating func forget(_ asker: Asker) {
+    mutating func forget(_ asker: Asker) {
         guard counts[asker] != nil else { return }
         for (log, all) in questions where all[asker] != nil { remove(log, asker) }
     }

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Names the servers in acknowledgements. Storing any certificate invalidates the cached names.
+final class ServerNames: Sendable {
+    private struct Cache {
+        var version: Int = 0
+        var servers: [NodeID: Acknowledgement.Server] = [:]
+    }
+
+    private static let countMax: Int = 1024
+
+    /// The list for a write that is only on this server.
+    let onlyOwn: [Acknowledgement.Server]
+    let ownNode: NodeID
+    private let store: Store
+    private let cache = Mutex(Cache())
+
+    init(store: Store) {
+        let own: Certificate = store.identity.certificate
+        (self.store, ownNode) = (store, own.node)
+        onlyOwn = [Acknowledgement.Server(site: own.ticket.site, name: own.ticket.node)]
+    }
+
+    /// Returns nil unless all names are in memory.
+    func cached(_ nodes: [NodeID]) -> [Acknowledgement.Server]? {
+        let version: Int = store.certificates.version
+        let servers: [Acknowledgement.Server] = cache.withLock { cache in
+            if cache.version < version { cache = Cache(version: version) }
+            return nodes.compactMap { $0 == ownNode ? onlyOwn.first : cache.servers[$0] }
+        }
+        return servers.count == nodes.count ? servers : nil
+    }
+
+    /// Reads the database.
+    func load(_ node: NodeID) -> Acknowledgement.Server {
+        if node == ownNode { return onlyOwn[0] }
+        let version: Int = store.certificates.version
+        guard let ticket = ticket(of: node) else {
+            return Acknowledgement.Server(site: nil, name: node.description)
+        }
+        let server = Acknowledgement.Server(site: ticket.site, name: ticket.node)
+        cache.withLock { cache in
+            if cache.servers.count >= Self.countMax { cache.servers = [:] }
+            if cache.version == version { cache.servers[node] = server }
+        }
+        return server
+    }
+
+    /// Reads the database.
+    func ticket(of node: NodeID) -> Ticket? {
+        store.attempt("read a certificate") { try store.certificates.latest(of: node) }??.ticket
+    }
+}

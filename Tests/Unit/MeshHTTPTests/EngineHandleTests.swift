@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshEngine
+import Synchronization
+import Testing
+
+@testable import Mesh
+
+@Suite("The engine's queue") final class EngineHandleTests: Sendable {
+    private let handle = EngineHandle()
+    private let counter = Mutex<Int>(0)
+    private var wakeups: Int { counter.withLock { $0 } }
+
+    init() { handle.attach { [weak self] in self?.counter.withLock { $0 += 1 } } }
+
+    private func drain() -> Int {
+        var items: [EngineHandle.Item] = []
+        _ = handle.take(into: &items)
+        return items.count
+    }
+
+    @Test func `holds lazy inputs until another comes, or too many wait`() {
+        handle.batching { handle.post(.committed([]), isLazy: true) }
+        #expect(wakeups == 0)
+        handle.post(.syncNow)
+        #expect(wakeups == 1 && drain() == 2)
+        for _ in 0..<100 { handle.post(.committed([]), isLazy: true) }
+        #expect(wakeups == 2 && drain() == 100)
+    }
+
+    @Test func `wakes once after a transaction, but at once for a tick`() {
+        handle.batching {
+            handle.post(.committed([]))
+            #expect(wakeups == 0)
+        }
+        #expect(wakeups == 1 && drain() == 1)
+        handle.batching {
+            handle.post(.tick(wall: 1))
+            #expect(wakeups == 2)
+        }
+    }
+}
