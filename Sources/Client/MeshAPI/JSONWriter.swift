@@ -10,7 +10,7 @@ public struct JSONWriter: Sendable {
     private var isFirst = true
 
     /// Nothing was written yet.
-    public init() {}
+    public init() { bytes.reserveCapacity(224) }
 
     /// Ends a line of NDJSON.
     public mutating func endLine() {
@@ -87,7 +87,7 @@ public struct JSONWriter: Sendable {
     mutating func member(_ name: StaticString, _ value: Bool?) {
         guard let value else { return }
         begin(name)
-        bytes += Array((value ? "true" : "false").utf8)
+        bytes += (value ? "true" : "false").utf8
     }
 
     /// Embeds valid JSON on one line. Line breaks can only be white space between its tokens.
@@ -99,7 +99,7 @@ public struct JSONWriter: Sendable {
         for index in start..<bytes.count where bytes[index] < 0x20 { bytes[index] = 0x20 }
     }
 
-    mutating func number(_ value: some BinaryInteger) { bytes += Array(String(value).utf8) }
+    mutating func number(_ value: some BinaryInteger) { bytes += String(value).utf8 }
 
     mutating func null() { bytes += Array("null".utf8) }
 

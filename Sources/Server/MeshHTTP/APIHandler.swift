@@ -7,10 +7,17 @@ internal import NIOCore
 internal import NIOHTTP1
 
 /// What one listener serves, and to whom.
-struct APIHandler: RequestHandler {
+final class APIHandler: RequestHandler {
     /// The clients that a listener is for.
     enum Audience {
         case operators, apps, content, monitors
+    }
+
+    /// What the admission of a request has established besides its verdict.
+    private struct Findings {
+        var headers: Fields = [:]
+        /// The client, if the response may be cached.
+        var client: Access?
     }
 
     let disk: DiskAccess
@@ -23,19 +30,47 @@ struct APIHandler: RequestHandler {
     let meter: RequestMeter
     let resources: Resources
 
+    init(
+        disk: DiskAccess, content: ContentService, activity: ActivityService, gate: Gatekeeper,
+        audience: Audience, limits: APILimits, resources: Resources
+    ) {
+        (self.disk, self.content, self.activity) = (disk, content, activity)
+        (self.gate, self.audience, self.limits) = (gate, audience, limits)
+        (self.resources, configuration, meter) = (resources, gate.configuration, resources.meter)
+    }
+
     func admit(_ request: Request, mayBlock: Bool) -> Admission? {
         mayBlock ? admit(request) : try? disk.withoutBlocking { admit(request) }
     }
 
     private func admit(_ request: Request) -> Admission {
-        var headers: Fields = [:]
+        let mayCache: Bool =
+            request.isReplayable && audience != .operators && !resources.isPartitioned
+        let stamp: AccessStamp? = mayCache ? gate.tokens.stamp : nil
+        var findings = Findings()
         do {
-            headers = try gate.crossOriginFields(request)
-            let verdict = try verdict(request, headers: &headers)
-            return Admission(verdict, headers: headers)
+            findings.headers = try gate.crossOriginFields(request)
+            let verdict = try verdict(request, findings: &findings)
+            var admission = Admission(verdict, headers: findings.headers)
+            // The warning about a site ends when its first server joins, which no stamp covers.
+            if let stamp, let client = findings.client, !findings.headers.has(.warning),
+                gate.isRepeatable(client, for: request)
+            {
+                admission.readmits = { self.readmits($0, as: client, under: stamp) }
+            }
+            return admission
         } catch {
-            return Admission(.respond(Response(error: error)), headers: headers)
+            return Admission(.respond(Response(error: error)), headers: findings.headers)
         }
+    }
+
+    /// A request that fails here takes the ordinary path, which counts and words any refusal.
+    private func readmits(_ peer: Peer, as client: Access, under stamp: AccessStamp) -> Bool {
+        guard peer.isKnown || client == .nobody, stamp.holds(for: client),
+            !resources.isPartitioned, limits.rate.admits(peer, as: client)
+        else { return false }
+        meter.noteCacheHit()
+        return true
     }
 
     func response(for error: any Error) -> Response { Response(error: error) }
@@ -63,7 +98,7 @@ struct APIHandler: RequestHandler {
         }
     }
 
-    private func verdict(_ request: Request, headers: inout Fields) throws -> Admission.Verdict {
+    private func verdict(_ request: Request, findings: inout Findings) throws -> Admission.Verdict {
         if request.path == "/healthz" { return .respond(.plain("ok\n")) }
         if audience == .monitors { return try verdictForMonitor(request) }
         // A neighbour may have unlocked this server while someone was typing a code.
@@ -78,7 +113,8 @@ struct APIHandler: RequestHandler {
         if servesContent, request.path.hasPrefix("/content/"),
             request.method == .GET || request.method == .HEAD
         {
-            let answer = try content(request)
+            findings.client = try viewer(of: request)
+            let answer = try ContentFileResource(content: content).get(request)
             if case .now(let response) = answer { return .respond(response) }
             let memory = Claim(on: limits.bodies, for: Access.nobody.owner)
             return .accept(
@@ -92,7 +128,7 @@ struct APIHandler: RequestHandler {
             try gate.checkHost(request)
             try countRequest(request, of: .nobody)
             let match: RouteTable.Match = try RouteTable.match(request)
-            try checkHeaders(of: request, to: match.route, warningIn: &headers)
+            try checkHeaders(of: request, to: match.route, warningIn: &findings.headers)
             return accept(match, as: .nobody)
         }
         if audience == .content, RouteTable.isForAnybody(request),
@@ -107,7 +143,7 @@ struct APIHandler: RequestHandler {
         }
         let access = try authenticate(request)
         if let warning = try resources.sites.warning(about: request.parameter("site")) {
-            headers[.warning] = warning
+            findings.headers[.warning] = warning
         }
         try countRequest(request, of: access)
         try countConnection(of: request)
@@ -121,7 +157,8 @@ struct APIHandler: RequestHandler {
             return .respond(Response(status: .noContent, headers: [.allow: refused.allow]))
         }
         try access.demand(match.route.permission)
-        try checkHeaders(of: request, to: match.route, warningIn: &headers)
+        try checkHeaders(of: request, to: match.route, warningIn: &findings.headers)
+        findings.client = access
         return accept(match, as: access)
     }
 
@@ -152,12 +189,12 @@ struct APIHandler: RequestHandler {
             Acceptance(
                 limit: limit, memory: Claim(on: allowance, for: access.owner),
                 isUrgent: match.route.permission == .anybody
-            ) { [disk, activity, resources] request in
+            ) { [self] request in
                 let call = Call(request: request, names: match.names, access: access)
                 let answer =
                     try PartitionRouter(resources: resources).answer(call, to: match.route)
                     ?? disk.withoutBlocking { try match.route.handler.run(resources, call) }
-                    ?? .blocking { try match.route.handler.run(resources, call) }
+                    ?? .blocking { try match.route.handler.run(self.resources, call) }
                 let audited =
                     Audit(call, to: match.route, in: activity)?.observing(answer) ?? answer
                 return try DiskGate(disk: disk).guarding(audited, to: match.route)
@@ -181,24 +218,25 @@ struct APIHandler: RequestHandler {
 
     /// Counts the connection as authenticated. The admin socket has no connection limit.
     private func countConnection(of request: Request) throws {
-        guard audience == .operators || limits.connections.greet(request.connection) else {
+        guard audience == .operators || request.peer.greet(among: limits.connections) else {
             throw Problem.overLimit
         }
     }
 
-    private func content(_ request: Request) throws -> Answer {
+    /// Admits a request for published content.
+    private func viewer(of request: Request) throws -> Access {
         if configuration.contentOpen {
             try gate.checkHost(request)
             try countRequest(request, of: .nobody)
-        } else {
-            // Pages of any origin may display published content.
-            let access = try authenticate(request, isForDisplay: true)
-            try countRequest(request, of: access)
-            guard access.mayRead("_content") else {
-                throw Problem.forbidden("the token does not allow _content")
-            }
-            try countConnection(of: request)
+            return .nobody
         }
-        return try ContentFileResource(content: content).get(request)
+        // Pages of any origin may display published content.
+        let access = try authenticate(request, isForDisplay: true)
+        try countRequest(request, of: access)
+        guard access.mayRead("_content") else {
+            throw Problem.forbidden("the token does not allow _content")
+        }
+        try countConnection(of: request)
+        return access
     }
 }

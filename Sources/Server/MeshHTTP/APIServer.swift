@@ -223,8 +223,7 @@ public struct APIServer: Sendable {
             gate: Gatekeeper(
                 tokens: node.trust.tokens, siteDirectory: node.siteDirectory,
                 isAdminSocket: face == .operators, configuration: configuration),
-            audience: face, configuration: configuration, limits: limits, meter: meter,
-            resources: resources)
+            audience: face, limits: limits, resources: resources)
         if face == .operators {
             let forwarding = Forwarding(resources: resources)
             node.partitions.serve(Forwarding.topic) { try await forwarding.serve($0) }

@@ -2,7 +2,6 @@
 
 internal import Mesh
 internal import MeshHTTPServer
-internal import NIOCore
 internal import NIOHTTP1
 
 /// Logs the successful changes of operator tokens, and of any client that asks for it.
@@ -39,7 +38,7 @@ struct Audit: Sendable {
         let target = request.path + (call.site.map { "?site=\($0)" } ?? "")
         activity.audit(
             "\(request.method.rawValue) \(target)", by: call.access,
-            from: request.remoteAddress?.ipAddress)
+            from: request.peer.address)
         return response
     }
 }

@@ -3,6 +3,7 @@
 internal import FoundationEssentials
 internal import Mesh
 internal import MeshAPI
+internal import MeshBasics
 internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshTrust
@@ -27,7 +28,7 @@ struct Call: Sendable {
 
     /// The rest of the path as a record key.
     func key() throws -> RecordKey {
-        guard let bytes = PercentEncoding.decode(last) else {
+        guard let bytes = PercentEncoding.decode(last[...]) else {
             throw Problem(.badKey, "the key has a malformed percent escape")
         }
         return try .unambiguous(bytes)
@@ -70,7 +71,7 @@ struct Call: Sendable {
 
     /// Decodes the rest of a path as the name of a server, scope or address.
     static func subject(_ text: String) throws -> String {
-        guard let subject = text.removingPercentEncoding else {
+        guard let subject = text.percentDecoded else {
             throw Problem(.badSubject, "'\(text)' has a malformed percent escape")
         }
         return subject

@@ -20,16 +20,36 @@ struct Gatekeeper: Sendable {
         if isAdminSocket { return .admin }
         try checkHost(request)
         if !isForDisplay { try checkSite(request) }
-        if let secret = Self.secret(of: request), let token = try lookUp(secret) {
-            return .token(token)
+        if let secret = Self.secret(of: request), let access = try identify(secret, in: request) {
+            return access
         }
         // A cookie that counts no more is as none; whoever says that he has a token must have one.
         if request.headers.has(.authorization) { throw Problem.unauthorised }
-        guard !configuration.loopbackNeedsToken,
-            Connections.isLoopback(request.remoteAddress?.ipAddress ?? ""),
-            !Self.isForwarded(request)
+        guard !configuration.loopbackNeedsToken, request.peer.isLoopback, !Self.isForwarded(request)
         else { throw Problem.unauthorised }
         return .local
+    }
+
+    /// Whether a decision follows from the request, the settings and an `AccessStamp` alone.
+    ///
+    /// The origins of the site's servers change without a commit, and so may an invalid cookie.
+    func isRepeatable(_ access: Access, for request: Request) -> Bool {
+        if case .local = access, Self.secret(of: request) != nil { return false }
+        return request.headers[.origin].map { configuration.origins.contains($0) } ?? true
+    }
+
+    /// The request's authority must have been checked.
+    private func identify(_ secret: String, in request: Request) throws -> Access? {
+        if let known = (request.peer.note as? ConnectionNote)?.access(for: secret) { return known }
+        let stamp: AccessStamp? = tokens.stamp
+        guard let token = try lookUp(secret) else { return nil }
+        request.peer.note = ConnectionNote(
+            authority: request.authority,
+            credential: stamp.map {
+                ConnectionNote.Credential(
+                    secret: Array(secret.utf8), access: .token(token), stamp: $0)
+            })
+        return .token(token)
     }
 
     /// Throws a `Problem` if the token cannot be checked yet, which counts as a failed attempt.
@@ -46,7 +66,9 @@ struct Gatekeeper: Sendable {
     /// The secret that a request brings, in its field `Authorization` or a cookie.
     static func secret(of request: Request) -> String? {
         if let header = request.headers[.authorization] {
-            return header.lowercased().hasPrefix("bearer ") ? String(header.dropFirst(7)) : nil
+            let isBearer: Bool =
+                header.hasPrefix("Bearer ") || header.lowercased().hasPrefix("bearer ")
+            return isBearer ? String(header.utf8.dropFirst(7)) : nil
         }
         return request.headers[.cookie]?.split(separator: ";").lazy
             .map { $0.drop { $0 == " " } }.first { $0.hasPrefix(cookie + "=") }
@@ -56,14 +78,17 @@ struct Gatekeeper: Sendable {
     /// Whether a proxy says that it passes on what another host asked. To this server it comes from
     /// loopback, but it has to bring a token like the host that it comes from.
     static func isForwarded(_ request: Request) -> Bool {
-        FieldName.ofProxies.contains { request.headers[$0] != nil }
+        FieldName.ofProxies.contains { request.headers.has($0) }
     }
 
     /// A name that a foreign page resolves to this host (DNS rebinding) is not one of ours; a page
     /// of another origin (CSRF) says so in `Origin`.
     func checkHost(_ request: Request) throws {
         let authority = request.authority
-        try Self.check(authority, isAmong: configuration.hosts)
+        if (request.peer.note as? ConnectionNote)?.authority != authority {
+            try Self.check(authority, isAmong: configuration.hosts)
+            request.peer.note = ConnectionNote(authority: authority)
+        }
         guard let origin = request.headers[.origin], try allowedOrigin(request) == nil else {
             return
         }

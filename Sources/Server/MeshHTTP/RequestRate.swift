@@ -28,12 +28,16 @@ struct RequestRate: Sendable {
         self.refused = refused
     }
 
+    /// Counts a request if the client has room for it.
+    func admits(_ peer: Peer, as access: Access) -> Bool {
+        guard let limiter, peer.host != nil || !exemptsLoopback else { return true }
+        return limiter.admits(Client(host: peer.host, owner: access.owner))
+    }
+
     /// Counts a request. Probes are exempt, so that load is never taken for a failed server.
     func count(_ request: Request, of access: Access) throws {
         guard let limiter, request.path != "/livez", request.path != "/readyz" else { return }
-        let host = request.remoteHost
-        if host == nil, exemptsLoopback { return }
-        if limiter.admits(Client(host: host, owner: access.owner)) { return }
+        if admits(request.peer, as: access) { return }
         refused()
         throw Problem(
             .rateLimited,

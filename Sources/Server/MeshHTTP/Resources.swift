@@ -6,7 +6,7 @@ internal import MeshTrust
 
 /// The resources of the API, one property each. A route's handler receives this value and calls
 /// its resource: `{ try $0.tokens.list($1) }`.
-struct Resources: Sendable {
+final class Resources: Sendable {
     /// The routes of each resource, in the order of matching.
     static let routes: [[Route]] = [
         QueryResource.routes, SQLResource.routes, SchemaResource.routes, IndexResource.routes,
@@ -23,21 +23,44 @@ struct Resources: Sendable {
     let configuration: APIConfiguration
     let reports: ResponseCache
     /// Set while a polled report is built.
-    var sharedFleet: FleetService?
+    private let sharedFleet: FleetService?
     let feeds: Allowance
     let meter: RequestMeter
+    let partitions: PartitionService
+    let writes: WriteResource
+    private let isPartition: Bool
 
-    init(node: MeshNode, configuration: APIConfiguration, feeds: Allowance, meter: RequestMeter) {
+    init(
+        node: MeshNode, configuration: APIConfiguration, feeds: Allowance, meter: RequestMeter,
+        reports: ResponseCache? = nil, sharedFleet: FleetService? = nil
+    ) {
         (self.node, self.configuration) = (node, configuration)
-        (self.feeds, self.meter) = (feeds, meter)
-        reports = ResponseCache(fleet: node.fleet, readers: node.disk.readers)
+        (self.feeds, self.meter, self.sharedFleet) = (feeds, meter, sharedFleet)
+        self.reports = reports ?? ResponseCache(fleet: node.fleet, readers: node.disk.readers)
+        let own: Certificate = node.certificate
+        isPartition = own.ticket.isCentral && own.ticket.partition != nil
+        partitions = node.partitions
+        writes = WriteResource(
+            writer: node.records.writer, files: node.files,
+            acknowledgements: AcknowledgementResource(
+                acknowledger: node.records.acknowledger, node: own.node,
+                isLegacy: configuration.isLegacy),
+            sites: node.knownSites)
     }
 
+    /// The same resources, whose reports come from one survey of the fleet.
+    func sharing(_ fleet: FleetService) -> Resources {
+        Resources(
+            node: node, configuration: configuration, feeds: feeds, meter: meter, reports: reports,
+            sharedFleet: fleet)
+    }
+
+    /// Whether a request may have to go to another partition of the centre.
+    var isPartitioned: Bool { isPartition || partitions.isDivided }
     /// Whether `http.legacy` is set.
     var isLegacy: Bool { configuration.isLegacy }
     var sites: KnownSites { node.knownSites }
     var ticket: Ticket { node.certificate.ticket }
-    var partitions: PartitionService { node.partitions }
 
     private var freshness: SiteFreshness {
         SiteFreshness(
@@ -54,20 +77,12 @@ struct Resources: Sendable {
     var rights: RightsResource { RightsResource(service: node.records.rights) }
     var backups: BackupResource { BackupResource(backups: node.backups) }
     var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }
-    var metrics: MetricsResource { MetricsResource(fleet: node.fleet, meter: meter) }
+    var metrics: MetricsResource {
+        MetricsResource(fleet: node.fleet, queries: node.queries, meter: meter)
+    }
     var records: RecordResource { RecordResource(records: node.records, changes: node.changes) }
     var files: FileResource { FileResource(files: node.files, writes: writes) }
-    var writes: WriteResource {
-        WriteResource(
-            writer: node.records.writer, files: node.files, acknowledgements: acknowledgements,
-            sites: sites,
-            isLegacy: isLegacy)
-    }
-    var acknowledgements: AcknowledgementResource {
-        AcknowledgementResource(
-            acknowledger: node.records.acknowledger, node: node.certificate.node, isLegacy: isLegacy
-        )
-    }
+    var acknowledgements: AcknowledgementResource { writes.acknowledgements }
     var feedPages: FeedPageResource { FeedPageResource(changes: node.changes, feeds: feeds) }
     var changes: ChangeResource {
         ChangeResource(changes: node.changes, feeds: feeds, isLegacy: isLegacy)

@@ -113,9 +113,7 @@ extension Route {
             responses: responses,
             handler: .task { api, call in
                 try await api.reports.response(to: call) { fleet in
-                    var api: Resources = api
-                    api.sharedFleet = fleet
-                    return try await build(api, call)
+                    try await build(api.sharing(fleet), call)
                 }
             })
     }

@@ -9,13 +9,20 @@ internal import MeshCore
 /// No program can set the change time, so it reveals a write whose modification time was put back.
 /// It also moves when a hard link is added or removed, so a new stamp does not prove damage.
 package struct FileStamp: Equatable, Sendable {
-    private let identity: [UInt64]
-    private let times: [Int]
+    private let identity: SIMD3<UInt64>
+    private let times: SIMD4<Int>
 
     fileprivate init(_ status: stat) {
-        identity = [UInt64(status.st_dev), UInt64(status.st_ino), UInt64(clamping: status.st_size)]
+        identity = SIMD3(
+            UInt64(status.st_dev), UInt64(status.st_ino), UInt64(clamping: status.st_size))
         let (change, write) = (status.st_ctim, status.st_mtim)
-        times = [change.tv_sec, change.tv_nsec, write.tv_sec, write.tv_nsec]
+        times = SIMD4(change.tv_sec, change.tv_nsec, write.tv_sec, write.tv_nsec)
+    }
+
+    /// Whether a path leads to a file with this stamp now.
+    package func matches(fileAt path: String) -> Bool {
+        var status = stat()
+        return lstat(path, &status) == 0 && FileStamp(status) == self
     }
 
     /// Whether a write now could leave the same stamp. File systems round times to up to 2 s.

@@ -15,8 +15,12 @@ package enum CacheOnly {
     /// - Returns: nil if any lookup needed the database, even if `lookups` caught that error.
     package static func attempt<Value>(_ lookups: () throws -> Value) throws -> Value? {
         let attempt = Attempt()
-        let result = current.withValue(attempt) { Result { try lookups() } }
-        return attempt.hasMissed.load(ordering: .relaxed) ? nil : try result.get()
+        do {
+            let value: Value = try current.withValue(attempt, operation: lookups)
+            return attempt.hasMissed.load(ordering: .relaxed) ? nil : value
+        } catch  where attempt.hasMissed.load(ordering: .relaxed) {
+            return nil
+        }
     }
 
     /// Call before reading the database. Throws inside an attempt.

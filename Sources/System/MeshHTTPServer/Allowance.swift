@@ -24,10 +24,15 @@ package final class Allowance: Sendable {
     /// - Returns: whether so much was left, and so much of the owner's half.
     func take(_ amount: Int, for owner: String) -> Bool {
         let isTaken = state.withLock { state in
-            let own = state.byOwner[owner, default: 0]
+            let index = state.byOwner.index(forKey: owner)
+            let own: Int = index.map { state.byOwner.values[$0] } ?? 0
             guard amount <= total - state.taken, amount <= total / 2 - own else { return false }
             state.taken += amount
-            state.byOwner[owner] = own + amount
+            if let index {
+                state.byOwner.values[index] += amount
+            } else {
+                state.byOwner[owner] = amount
+            }
             return true
         }
         if !isTaken { refused() }
@@ -36,11 +41,14 @@ package final class Allowance: Sendable {
 
     func give(_ amount: Int, of owner: String) {
         state.withLock { state in
-            guard let own = state.byOwner[owner], own >= amount else {
+            guard let index = state.byOwner.index(forKey: owner),
+                state.byOwner.values[index] >= amount
+            else {
                 preconditionFailure("more is given back than was taken")
             }
             state.taken -= amount
-            state.byOwner[owner] = own == amount ? nil : own - amount
+            state.byOwner.values[index] -= amount
+            if state.byOwner.values[index] == 0 { state.byOwner.remove(at: index) }
         }
     }
 }

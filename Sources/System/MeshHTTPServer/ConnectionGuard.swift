@@ -3,15 +3,14 @@
 internal import CNIOLinux
 internal import Glibc
 internal import NIOCore
-internal import NIOHTTP1
 
 /// Turns connections away before descriptors run out, and those that bring no request.
 ///
 /// Without a descriptor the server could not accept anything any more, links of neighbours and the
 /// files of its database among it.
 final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
-    typealias InboundIn = HTTPServerRequestPart
-    typealias InboundOut = HTTPServerRequestPart
+    typealias InboundIn = ByteBuffer
+    typealias InboundOut = ByteBuffer
 
     /// Seconds within which a new connection has to send the head of a request.
     private static let firstHeadSeconds: Int64 = 10
@@ -67,16 +66,13 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard isIn else { return }
-        timer?.cancel()
-        context.fireChannelRead(data)
+        if isIn { context.fireChannelRead(data) }
     }
 
+    /// Ends the wait for the first request.
+    func noteRequest() { timer.take()?.cancel() }
+
     private func refuse(_ context: ChannelHandlerContext) {
-        guard
-            let encoder = try? context.pipeline.syncOperations.context(
-                handlerType: HTTPResponseEncoder.self)
-        else { return context.close(promise: nil) }
         let text = """
             HTTP/1.1 503 Service Unavailable\r\nServer: \(serverName)\r\nConnection: close\r
             Retry-After: \(HTTPServer.retryAfterSeconds)\r\nContent-Length: 0\r\n\r\n
@@ -84,6 +80,6 @@ final class ConnectionGuard: ChannelInboundHandler, RemovableChannelHandler {
         let channel = context.channel
         let done = context.eventLoop.makePromise(of: Void.self)
         done.futureResult.whenComplete { _ in channel.close(promise: nil) }
-        encoder.writeAndFlush(NIOAny(IOData.byteBuffer(ByteBuffer(string: text))), promise: done)
+        context.writeAndFlush(NIOAny(IOData.byteBuffer(ByteBuffer(string: text))), promise: done)
     }
 }

@@ -3,10 +3,32 @@
 package import NIOHTTP1
 
 /// The name of a header field; upper and lower case mean the same.
-package struct FieldName: Hashable, Sendable {
+package struct FieldName: Equatable, Sendable {
     package let text: String
+    /// FNV-1a without regard to case, which decides nearly every comparison.
+    private let digest: UInt32
 
-    package init(_ text: String) { self.text = text }
+    package init(_ text: String) {
+        var text: String = text
+        digest = text.withUTF8 { bytes in
+            bytes.reduce(0x811c_9dc5 as UInt32) { ($0 ^ UInt32($1 | 0x20)) &* 0x0100_0193 }
+        }
+        self.text = text
+    }
+
+    package static func == (lhs: FieldName, rhs: FieldName) -> Bool {
+        lhs.digest == rhs.digest
+            && (lhs.text == rhs.text
+                || (lhs.text.utf8.count == rhs.text.utf8.count && lhs.hasPrefix(rhs.text)))
+    }
+
+    /// Compares without regard to case.
+    package func hasPrefix(_ prefix: String) -> Bool {
+        func lower(_ byte: UInt8) -> UInt8 { byte &- UInt8(ascii: "A") < 26 ? byte | 0x20 : byte }
+        return text.utf8.starts(with: prefix.utf8) { lower($0) == lower($1) }
+    }
+
+    fileprivate var filterBit: UInt64 { 1 << UInt64(digest >> 26) }
 
     package static let accept = FieldName("Accept")
     package static let acceptEncoding = FieldName("Accept-Encoding")
@@ -61,38 +83,52 @@ package struct FieldName: Hashable, Sendable {
 
 /// The header fields of a request or an answer.
 package struct Fields: Sendable, ExpressibleByDictionaryLiteral {
-    package private(set) var all: HTTPHeaders
+    package private(set) var entries: [(name: FieldName, value: String)] = []
+    /// A Bloom filter of the names, because most lookups are for a field that is absent.
+    private var filter: UInt64 = 0
 
-    package init(_ all: HTTPHeaders) { self.all = all }
+    package init(_ all: HTTPHeaders) {
+        for (name, value) in all { add(FieldName(name), value) }
+    }
 
     package init(dictionaryLiteral elements: (FieldName, String)...) {
-        all = HTTPHeaders()
-        all.reserveCapacity(elements.count + 8)
-        for (name, value) in elements { all.add(name: name.text, value: value) }
+        for (name, value) in elements { add(name, value) }
     }
+
+    package var all: HTTPHeaders { HTTPHeaders(entries.map { ($0.name.text, $0.value) }) }
 
     /// A field's value; of several fields of one name all values, as a list (RFC 9110, §5.3).
     package subscript(name: FieldName) -> String? {
         get {
-            guard let first = all.first(name: name.text) else { return nil }
-            let values = all[name.text]
-            return values.count == 1 ? first : values.joined(separator: ", ")
+            guard filter & name.filterBit != 0 else { return nil }
+            var list: String?
+            for entry in entries where entry.name == name {
+                list = list.map { "\($0), \(entry.value)" } ?? entry.value
+            }
+            return list
         }
         set {
-            if let newValue {
-                all.replaceOrAdd(name: name.text, value: newValue)
-            } else {
-                all.remove(name: name.text)
-            }
+            if has(name) { entries.removeAll { $0.name == name } }
+            if let newValue { add(name, newValue) }
         }
+    }
+
+    /// Adds a field after any others of its name.
+    package mutating func add(_ name: FieldName, _ value: String) {
+        if entries.isEmpty { entries.reserveCapacity(12) }
+        entries.append((name, value))
+        filter |= name.filterBit
     }
 
     /// Adds fields; the caller knows that none of them is there.
     package mutating func add(_ more: Fields) {
-        for (name, value) in more.all { all.add(name: name, value: value) }
+        entries += more.entries
+        filter |= more.filter
     }
 
-    func count(of name: FieldName) -> Int { all[name.text].count }
+    func count(of name: FieldName) -> Int { entries.count { $0.name == name } }
 
-    package func has(_ name: FieldName) -> Bool { all.contains(name: name.text) }
+    package func has(_ name: FieldName) -> Bool {
+        filter & name.filterBit != 0 && entries.contains { $0.name == name }
+    }
 }

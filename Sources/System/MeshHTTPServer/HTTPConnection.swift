@@ -11,7 +11,7 @@ internal import NIOHTTP1
 final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundIn = Never
-    typealias OutboundOut = HTTPServerResponsePart
+    typealias OutboundOut = ByteBuffer
 
     private enum Phase {
         /// The next request may come.
@@ -32,6 +32,10 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     private let server: HTTPServer
     private let monitor: TransferMonitor
+    private let gate: ConnectionGuard?
+    private let peer: Peer
+    private var context: ChannelHandlerContext?
+    private var readmits: Admission.Readmission?
     /// What the handler adds to any response to the current request.
     private var extraHeaders: Fields = [:]
     private var phase = Phase.idle
@@ -40,7 +44,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private let idleTimer = IdleTimer()
     private var stream: Task<Void, Never>?
     /// Parts of requests that came while another was answered: what one read brought.
-    private var waiting = CircularBuffer<HTTPServerRequestPart>()
+    private var waiting = CircularBuffer<RequestPart>()
     private var parserError: HTTPParserError?
     private var isTaking = false
     /// Whether parts of one read are coming in.
@@ -61,12 +65,15 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         if case .streaming(_, let body) = phase { body } else { nil }
     }
 
-    init(server: HTTPServer, monitor: TransferMonitor) {
-        self.server = server
-        self.monitor = monitor
+    init(server: HTTPServer, monitor: TransferMonitor, gate: ConnectionGuard?, peer: Peer) {
+        (self.server, self.monitor, self.gate, self.peer) = (server, monitor, gate, peer)
     }
 
     // MARK: The connection
+
+    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+
+    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
 
     func channelActive(context: ChannelHandlerContext) {
         idleTimer.start(on: context.channel) {
@@ -123,10 +130,29 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: The request
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if isClosing { return }
+        receive(RequestPart(unwrapInboundIn(data)))
+    }
+
+    func receive(_ part: RequestPart) {
+        guard !isClosing, let context else { return }
         isInRead = true
-        waiting.append(unwrapInboundIn(data))
+        waiting.append(part)
         takeWaiting(context)
+    }
+
+    /// Answers from the cache, unless earlier requests are still to be answered.
+    ///
+    /// - Returns: whether the input was one request, and has been answered.
+    func replayResponse(to input: ByteBuffer) -> Bool {
+        guard case .idle = phase, !isSending, !isClosing, !ends, waiting.isEmpty, let context,
+            context.channel.isWritable,
+            let cached = server.cache.response(to: input, from: peer, dates: server.dates)
+        else { return false }
+        gate?.noteRequest()
+        idleTimer.noteActivity()
+        server.handler.willSend(cached.status, requestedAt: idleTimer.lastActive)
+        context.writeAndFlush(wrapOutboundOut(cached.bytes), promise: nil)
+        return true
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -146,8 +172,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private func takeWaiting(_ context: ChannelHandlerContext) {
         if isTaking || isClosing { return }
         isTaking = true
-        while !isAnswering, !isClosing, context.channel.isWritable, let part = waiting.popFirst() {
-            switch part {
+        while !waiting.isEmpty, !isAnswering, !isClosing, context.channel.isWritable {
+            switch waiting.removeFirst() {
             case .head(let head): begin(head, context)
             case .body(var buffer): take(&buffer, context)
             case .end: finish(context)
@@ -187,7 +213,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     /// Times the rest of a body, but only while the server is ready to read it.
     private func watchBody(_ context: ChannelHandlerContext) {
         if isClosing { return }
-        let isReady = waiting.isEmpty && !isSending && context.channel.isWritable
+        var isReady: Bool { waiting.isEmpty && !isSending && context.channel.isWritable }
         switch phase {
         case .reading where isReady: monitor.expect(.body)
         case .streaming(_, let body):
@@ -202,15 +228,13 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         refuse(.bodyTimeout, incomplete, context: context)
     }
 
-    private func begin(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
+    private func begin(_ head: RequestHead, _ context: ChannelHandlerContext) {
         idleTimer.noteActivity()
-        let channel = context.channel
+        gate?.noteRequest()
         let request: Request
-        do {
-            request = try Request(head, from: channel.remoteAddress, on: ObjectIdentifier(channel))
-        } catch {
+        do { request = try Request(head, from: peer) } catch {
             // Of a head that is refused nothing can be relied on.
-            var framing = Framing(head)
+            var framing = head.framing
             framing.isKeptAlive = false
             phase = .discarding
             return send(server.handler.response(for: error), framing, context: context)
@@ -235,7 +259,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     private func proceed(_ request: Request, _ admission: Admission, context: ChannelHandlerContext)
     {
-        extraHeaders = admission.headers
+        (extraHeaders, readmits) = (admission.headers, admission.readmits)
         let expects = request.headers[.expect]?.lowercased() == "100-continue"
         let response: Response
         switch admission.verdict {
@@ -256,8 +280,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func sendContinue(_ context: ChannelHandlerContext) {
-        let head = HTTPResponseHead(version: .http1_1, status: .continue)
-        context.writeAndFlush(wrapOutboundOut(.head(head)), promise: nil)
+        let head = ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n")
+        context.writeAndFlush(wrapOutboundOut(head), promise: nil)
     }
 
     private func streamBody(
@@ -286,10 +310,10 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         _ response: Response, to request: Request, closes: Bool, context: ChannelHandlerContext
     ) {
         discardBody()
-        var framing = Framing(request)
+        var (response, framing) = (response, request.head.framing)
         if closes { framing.isKeptAlive = false }
-        let response = server.complete(response, to: request, adding: extraHeaders)
-        send(response, framing, context: context)
+        server.complete(&response, to: request, adding: extraHeaders)
+        send(response, framing, to: request, context: context)
     }
 
     private func take(_ buffer: inout ByteBuffer, _ context: ChannelHandlerContext) {
@@ -306,7 +330,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             guard reading.terms.memory.take(count) else {
                 return refuse(.tooManyBodies, reading.request, context: context)
             }
-            reading.request.body += buffer.readableBytesView
+            buffer.withUnsafeReadableBytes { reading.request.body.append(contentsOf: $0) }
             phase = .reading(reading)
         case .streaming(let request, let body):
             do { try body.append(buffer) } catch { refuse(error, request, context: context) }
@@ -344,65 +368,69 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         do { answer = try terms.respond(reading.request) } catch {
             answer = .now(server.handler.response(for: error))
         }
-        if case .now(let response) = answer { return reply(terms, context) { response } }
-        let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
+        if case .now(let response) = answer { return reply(terms.memory) { response } }
+        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         answer.resolve(on: server.executor, isUrgent: terms.isUrgent) {
-            [loop = context.eventLoop] make in
+            [memory = terms.memory] make in
             // Responses are built here, not on a thread that has other writes to do.
-            loop.execute { bound.value.0.reply(terms, bound.value.1, with: make) }
+            bound.eventLoop.execute { bound.value.reply(memory, with: make) }
         }
     }
 
-    private func reply(
-        _ terms: Acceptance, _ context: ChannelHandlerContext, with make: () throws -> Response
-    ) {
-        terms.memory.release()
+    private func reply(_ memory: Claim, with make: () throws -> Response) {
+        memory.release()
         var response: Response
         do { response = try make() } catch { response = server.handler.response(for: error) }
+        guard let context else { return }
         if case .streaming(let request, let body) = phase {
             respondEarly(response, to: request, closes: body.awaitsContinue, context: context)
             return
         }
         // The client may have gone meanwhile.
         guard case .answering(let request) = phase else { return }
-        response = server.complete(response, to: request, adding: extraHeaders)
-        send(response, Framing(request), context: context)
+        server.complete(&response, to: request, adding: extraHeaders)
+        send(response, request.head.framing, to: request, context: context)
     }
 
     private func send(
-        _ response: Response, _ framing: Framing, context: ChannelHandlerContext
+        _ response: Response, _ framing: Framing, to request: Request? = nil,
+        context: ChannelHandlerContext
     ) {
         isSending = true
         let isLast = ends || (isInputClosed && waiting.isEmpty)
-        let keepsAlive = framing.keepsAlive(response.body) && !isLast
-        let head = framing.head(of: response, keepsAlive: keepsAlive)
-        server.handler.willSend(response.status, requestedAt: idleTimer.lastActive)
-        context.write(wrapOutboundOut(.head(head)), promise: nil)
-        if framing.isForHead { return end(keepsAlive, context) }
-        switch response.body {
-        case .bytes(let buffer):
-            if buffer.readableBytes > 0 {
-                context.write(wrapOutboundOut(.body(.byteBuffer(buffer))), promise: nil)
-            }
-            end(keepsAlive, context)
-        case .stream(let produce): start(produce, keepsAlive, context: context)
+        var framing: Framing = framing
+        framing.isKeptAlive = framing.keepsAlive(response.body) && !isLast
+        let encoded = EncodedResponse(response, framing, dateLines: server.dates.lines)
+        if let readmits, let request, framing.isKeptAlive {
+            server.cache.store(
+                encoded, of: response, to: request, readmits: readmits, on: context.eventLoop)
         }
+        server.handler.willSend(response.status, requestedAt: idleTimer.lastActive)
+        context.write(wrapOutboundOut(encoded.bytes), promise: nil)
+        switch encoded.remainder {
+        case nil: break
+        case .bytes(let buffer): context.write(wrapOutboundOut(buffer), promise: nil)
+        case .stream(let produce):
+            return start(produce, framing.isKeptAlive, inChunks: encoded.isChunked, on: context)
+        }
+        end(framing.isKeptAlive, context)
     }
 
     private func start(
         _ produce: @escaping @Sendable (ResponseWriter) async throws -> Void, _ keepsAlive: Bool,
-        context: ChannelHandlerContext
+        inChunks: Bool, on context: ChannelHandlerContext
     ) {
         context.flush()
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        let (loop, writer) = (context.eventLoop, ResponseWriter(channel: context.channel))
+        let writer = ResponseWriter(channel: context.channel, isChunked: inChunks)
         stream = Task(executorPreference: server.executor) {
             let isWhole = (try? await produce(writer)) != nil
-            loop.execute {
+            bound.eventLoop.execute {
                 let (connection, context) = bound.value
                 connection.stream = nil
                 // An answer that was cut short must not look like a whole one.
                 guard isWhole else { return context.close(promise: nil) }
+                if inChunks { context.write(NIOAny(ByteBuffer(string: "0\r\n\r\n")), promise: nil) }
                 connection.end(keepsAlive, context)
             }
         }
@@ -414,7 +442,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         if case .answering = phase { phase = .idle }
         // The write can re-enter `takeWaiting`, which must not start another request then.
         if !keepsAlive || ends { isClosing = true }
-        context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
+        context.flush()
         guard isClosing else { return takeWaiting(context) }
         // Many clients read the response only after they have sent the whole request.
         let isEarly = if case .discarding = phase { true } else { false }

@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
 internal import Glibc
 internal import Synchronization
 
 /// The fields `Server` and `Date`, made once a second (RFC 9110, §6.6.1).
 final class HTTPDates: Sendable {
-    private let made = Mutex<(second: Int64, fields: Fields)>((-1, [:]))
+    private let made = Mutex<(second: Int64, lines: String)>((-1, ""))
 
     private let serverName: String
 
     init(serverName: String) { self.serverName = serverName }
 
-    var fields: Fields {
-        let now = Int64(Date().timeIntervalSince1970)
+    var lines: String {
+        let now = Int64(Glibc.time(nil))
         return made.withLock { made in
             if made.second != now {
                 var (seconds, parts) = (time_t(now), tm())
@@ -24,11 +23,9 @@ final class HTTPDates: Sendable {
                 let time = [parts.tm_hour, parts.tm_min, parts.tm_sec].map(two)
                     .joined(separator: ":")
                 let date = "\(two(parts.tm_mday)) \(month) \(1900 + parts.tm_year)"
-                made = (
-                    now, [.server: serverName, .date: "\(day), \(date) \(time) GMT"]
-                )
+                made = (now, "Server: \(serverName)\r\nDate: \(day), \(date) \(time) GMT\r\n")
             }
-            return made.fields
+            return made.lines
         }
     }
 

@@ -23,12 +23,12 @@ package enum HTTPFailure: Error, Equatable, CustomStringConvertible {
         case .malformed(let reason): "the request is not valid HTTP/1.1: \(reason)"
         case .headTooLarge:
             """
-            the request head exceeds a limit: \(Request.targetBytesMax) bytes for the target, \
+            the request head exceeds a limit: \(RequestHead.targetBytesMax) bytes for the target, \
             \(HTTPServer.fieldBytesMax) bytes for one header, \(HTTPServer.fieldCountMax) headers, \
             or \(HTTPServer.headBytesMax) bytes in all
             """
         case .targetTooLong(let bytes):
-            "the request target has \(bytes) bytes; the limit is \(Request.targetBytesMax)"
+            "the request target has \(bytes) bytes; the limit is \(RequestHead.targetBytesMax)"
         case .hostHeaders(let count): "the request has \(count) Host headers; send exactly one"
         case .badParameter(let text): "the query parameter '\(text)' is not percent-encoded UTF-8"
         case .badLength(let text): "Content-Length must be a number, not '\(text)'"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import NIOCore
-internal import NIOHTTP1
 internal import NIOPosix
 internal import Synchronization
 
@@ -15,12 +14,9 @@ package enum Endpoint: Sendable {
 }
 
 /// Accepts connections, and ends them.
-package struct HTTPServer: Sendable {
+package final class HTTPServer: Sendable {
     /// Seconds that connections have to end with the server.
     private static let secondsToEnd: Int64 = 2
-
-    /// Most bytes of a connection that the parser has not taken.
-    private static let undecodedBytesMax = 1 << 18
 
     /// The longest head of a request, in bytes.
     static let headBytesMax = 32 * 1024
@@ -36,9 +32,10 @@ package struct HTTPServer: Sendable {
     let handler: any RequestHandler
     let executor: any TaskExecutor
     let encryption: Encryption?
+    let dates: HTTPDates
+    let cache = ReplayCache()
     private let name: String
     private let connections: Connections?
-    private let dates: HTTPDates
     private let onTimeout: @Sendable (ClientTimeout) -> Void
 
     /// - Parameters:
@@ -61,21 +58,18 @@ package struct HTTPServer: Sendable {
     }
 
     /// Compresses a response and adds the headers that every response has.
-    func complete(_ response: Response, to request: Request, adding more: Fields) -> Response {
+    func complete(_ response: inout Response, to request: Request, adding more: Fields) {
         // Under TLS, compressed lengths would reveal the content to an eavesdropper (CRIME).
-        var response = encryption == nil ? response.coded(for: request) : response
+        if encryption == nil { response = response.coded(for: request) }
         handler.decorate(&response, for: request)
-        for (name, value) in more.all {
+        for (field, value) in more.entries {
             // A header that both have is a list, such as Vary.
-            let field: FieldName = FieldName(name)
             response.headers[field] =
                 response.headers[field].map { $0.contains(value) ? $0 : "\($0), \(value)" } ?? value
         }
         if encryption != nil, let cookie = response.headers[.setCookie] {
             response.headers[.setCookie] = cookie + "; Secure"
         }
-        response.headers.add(dates.fields)
-        return response
     }
 
     /// Serves until the task is cancelled.
@@ -100,9 +94,13 @@ package struct HTTPServer: Sendable {
             }
         }
         for channel in left { try? await channel.closeFuture.get() }
+        cache.removeAll()
     }
 
     private func bind(_ endpoint: Endpoint, _ open: OpenConnections) async throws -> any Channel {
+        // A smaller buffer would divide a plain head between two reads.
+        let buffers = AdaptiveRecvByteBufferAllocator(
+            minimum: PlainHead.bytesMax, initial: PlainHead.bytesMax, maximum: 1 << 16)
         let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .serverChannelOption(.backlog, value: 512)
             .serverChannelInitializer { channel in
@@ -112,11 +110,12 @@ package struct HTTPServer: Sendable {
                 }
             }
             .childChannelOption(.maxMessagesPerRead, value: 1)
+            .childChannelOption(.recvAllocator, value: buffers)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     open.add(channel)
-                    try prepare(channel)
+                    try self.prepare(channel)
                 }
             }
         switch endpoint {
@@ -132,25 +131,19 @@ package struct HTTPServer: Sendable {
     }
 
     private func prepare(_ channel: any Channel) throws {
-        var limits = NIOHTTPDecoderLimitConfiguration()
-        limits.maxHeaderFieldSize = Self.fieldBytesMax
-        limits.maxHeaderListSize = Self.headBytesMax
-        limits.maxHeaderFieldCount = Self.fieldCountMax
         let pipeline = channel.pipeline.syncOperations
         // Without a connection limit, a paused reader such as a pager keeps nobody else out.
         let monitor = TransferMonitor(limitsResponses: connections != nil, onTimeout: onTimeout)
         try pipeline.addHandler(monitor)
         if let encryption { try pipeline.addHandler(try encryption()) }
-        try pipeline.addHandlers([
-            HTTPResponseEncoder(),
-            ByteToMessageHandler(
-                HTTPRequestDecoder(leftOverBytesStrategy: .dropBytes, limitConfiguration: limits),
-                maximumBufferSize: Self.undecodedBytesMax),
-        ])
-        if let connections {
-            try pipeline.addHandler(ConnectionGuard(connections: connections, serverName: name))
+        let gate: ConnectionGuard? = connections.map {
+            ConnectionGuard(connections: $0, serverName: name)
         }
-        try pipeline.addHandler(HTTPConnection(server: self, monitor: monitor))
+        if let gate { try pipeline.addHandler(gate) }
+        let connection = HTTPConnection(
+            server: self, monitor: monitor, gate: gate,
+            peer: Peer(channel.remoteAddress, on: ObjectIdentifier(channel)))
+        try pipeline.addHandlers([RequestScanner(for: connection), connection])
     }
 }
 

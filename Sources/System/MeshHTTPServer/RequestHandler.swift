@@ -30,8 +30,14 @@ package struct Admission: Sendable {
         case accept(Acceptance)
     }
 
+    /// Tells whether an identical request from a peer would be admitted in the same way now. If
+    /// so, it counts that request towards the handler's limits.
+    package typealias Readmission = @Sendable (Peer) -> Bool
+
     let verdict: Verdict
     let headers: Fields
+    /// Nil keeps the response out of the `ReplayCache`.
+    package var readmits: Readmission?
 
     /// - Parameter headers: added to whichever response the request receives.
     package init(_ verdict: Verdict, headers: Fields = [:]) {

@@ -19,6 +19,8 @@ package struct Response: Sendable {
     package var isEndless = false
     /// Shared by copies of a response whose body never changes, which is then compressed once.
     package var codedBodies: CodedBodies?
+    /// Tells whether the same request would still get this response. See `ReplayCache`.
+    package var isCurrent: (@Sendable () -> Bool)?
 
     package init(status: HTTPResponseStatus, headers: Fields = [:], body: Body = .none) {
         self.status = status
@@ -34,9 +36,18 @@ package struct ResponseWriter: Sendable {
     /// Passes the parts to `sink`, one at a time.
     package init(_ sink: @escaping @Sendable (ByteBuffer) async throws -> Void) { self.sink = sink }
 
-    init(channel: any Channel) {
-        sink = {
-            try await channel.writeAndFlush(HTTPServerResponsePart.body(.byteBuffer($0))).get()
+    init(channel: any Channel, isChunked: Bool) {
+        sink = { piece in
+            try await channel.eventLoop.flatSubmit { () -> EventLoopFuture<Void> in
+                // An empty chunk would end the body.
+                guard isChunked, piece.readableBytes > 0 else {
+                    return channel.writeAndFlush(piece)
+                }
+                let size: String = String(piece.readableBytes, radix: 16)
+                channel.write(ByteBuffer(string: size + "\r\n"), promise: nil)
+                channel.write(piece, promise: nil)
+                return channel.writeAndFlush(ByteBuffer(string: "\r\n"))
+            }.get()
         }
     }
 

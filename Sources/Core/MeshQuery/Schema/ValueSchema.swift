@@ -21,6 +21,7 @@ package struct ValueSchema: Sendable {
 
     /// Whether a media type is JSON's, or one that is written in it (RFC 6839, §3.1).
     package static func isJSON(_ type: String) -> Bool {
+        if type == "application/json" { return true }
         let name = type.prefix { $0 != ";" && $0 != " " }.lowercased()
         return name == "application/json" || name.hasSuffix("+json")
     }

@@ -28,6 +28,7 @@ final class ContentLane: Sendable {
     /// The worker's state as of its last step, for other threads.
     private struct Snapshot {
         var served: [String: ServedChannel] = [:]
+        var servedValidity = Validity()
         var workerEvents = Counters<NodeEvent>()
         var exchangeEvents = Counters<ContentEvent>()
         var farBytes: UInt64 = 0
@@ -81,6 +82,7 @@ final class ContentLane: Sendable {
 
     /// The release that each channel serves now.
     var served: [String: ServedChannel] { snapshot.withLock { $0.served } }
+    var servedValidity: Validity { snapshot.withLock { $0.servedValidity } }
 
     /// Whether a transfer, an activation or a probe is under way, so ticks should be frequent.
     var isBusy: Bool { snapshot.withLock { $0.isBusy } }
@@ -132,12 +134,17 @@ final class ContentLane: Sendable {
     private func settle(_ worker: inout ContentWorker) {
         let output = worker.settle()
         let next = Snapshot(
-            served: output.served ?? served, workerEvents: worker.events,
+            served: output.served ?? served,
+            servedValidity: output.served == nil ? servedValidity : Validity(),
+            workerEvents: worker.events,
             exchangeEvents: worker.exchange.counters, farBytes: worker.exchange.farBytes,
             nearBytes: worker.exchange.nearBytes, isBusy: worker.isBusy,
             downloads: worker.exchange.downloads.filter { worker.uploads[$0.key] == nil })
         // Before any probe starts, because a probe may request the new release over HTTP.
-        snapshot.withLock { $0 = next }
+        snapshot.withLock { current in
+            if current.servedValidity !== next.servedValidity { current.servedValidity.end() }
+            current = next
+        }
         for link in output.linksToClose { around.connection(link)?.close() }
         for (link, messages) in output.messages { around.connection(link)?.send(messages) }
         for work in output.background { start(work) }

@@ -26,7 +26,7 @@ package enum ContentError: Error, Hashable {
 
 /// Content on one node: what is served, the state of rollouts, and publishing.
 ///
-/// Everything except `served` and `open` runs on the content queue, and does not block the caller.
+/// Everything asynchronous runs on the content queue, and does not block the caller.
 package struct ContentService: Sendable {
     /// The most bytes of chunks in one upload or download request.
     package static let transferBytesMax = 8 << 20
@@ -37,6 +37,11 @@ package struct ContentService: Sendable {
 
     /// The release that each channel serves now. Does no I/O.
     package var served: [String: ServedChannel] { lane.served }
+
+    /// Tells later whether `served` is still the same. Call this before reading that.
+    package func watchServed() -> @Sendable () -> Bool {
+        { [validity = lane.servedValidity] in validity.holds }
+    }
 
     /// Opens a served file. If it is missing or has the wrong size, this starts its repair.
     package func open(_ file: ServedRelease.File) throws(ServedFileError) -> VerifiedFile {

@@ -41,6 +41,12 @@ package struct VerifiedFile: Sendable {
 
     private var stamp: FileStamp? { file.tree.stamps.withLock { $0[file.index] } }
 
+    /// Tells later, with one system call, whether the file is still as it was found intact.
+    package func watch() -> (@Sendable () -> Bool)? {
+        guard let stamp else { return nil }
+        return { [path = file.tree.path(file.index)] in stamp.matches(fileAt: path) }
+    }
+
     /// Checks the whole file. The check of a large one only starts; `read` is safe meanwhile.
     package func verify() async throws {
         guard file.byteCount <= Self.awaitedBytesMax else {

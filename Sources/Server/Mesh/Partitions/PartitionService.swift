@@ -12,6 +12,7 @@ private final class PartitionState: Sendable {
     let relay = Relay()
     /// As the engine saw them last.
     let view = Mutex<(map: PartitionMap, gateway: NodeID?)>((PartitionMap([:]) { _ in false }, nil))
+    let isDivided = Atomic<Bool>(false)
     let handlers = Mutex<[String: @Sendable (RelayCall) async throws -> Void]>([:])
 }
 
@@ -52,9 +53,7 @@ package struct PartitionService: Sendable {
     }
 
     /// Whether this is a central server that needs other partitions to see every site.
-    package var isDivided: Bool {
-        store.fleet.certificate.ticket.isCentral && map.isDivided(from: home)
-    }
+    package var isDivided: Bool { state.isDivided.load(ordering: .acquiring) }
 
     /// Whether no other partition is responsible for a site.
     package func serves(_ site: String) -> Bool { !isDivided || map.share(of: site).owner == home }
@@ -63,7 +62,11 @@ package struct PartitionService: Sendable {
     ///
     /// - Returns: the ranges that this partition owns; nil if this server needs no other.
     func update(_ map: PartitionMap, gateway: NodeID) -> [SiteRange]? {
-        state.view.withLock { $0 = (map, gateway) }
+        let isDivided: Bool = store.fleet.certificate.ticket.isCentral && map.isDivided(from: home)
+        state.view.withLock { view in
+            view = (map, gateway)
+            state.isDivided.store(isDivided, ordering: .releasing)
+        }
         return isDivided ? map.ranges(ownedBy: home) : nil
     }
 

@@ -18,6 +18,8 @@ package struct RecordReader: Sendable {
         package let tag: String?
         /// The visible version comes first.
         package let records: [MeshRecord]
+        /// Tells whether the key is unchanged since, if the read asked for that.
+        package var isCurrent: (@Sendable () -> Bool)?
 
         package var value: MeshRecord? { records.first.flatMap { $0.isDeleted ? nil : $0 } }
 
@@ -54,19 +56,23 @@ package struct RecordReader: Sendable {
     let store: Store
 
     package func versions(
-        of key: RecordKey, in namespace: String, site: String?, as access: Access
+        of key: RecordKey, in namespace: String, site: String?, as access: Access,
+        watches: Bool = false
     ) throws -> Versions {
         try access.requireReading(namespace, key.utf8)
         let scope = try ScopeResolver(store: store).scope(of: namespace, site: site)
+        let validity: Validity? = watches ? store.validity(of: key, in: scope) : nil
         if let state = try store.get(key, in: scope) {
             // These values combine several records, of which some may be missing.
             if state.versions.contains(where: { $0.merge == .counter || $0.merge == .fields }) {
                 try store.repairs.requireComplete(scope)
             }
             let epoch = store.epoch
-            return Versions(
+            var versions = Versions(
                 scope: scope, tag: state.etag,
                 records: state.versions.map { MeshRecord($0, of: state, in: scope, epoch: epoch) })
+            if let validity { versions.isCurrent = { validity.holds } }
+            return versions
         }
         if try store.repairs.isRepairing(scope) {
             throw MeshError(

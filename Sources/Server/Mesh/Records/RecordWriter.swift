@@ -10,11 +10,24 @@ internal import MeshStore
 internal import MeshTrust
 
 /// A write or batch that has passed validation and authorization. Nothing is stored yet.
-package struct PreparedWrite: Sendable {
+package final class PreparedWrite: Sendable {
     fileprivate let request: WriteRequest
     fileprivate let requirement: Acknowledger.Requirement
     /// For each write, the index of its receipt; nil if the orders are the same.
-    fileprivate var order: [Int]?
+    fileprivate let order: [Int]?
+
+    fileprivate init(
+        request: WriteRequest, requirement: Acknowledger.Requirement, order: [Int]? = nil
+    ) {
+        (self.request, self.requirement, self.order) = (request, requirement, order)
+    }
+
+    /// Returns a write that only this generation may store.
+    func pinned(to author: Author) -> PreparedWrite {
+        var request: WriteRequest = request
+        request.author = author
+        return PreparedWrite(request: request, requirement: requirement, order: order)
+    }
 }
 
 /// The one path by which applications write, whether over HTTP or in this process.
@@ -257,6 +270,11 @@ package struct RecordWriter: Sendable {
         guard (1...128).contains(key.utf8.count) else {
             throw MeshError(.badIdempotencyKey, "an idempotency key must have 1 to 128 bytes")
         }
-        return (access.owner + " " + key, Blake2b.hash(Array(subject.utf8) + [0] + content))
+        var message: [UInt8] = []
+        message.reserveCapacity(subject.utf8.count + 1 + content.count)
+        message += subject.utf8
+        message.append(0)
+        message += content
+        return (access.owner + " " + key, Blake2b.hash(message))
     }
 }

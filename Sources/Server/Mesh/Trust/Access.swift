@@ -19,7 +19,7 @@ package enum Access: Sendable, Equatable {
         switch self {
         case .admin: "admin"
         case .local: "local"
-        case .token(let token): "token/\(token.name)"
+        case .token(let token): "token/" + token.name
         case .nobody: "nobody"
         }
     }
@@ -42,7 +42,7 @@ package enum Access: Sendable, Equatable {
         // Remote diagnostics are for operators only.
         if namespace == Inquiry.namespace, !isAdmin { return nil }
         guard case .token(let token) = self else { return self == .nobody ? nil : .write }
-        return token.effectiveGrants.filter { $0.covers(namespace, prefix) }.map(\.right).max()
+        return token.effectiveGrants.lazy.filter { $0.covers(namespace, prefix) }.map(\.right).max()
     }
 
     /// Fails unless the client may read every key of a namespace that starts with `prefix`.

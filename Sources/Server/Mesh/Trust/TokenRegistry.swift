@@ -13,6 +13,9 @@ package struct TokenRegistry: Sendable {
     let store: Store
     let clock: NodeClock
 
+    /// Take it before the lookups that it is to cover. Does no I/O.
+    package var stamp: AccessStamp? { AccessStamp(store) }
+
     /// The valid token that has this secret, if any.
     ///
     /// - Throws: `MeshError` if the token or its revocation may not have arrived yet.

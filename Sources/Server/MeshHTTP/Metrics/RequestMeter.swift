@@ -20,6 +20,7 @@ final class RequestMeter: Sendable {
     }
 
     private let counts = Mutex(Counts())
+    private let cacheHits = Atomic<UInt64>(0)
 
     /// What was counted since the start.
     var metrics: [Metric] {
@@ -38,8 +39,13 @@ final class RequestMeter: Sendable {
             Metric(
                 "http_request_seconds", .histogram,
                 help: "Seconds from a request's head to the start of its response.", samples: times),
+            Metric(
+                "http_cache_hits_total", .counter, help: "Responses repeated from memory.",
+                samples: [.init(cacheHits.load(ordering: .relaxed))]),
         ]
     }
+
+    func noteCacheHit() { cacheHits.wrappingAdd(1, ordering: .relaxed) }
 
     /// An answer begins now to a request whose head came at a moment.
     func note(_ status: HTTPResponseStatus, since head: NIODeadline) {

@@ -20,7 +20,7 @@ struct PartitionRouter: Sendable {
     func warning(about request: Request, to route: Route) -> String? {
         guard let name = request.headers[Self.selector] else { return nil }
         let ticket = resources.ticket
-        let isDivided: Bool = ticket.isCentral && (ticket.partition != nil || partitions.isDivided)
+        let isDivided: Bool = resources.isPartitioned
         let isHonoured: Bool =
             switch route.placement {
             case .local: name == ticket.site
@@ -32,10 +32,7 @@ struct PartitionRouter: Sendable {
 
     /// - Returns: nil if this server answers alone. It reads no database before that is decided.
     func answer(_ call: Call, to route: Route) -> Answer? {
-        let ticket = resources.ticket
-        guard ticket.isCentral, ticket.partition != nil || partitions.isDivided,
-            !route.placement.isLocal
-        else { return nil }
+        guard resources.isPartitioned, !route.placement.isLocal else { return nil }
         guard partitions.hasMap else {
             return .later {
                 try await partitions.waitForMap()

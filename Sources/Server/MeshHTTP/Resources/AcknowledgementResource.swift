@@ -42,6 +42,7 @@ struct AcknowledgementResource: Sendable {
 
     /// Where a client can ask again; nil if the level is reached or this server cannot find out.
     static func url(of acknowledgement: Acknowledgement) -> String? {
+        if acknowledgement.pending.isEmpty { return nil }
         let items = acknowledgement.pending.prefix(positionsMax).map { position in
             let scope = position.scope.description.split(separator: "/").joined(separator: "%2F")
             return (scope: scope, place: "\(position.dot.author.life)-\(position.dot.sequence)")

@@ -37,8 +37,8 @@ enum ConsoleResource {
         })
 
     static func serves(_ request: Request) -> Bool {
-        (request.path == "/" || request.path == root || request.path.hasPrefix(root + "/"))
-            && (request.method == .GET || request.method == .HEAD)
+        (request.method == .GET || request.method == .HEAD)
+            && (request.path == "/" || request.path == root || request.path.hasPrefix(root + "/"))
     }
 
     /// The security headers if the request is for the console's page.

@@ -18,9 +18,10 @@ struct RecordResource: Sendable {
     func get(_ call: Call) throws -> Answer {
         let key = try call.key()
         let found = try records.reader.versions(
-            of: key, in: call.name, site: call.site, as: call.access)
+            of: key, in: call.name, site: call.site, as: call.access,
+            watches: call.request.isReplayable)
         let shown = call.request.parameter("siblings") ?? "shown"
-        guard ["shown", "all"].contains(shown) else {
+        guard shown == "shown" || shown == "all" else {
             throw Problem(.badSiblings, "siblings must be 'shown' or 'all', not '\(shown)'")
         }
         let after = call.request.parameter("after")
@@ -32,7 +33,11 @@ struct RecordResource: Sendable {
             let view = RecordsView(records: page.records.map { RecordView($0) }, next: page.next)
             return .now(.json { view.write(to: &$0) })
         }
-        if let value = found.value { return .now(try respond(with: value, to: call.request)) }
+        if let value = found.value {
+            var response: Response = try respond(with: value, to: call.request)
+            response.isCurrent = found.isCurrent
+            return .now(response)
+        }
         var response = Response(error: Problem.notFound("\(found.scope) has no '\(key)'"))
         if let tag = found.tag {
             // The key is deleted, but a concurrent value may live beside the tombstone.

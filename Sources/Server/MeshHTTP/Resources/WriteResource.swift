@@ -9,19 +9,27 @@ internal import NIOCore
 internal import NIOHTTP1
 
 /// Writing records: `PUT`, `DELETE`, `PATCH`, increments and batches.
-struct WriteResource: Sendable {
+final class WriteResource: Sendable {
     let writer: RecordWriter
     let files: FileService
     let acknowledgements: AcknowledgementResource
     let sites: KnownSites
     /// Whether `http.legacy` is set.
-    let isLegacy: Bool
+    var isLegacy: Bool { acknowledgements.isLegacy }
+
+    init(
+        writer: RecordWriter, files: FileService, acknowledgements: AcknowledgementResource,
+        sites: KnownSites
+    ) {
+        (self.writer, self.files) = (writer, files)
+        (self.acknowledgements, self.sites) = (acknowledgements, sites)
+    }
 
     func put(_ call: Call) throws -> Answer {
         let type = call.request.headers[.contentType] ?? "application/octet-stream"
         let put: MeshWrite.Operation = .put(call.request.body, contentType: type)
         guard type == FileHead.contentType else { return try write(put, call) }
-        return .later {
+        return .later { [self] in
             let respond = try responder(to: call)
             return respond(
                 try await files.rewrite(
@@ -74,7 +82,7 @@ struct WriteResource: Sendable {
             try sites.warning(about: options.site)
             ?? (isOverridden
                 ? "the parameter 'site' was ignored, because the batch names another" : nil)
-        return submit(prepared) { result in
+        return submit(prepared) { [self] result in
             var headers: Fields = [:]
             headers[.warning] = warning
             guard isMinimal else {
@@ -106,7 +114,7 @@ struct WriteResource: Sendable {
     func responder(to call: Call) throws -> @Sendable (MeshWriteResult) -> Response {
         let isPut = call.request.method == .PUT
         let warning = try sites.warning(about: call.site)
-        return { result in
+        return { [self] result in
             let tags = result.versions
             guard let tag = tags.first else { return Response(status: .noContent) }
             var headers: Fields = [.eTag: "\"\(tag)\""]
@@ -121,7 +129,7 @@ struct WriteResource: Sendable {
     private func submit(
         _ write: PreparedWrite, respond: @escaping @Sendable (MeshWriteResult) -> Response
     ) -> Answer {
-        .callback { [writer] reply in
+        .callback { [self] reply in
             writer.submit(write) { result in reply { respond(try result.get()) } }
         }
     }
@@ -151,11 +159,10 @@ struct WriteResource: Sendable {
     /// - Parameter status: used if the acknowledgement level was reached.
     private func response(
         _ result: MeshWriteResult, tags: [String], status: HTTPResponseStatus = .ok,
-        headers: Fields = [:]
+        headers: consuming Fields
     ) -> Response {
         let (ack, values) = (acknowledgements.view(result.acknowledgement), result.counterValues)
         let url = AcknowledgementResource.url(of: result.acknowledgement)
-        var headers = headers
         if let url { headers[.location] = url }
         var json = JSONWriter()
         var view = WriteView(
@@ -164,11 +171,14 @@ struct WriteResource: Sendable {
             reached: ack.reached,
             durableOn: ack.durableOn, ask: url)
         view.warning = headers[.warning]
-        if result.numbers.contains(where: { $0 != nil }) { view.numbers = result.numbers }
+        let numbers: [ReceiptNumber?] = result.numbers
+        if numbers.contains(where: { $0 != nil }) { view.numbers = numbers }
         view.write(to: &json)
-        return .json(
-            bytes: ByteBuffer(bytes: json.bytes), status: ack.reached ? status : .accepted,
-            headers: headers)
+        json.endLine()
+        headers.add(.contentType, "application/json")
+        return Response(
+            status: ack.reached ? status : .accepted, headers: headers,
+            body: .bytes(ByteBuffer(bytes: json.bytes)))
     }
 }
 

@@ -11,7 +11,9 @@ internal import NIOHTTP1
 /// released clients send them unasked.
 enum HeaderCheck {
     /// `Audit` and `PartitionRouter` honour these headers for all routes.
-    private static let universal: [String] = ["Mesh-Audit", "Mesh-Partition"]
+    private static let universal: [FieldName] = [
+        FieldName("Mesh-Audit"), FieldName("Mesh-Partition"),
+    ]
     /// The standard headers that change what a request does, besides those that a route declares.
     private static let standard: [String] = [
         "If-Modified-Since", "If-Unmodified-Since", "If-Range", "Range",
@@ -26,28 +28,29 @@ enum HeaderCheck {
     /// All headers with a meaning, which pages of other origins may therefore send.
     static let names: [String] = Set(
         RouteTable.all.flatMap(\.parameters).filter { $0.location == .header }.map(\.name)
-            + standard + universal
+            + standard + universal.map(\.text)
     ).sorted()
-    private static let lowercaseNames: Set<String> = Set(names.map { $0.lowercased() })
+    private static let spellings = Fields(HTTPHeaders(names.map { ($0, $0) }))
 
     /// The warnings about what a route never honours.
     ///
     /// - Throws: a problem if the route would make a change regardless of a condition.
     static func warnings(about request: Request, to route: Route) throws -> [String] {
         var ignored: [String] = []
-        for (spelling, value) in request.headers.all {
-            let name: String = spelling.lowercased()
-            switch name {
-            case _ where route.headerNames.contains(name), "mesh-audit", "mesh-partition": break
-            case "if-match" where route.makesChanges, "if-none-match" where route.makesChanges:
-                throw refusal(of: spelling, by: route)
-            case "content-length" where Int(value) != 0, "transfer-encoding":
-                if route.body.content.isEmpty { ignored.append("the body") }
-            case _ where lowercaseNames.contains(name) || name.hasPrefix("mesh-"):
-                let known: String? = names.first { $0.lowercased() == name }
-                ignored.append(known ?? String(spelling.prefix(nameLengthMax)))
-            default: break
+        for (name, value) in request.headers.entries {
+            if name == .contentLength || name == .transferEncoding {
+                if route.body.content.isEmpty, name == .transferEncoding || Int(value) != 0 {
+                    ignored.append("the body")
+                }
+                continue
             }
+            guard spellings.has(name) || name.hasPrefix("mesh-"),
+                !route.headerNames.contains(name), !universal.contains(name)
+            else { continue }
+            if route.makesChanges, name == .ifMatch || name == .ifNoneMatch {
+                throw refusal(of: name.text, by: route)
+            }
+            ignored.append(spellings[name] ?? String(name.text.prefix(nameLengthMax)))
         }
         return ignored.prefix(warningsMax).map(warning(ignoring:))
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
+internal import MeshBasics
 internal import MeshHTTPServer
 
 /// The path of a route, written as `"/v1/records/\(.namespace)/\(rest: .key)"`.
@@ -60,7 +61,18 @@ struct PathTemplate: Sendable, ExpressibleByStringInterpolation, CustomStringCon
     }
 
     static func split(_ path: String) -> [String] {
-        path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(String.init)
+        var path: String = path
+        return path.withUTF8 { bytes in
+            var parts: [String] = []
+            parts.reserveCapacity(6)
+            var slash: Int? = bytes.firstIndex(of: UInt8(ascii: "/"))
+            while let start = slash.map({ $0 + 1 }) {
+                slash = bytes[start...].firstIndex(of: UInt8(ascii: "/"))
+                let part = UnsafeBufferPointer(rebasing: bytes[start..<(slash ?? bytes.count)])
+                parts.append(String(decoding: part, as: UTF8.self))
+            }
+            return parts
+        }
     }
 
     /// The values of the variables, or nil if the path does not match. All but a `rest` are
@@ -69,6 +81,7 @@ struct PathTemplate: Sendable, ExpressibleByStringInterpolation, CustomStringCon
     /// - Throws: a problem for a malformed escape.
     func values(in path: [String]) throws -> [String]? {
         var values: [String] = []
+        values.reserveCapacity(2)
         for (index, segment) in segments.enumerated() {
             guard index < path.count else { return nil }
             switch segment {
@@ -79,7 +92,10 @@ struct PathTemplate: Sendable, ExpressibleByStringInterpolation, CustomStringCon
                 let end: Int = path.count - suffix.count
                 guard end > index, zip(suffix, path[end...]).allSatisfy({ $0.matches($1) })
                 else { return nil }
-                return try values.map(Self.decode) + [path[index..<end].joined(separator: "/")]
+                for place in values.indices { values[place] = try Self.decode(values[place]) }
+                values.append(
+                    end == index + 1 ? path[index] : path[index..<end].joined(separator: "/"))
+                return values
             }
         }
         return path.count == segments.count ? try values.map(Self.decode) : nil
@@ -87,7 +103,7 @@ struct PathTemplate: Sendable, ExpressibleByStringInterpolation, CustomStringCon
 
     private static func decode(_ value: String) throws -> String {
         guard value.utf8.contains(UInt8(ascii: "%")) else { return value }
-        guard let bytes = PercentEncoding.decode(value),
+        guard let bytes = PercentEncoding.decode(value[...]),
             let text = String(validating: bytes, as: UTF8.self)
         else { throw Problem(.badPath, "'\(value)' has a malformed percent escape") }
         return text

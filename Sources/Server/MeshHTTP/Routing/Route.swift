@@ -75,8 +75,8 @@ final class Route: Sendable {
     let placement: Placement
     let parameters: [Parameter]
     let queryNames: [String]
-    /// The headers that the route honours, in lower case.
-    let headerNames: [String]
+    /// The headers that the route honours.
+    let headerNames: [FieldName]
     let body: RequestBody
     /// Every route can also respond with a problem.
     let responses: [ResponseDescription]
@@ -101,7 +101,7 @@ final class Route: Sendable {
         self.traits = traits
         self.parameters = parameters
         queryNames = parameters.filter { $0.location == .query }.map(\.name)
-        headerNames = parameters.filter { $0.location == .header }.map { $0.name.lowercased() }
+        headerNames = parameters.filter { $0.location == .header }.map { FieldName($0.name) }
         self.body = body
         self.responses = responses
         self.handler = handler
@@ -114,7 +114,7 @@ final class Route: Sendable {
 
     /// Refuses query parameters that this route does not take.
     func check(_ request: Request) throws {
-        var seen: Set<String> = []
+        var seen: [String] = []
         for (name, value) in try request.parameters() {
             guard queryNames.contains(name) else {
                 if traits.contains(.takesFilters) { continue }
@@ -125,11 +125,12 @@ final class Route: Sendable {
                     .unknownParameter, "unknown parameter '\(name)': \(title) takes \(known)")
             }
             if traits.contains(.takesFilters), QueryParameters.mayRepeat((name, value)) { continue }
-            guard seen.insert(name).inserted else {
+            guard !seen.contains(name) else {
                 throw Problem(
                     .repeatedParameter,
                     "the parameter '\(name)' is repeated, with the value '\(value)'; give it once")
             }
+            seen.append(name)
         }
     }
 }

@@ -27,14 +27,15 @@ enum RouteTable {
     /// - Throws: a problem, or `MethodRefused`.
     static func match(_ request: Request) throws -> Match {
         let path: [String] = PathTemplate.split(request.path)
-        var allowed: [HTTPMethod] = []
-        for route in byPrefix[prefix(of: path)] ?? [] {
+        let candidates: [Route] = byPrefix[prefix(of: path)] ?? []
+        let method: HTTPMethod = request.method == .HEAD ? .GET : request.method
+        for route in candidates where route.method == method {
             guard let names = try route.path.values(in: path) else { continue }
-            let isHead: Bool = route.method == .GET && request.method == .HEAD
-            if isHead || route.method == request.method {
-                try route.check(request)
-                return Match(route: route, names: names)
-            }
+            try route.check(request)
+            return Match(route: route, names: names)
+        }
+        var allowed: [HTTPMethod] = []
+        for route in candidates where try route.path.values(in: path) != nil {
             allowed += route.method == .GET ? [.GET, .HEAD] : [route.method]
         }
         guard allowed.isEmpty else {
@@ -54,7 +55,7 @@ enum RouteTable {
 
     /// Whether a request needs no token, wherever it comes from.
     static func isForAnybody(_ request: Request) -> Bool {
-        [.GET, .HEAD].contains(request.method) && publicPaths.contains(request.path)
+        (request.method == .GET || request.method == .HEAD) && publicPaths.contains(request.path)
     }
 }
 

@@ -12,22 +12,29 @@ final class ReadCaches: Sendable {
     let policies = Mutex(PolicyCache())
     /// Valid for one feed position, so it needs no invalidation.
     let bookmarks = Mutex(Bookmarks())
-    /// The known records of each scope, as of a number of transactions.
-    let counts = Mutex<(written: Int, counts: [Scope: UInt64])?>(nil)
+    let counts = Mutex(CountCache())
     let derived: DerivedValues = DerivedValues()
+    let watches: Watches = Watches()
 
     /// Call after a commit and before its jobs are answered.
     func invalidate(_ touched: TouchedKeys, policies touchesPolicies: Bool) {
         keys.withLock { $0.forget(touched) }
         lists.forget(touched)
         derived.invalidate(touched)
-        if touchesPolicies { policies.withLock { $0.forget() } }
+        if touchesPolicies { invalidatePolicies() }
+        // This comes last, so that a new validity never covers an old entry of the caches above.
+        watches.end(touched)
+    }
+
+    func invalidatePolicies() {
+        policies.withLock { $0.forget() }
+        watches.endAccess()
     }
 
     /// Call after another process has committed.
     func invalidateAll() {
         invalidate(.unknown, policies: true)
-        counts.withLock { $0 = nil }
+        counts.withLock { $0.invalidate() }
     }
 }
 

@@ -203,6 +203,6 @@ package struct PermanentRecords: Sendable {
             .compactMap { try? PolicyDocument(verified: $0.body) }
         guard !policies.isEmpty else { return }
         store.purging.enforce(policies)
-        store.caches.policies.withLock { $0.forget() }
+        store.caches.invalidatePolicies()
     }
 }

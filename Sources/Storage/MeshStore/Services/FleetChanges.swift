@@ -112,7 +112,8 @@ package struct FleetChanges: Sendable {
     }
 
     private func merge(_ changes: some Sequence<FleetChange>) -> [FleetChange] {
-        store.fleetCache.state.withLock { state in changes.filter { state.insert($0) } }
+        defer { store.caches.watches.endAccess() }
+        return store.fleetCache.state.withLock { state in changes.filter { state.insert($0) } }
     }
 
     // MARK: Receipts

@@ -26,6 +26,9 @@ package struct RepairGate: Sendable {
         store.statistics.sinceDamage.flatMap { $0 < Self.repairWindow ? $0 : nil }
     }
 
+    /// Whether certainly no scope is being repaired. Does no I/O.
+    package var isIdle: Bool { journal?.awaitsRefill != true && recentDamageAge == nil }
+
     /// Whether a scope may lack records that a peer has yet to send again.
     ///
     /// - Parameter snapshot: The caller's, if it is reading one.

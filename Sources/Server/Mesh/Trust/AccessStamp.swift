@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshReplication
+internal import MeshStore
+
+/// Tells whether the decisions on access that were made after its creation still stand.
+package struct AccessStamp: Sendable {
+    private let store: Store
+    private let validity: Validity
+
+    /// Nil while tokens or policies may be missing, because decisions then change without a commit.
+    init?(_ store: Store) {
+        (self.store, validity) = (store, store.accessValidity)
+        guard store.accessScopes.unconfirmed.isEmpty else { return nil }
+    }
+
+    /// Does no I/O. Expiry follows the clock at each call, so a step of the clock takes effect.
+    package func holds(for access: Access) -> Bool {
+        guard validity.holds, store.repairs.isIdle else { return false }
+        guard case .token(let token) = access, token.expires != 0 else { return true }
+        return token.stands(at: store.milliseconds)
+    }
+}

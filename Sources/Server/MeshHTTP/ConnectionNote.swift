@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import Mesh
+
+/// What the gatekeeper has verified for a connection, and need not verify for its next request.
+final class ConnectionNote: Sendable {
+    struct Credential {
+        let secret: [UInt8]
+        let access: Access
+        let stamp: AccessStamp
+    }
+
+    /// A name or an address of this server.
+    let authority: String
+    private let credential: Credential?
+
+    init(authority: String, credential: Credential? = nil) {
+        (self.authority, self.credential) = (authority, credential)
+    }
+
+    /// Nil unless this is the secret that was accepted, and that decision still stands.
+    func access(for secret: String) -> Access? {
+        guard let credential, credential.secret.count == secret.utf8.count else { return nil }
+        // The comparison takes constant time, because a proxy shares connections among clients.
+        var secret: String = secret
+        let difference: UInt8 = secret.withUTF8 { bytes in
+            zip(bytes, credential.secret).reduce(0) { $0 | ($1.0 ^ $1.1) }
+        }
+        guard difference == 0, credential.stamp.holds(for: credential.access) else { return nil }
+        return credential.access
+    }
+}

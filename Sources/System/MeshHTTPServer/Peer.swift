@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import NIOCore
+internal import Synchronization
+
+/// The client of one connection, with what its requests have established so far.
+package final class Peer: Sendable {
+    /// Nil on a Unix socket.
+    package let address: String?
+    /// Identifies the client's host: its IPv4 address or IPv6 network. Nil for loopback.
+    package let host: String?
+    package let isLoopback: Bool
+    private let connection: Connections.ID
+    private let hasGreeted = Atomic<Bool>(false)
+    private let storedNote = Mutex<(any AnyObject & Sendable)?>(nil)
+
+    init(_ remote: SocketAddress?, on connection: Connections.ID) {
+        let host: String = ConnectionGuard.host(remote)
+        self.host = host == ConnectionGuard.loopback ? nil : host
+        self.connection = connection
+        address = remote?.ipAddress
+        isLoopback = Connections.isLoopback(address ?? "")
+    }
+
+    /// What the handler keeps for the next request of this connection.
+    package var note: (any AnyObject & Sendable)? {
+        get { storedNote.withLock { $0 } }
+        set { storedNote.withLock { $0 = newValue } }
+    }
+
+    /// Whether `greet` has succeeded, which is final.
+    package var isKnown: Bool { hasGreeted.load(ordering: .relaxed) }
+
+    /// Counts the connection as authenticated. See `Connections.greet`.
+    package func greet(among connections: Connections) -> Bool {
+        if !isKnown, connections.greet(connection) { hasGreeted.store(true, ordering: .relaxed) }
+        return isKnown
+    }
+}

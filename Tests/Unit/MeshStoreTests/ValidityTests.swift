@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshCore
+import MeshRules
+import MeshStore
+import MeshTesting
+import Testing
+
+@Suite struct `The validity of a key` {
+    @Test func `ends with a write of that key, or when the caches are dropped`() async throws {
+        let server = try await MenuServer()
+        let store: Store = server.store
+        defer { store.close() }
+        let soup: Validity = store.validity(of: try RecordKey("soup"), in: server.scope)
+        let cake: Validity = store.validity(of: try RecordKey("cake"), in: server.scope)
+        let access: Validity = store.accessValidity
+        try await store.put(server.scope, "soup", "leek")
+        #expect([soup.holds, cake.holds, access.holds] == [false, true, true])
+        store.dropCaches()
+        #expect([cake.holds, access.holds, store.accessValidity.holds] == [false, false, true])
+    }
+
+    @Test func `ends when too many keys are watched`() async throws {
+        let server = try await MenuServer()
+        defer { server.store.close() }
+        let all: [Validity] = try (0...32_768).map {
+            server.store.validity(of: try RecordKey("k\($0)"), in: server.scope)
+        }
+        #expect(all.filter(\.holds).count == 1)
+    }
+}
